@@ -123,7 +123,7 @@ export const REQUEST_OVERHEAD_BYTES = 256;
 /** Maximum size of an AppendToStream request, which a follower sends to the leader. */
 export const APPEND_TO_STREAM_BYTES_MAX = 64 * 1024 * 1024;
 
-// Idempotent producers (core/cluster/producer_table.ts). These limits affect
+// Idempotent producers (core/cluster/producers/producer_table.ts). These limits affect
 // the replicated state, so they must be the same on every replica.
 
 /**
@@ -141,7 +141,7 @@ export const PRODUCER_COUNT_MAX = 100_000;
 /** Maximum number of tracked requests across all producers, about 100 MB. */
 export const PRODUCER_REQUESTS_MAX = 1_280_000;
 
-// Logs of a group (core/cluster/logs.ts). These limits also affect the
+// Logs of a group (core/cluster/logs/logs.ts). These limits also affect the
 // replicated state. core/cluster/tables.ts adds headroom to the numbers of logs,
 // cursors, queues and consumer groups.
 

@@ -26,7 +26,7 @@ import {
   toBinary,
 } from "../../net/rpc/protobuf.ts";
 import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
-import { parseLevel } from "../../core/cluster/feature_levels.ts";
+import { parseLevel } from "../../core/cluster/features/feature_levels.ts";
 
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";

@@ -12,13 +12,13 @@ import { isTerminal } from "../../net/os/terminal.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
 import { createOutageReporter, type OutageReporter } from "./outages.ts";
-import { type Feature } from "../../core/cluster/feature_levels.ts";
+import { type Feature } from "../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { askYesOrNo, TERMINAL_PROMPTER } from "./prompt.ts";
 import {
   describeLevelRaise,
   type FeatureLevelRaise,
-} from "../../core/cluster/level_raise.ts";
+} from "../../core/cluster/features/level_raise.ts";
 
 /** How long a command waits before it prints a warning. */
 const WARNING_DELAY_MS = 1_000;

@@ -1,5 +1,5 @@
 /** The notice of a command that stops at an open Kafka transaction. */
-import { formatWithheld } from "../../core/cluster/log_ends.ts";
+import { formatWithheld } from "../../core/cluster/logs/log_ends.ts";
 import { printNotice } from "../terminal/output.ts";
 
 /** Reports on stderr that a result omits withheld records of a log or a topic. */

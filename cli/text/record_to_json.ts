@@ -8,8 +8,8 @@ import {
   type RecordHeader,
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
-} from "../../core/log/record.ts";
-import type { Fields } from "../../core/log/record_forms.ts";
+} from "../../core/log/record/record.ts";
+import type { Fields } from "../../core/log/record/record_forms.ts";
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {

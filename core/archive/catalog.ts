@@ -3,11 +3,11 @@
  * that they form. A chain is a restore point and the tail objects that continue it
  * without a hole. survey.ts adds the checks of manifests and packs.
  */
-import { binarySearch } from "../binary_search.ts";
+import { binarySearch } from "../collections/binary_search.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
 import { formatIsoTime } from "../text/iso_time.ts";
 import { ENTRY_HEADER_BYTES } from "../log/entry.ts";
-import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
+import { CLOCK_SKEW_MAX_MS } from "../log/read/time_search.ts";
 import { listObjects, type ObjectStore } from "../object_store.ts";
 import {
   type ListedObject,

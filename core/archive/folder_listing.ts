@@ -1,5 +1,5 @@
 /** Keeps the listings of folders that may hold millions of objects. */
-import { binarySearch } from "../binary_search.ts";
+import { binarySearch } from "../collections/binary_search.ts";
 import { listObjects } from "../object_store.ts";
 import type { ArchiveReader } from "./catalog.ts";
 import type { ListedObject } from "./objects.ts";

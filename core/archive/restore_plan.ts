@@ -9,7 +9,7 @@
 import { ProglogError } from "../errors.ts";
 import { formatIsoTime } from "../text/iso_time.ts";
 import type { Entry } from "../log/entry.ts";
-import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
+import { CLOCK_SKEW_MAX_MS } from "../log/read/time_search.ts";
 import { type Catalog, isInFuture } from "./catalog.ts";
 import type { RestorePoint, Tail } from "./objects.ts";
 

@@ -12,10 +12,10 @@
  */
 import { DEFAULT_LOG_ID } from "../ids.ts";
 import type { ForcedElection } from "../raft/messages.ts";
-import { createLabelCommand } from "./feature_state.ts";
-import type { Logs } from "./logs.ts";
+import { createLabelCommand } from "./features/feature_state.ts";
+import type { Logs } from "./logs/logs.ts";
 import type { Command } from "./replicated_state.ts";
-import { LOG_SETTINGS } from "./setting_table.ts";
+import { LOG_SETTINGS } from "./logs/setting_table.ts";
 
 const DETAILS_LABEL = LOG_SETTINGS.forcedElection.label;
 const DISMISSAL_LABEL = LOG_SETTINGS.dismissedElection.label;

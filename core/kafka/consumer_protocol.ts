@@ -12,7 +12,7 @@
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { EMPTY_BYTES } from "../bytes/bytes.ts";
-import type { StoredMember } from "../cluster/consumer_group_types.ts";
+import type { StoredMember } from "../cluster/groups/consumer_group_types.ts";
 import { isProglogError } from "../errors.ts";
 
 /** The protocol type of the groups whose members use these formats. */

@@ -19,7 +19,7 @@ import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import type {
   Generation,
   StoredMember,
-} from "../cluster/consumer_group_types.ts";
+} from "../cluster/groups/consumer_group_types.ts";
 import type { Random } from "../env.ts";
 import { GENERATION_BYTES_MAX } from "../limits.ts";
 import { CONSUMER_PROTOCOL, keepAssignedTopics } from "./consumer_protocol.ts";

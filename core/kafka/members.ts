@@ -4,7 +4,7 @@
  */
 import { assert } from "../assert.ts";
 import { EMPTY_BYTES, equalBytes } from "../bytes/bytes.ts";
-import type { StoredMember } from "../cluster/consumer_group_types.ts";
+import type { StoredMember } from "../cluster/groups/consumer_group_types.ts";
 import type { Random } from "../env.ts";
 import { measureTopicList } from "./consumer_protocol.ts";
 import { MEMBER_OVERHEAD_BYTES } from "./limits.ts";

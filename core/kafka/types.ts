@@ -1,5 +1,5 @@
 /** The requests, responses and states of Kafka's classic consumer group protocol. */
-import type { StoredMember } from "../cluster/consumer_group_types.ts";
+import type { StoredMember } from "../cluster/groups/consumer_group_types.ts";
 import type { ProglogError } from "../errors.ts";
 import type { ConsumerGroupDetails } from "./consumer/description.ts";
 

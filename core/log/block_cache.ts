@@ -10,7 +10,7 @@ import {
   FETCHES_QUEUED_MAX,
   FETCHES_RUNNING_MAX,
 } from "../limits.ts";
-import { LinkedSet } from "../linked_map.ts";
+import { LinkedSet } from "../collections/linked_map.ts";
 
 /** An open file from which ranges can be fetched. */
 export interface BlockSource {

@@ -2,7 +2,7 @@
 import { ProglogError } from "../errors.ts";
 import type { DamagedRange } from "./damage.ts";
 import type { EntryFault } from "./entry.ts";
-import type { ScanStep } from "./entry_scanner.ts";
+import type { ScanStep } from "./segment/entry_scanner.ts";
 
 const FAULT_DESCRIPTIONS: Record<EntryFault, string> = {
   short: "the entry is truncated",

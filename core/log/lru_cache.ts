@@ -1,5 +1,5 @@
 /** A size-bounded cache with least-recently-used eviction. */
-import { LinkedMap } from "../linked_map.ts";
+import { LinkedMap } from "../collections/linked_map.ts";
 
 /**
  * A map that evicts its least recently used values when their total size

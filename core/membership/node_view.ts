@@ -7,7 +7,7 @@ import { isDialable } from "../address.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { MemberStatus, MemberView } from "../swim/serf/events.ts";
 import type { Tags } from "../swim/wire/tags.ts";
-import { FEATURES, parseLevel } from "../cluster/feature_levels.ts";
+import { FEATURES, parseLevel } from "../cluster/features/feature_levels.ts";
 
 /** Gossip tag with the address at which the node serves clients and peers. */
 export const TAG_RPC_ADDRESS = "rpc_addr";

@@ -32,7 +32,7 @@ import type {
   NodeId,
 } from "../raft/configuration.ts";
 import { findMember } from "../raft/configuration.ts";
-import { describeUnsupportedLevel } from "../cluster/feature_levels.ts";
+import { describeUnsupportedLevel } from "../cluster/features/feature_levels.ts";
 import { type Claims, collectClaims } from "./identity_claims.ts";
 import {
   type GossipLiveness,
@@ -45,7 +45,7 @@ import type {
   ReconcileInput,
   ReconcileResult,
 } from "./reconcile_types.ts";
-import { formatRejection } from "../cluster/plan.ts";
+import { formatRejection } from "../cluster/retention/plan.ts";
 import { checkAutomaticRemoval, planRemoval } from "./removal.ts";
 import {
   CONTACT_TIMEOUT_MS,

@@ -4,7 +4,7 @@
  */
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
-import type { LevelVersion } from "../cluster/feature_levels.ts";
+import type { LevelVersion } from "../cluster/features/feature_levels.ts";
 import type { NodeView } from "./node_view.ts";
 import type { ReplicaStatus } from "../cluster/replica_status.ts";
 

@@ -11,7 +11,11 @@ import {
 } from "../raft/configuration.ts";
 import { majority } from "../raft/quorum.ts";
 import type { GossipLiveness } from "./node_view.ts";
-import { NO_EFFECT, type Plan, type RejectionReason } from "../cluster/plan.ts";
+import {
+  NO_EFFECT,
+  type Plan,
+  type RejectionReason,
+} from "../cluster/retention/plan.ts";
 import {
   createReachabilityCheck,
   createVoterSet,

@@ -4,7 +4,7 @@ import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { RangeSet } from "../cluster/transactions/range_set.ts";
-import type { DumpLine } from "../log/dump.ts";
+import type { DumpLine } from "../log/recovery/dump.ts";
 import { inspectReplica } from "./inspect.ts";
 
 /**

@@ -4,8 +4,8 @@
  * are backed up first, and the operation can be rerun after a failure at any
  * step.
  */
-import { FEATURES } from "../cluster/feature_levels.ts";
-import { createRaiseLevelCommand } from "../cluster/feature_state.ts";
+import { FEATURES } from "../cluster/features/feature_levels.ts";
+import { createRaiseLevelCommand } from "../cluster/features/feature_state.ts";
 import {
   generateClusterId,
   type NodeIdentity,

@@ -10,7 +10,7 @@ import type { Disk } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../ids.ts";
 import type { Entry } from "../log/entry.ts";
-import { walkLog } from "../log/verify.ts";
+import { walkLog } from "../log/recovery/verify.ts";
 import { type Configuration, voterIds } from "../raft/configuration.ts";
 import { decodeConfiguration } from "../raft/configuration_codec.ts";
 import { GROUP_ZERO } from "./group_set.ts";

@@ -5,7 +5,7 @@
 import { crc32 } from "../bytes/crc32.ts";
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
-import type { DumpLine } from "../log/dump.ts";
+import type { DumpLine } from "../log/recovery/dump.ts";
 import { isLost, type Manifest, type Pack } from "../pack/manifest.ts";
 import { isArchived, LOCAL, LOST, packKey } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
@@ -13,8 +13,8 @@ import { measureUsage } from "../pack/usage.ts";
 import {
   MANIFEST_FILE_NAME,
   ManifestFiles,
-} from "../replica/packs/manifest_files.ts";
-import { PackFiles } from "../replica/packs/pack_files.ts";
+} from "../replica/pack_store/manifest_files.ts";
+import { PackFiles } from "../replica/pack_store/pack_files.ts";
 import { inspectReplica } from "./inspect.ts";
 
 /** The result of `verifyPackFiles`. */

@@ -20,7 +20,7 @@ import {
 } from "../disk/directories.ts";
 import type { Disk, Random } from "../env.ts";
 import { ProglogError } from "../errors.ts";
-import { findSegments } from "../log/segment_files.ts";
+import { findSegments } from "../log/segment/segment_files.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,

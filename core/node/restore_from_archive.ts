@@ -23,17 +23,17 @@ import {
   generateNodeId,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
-import { FEATURES } from "../cluster/feature_levels.ts";
-import { createRaiseLevelCommand } from "../cluster/feature_state.ts";
+import { FEATURES } from "../cluster/features/feature_levels.ts";
+import { createRaiseLevelCommand } from "../cluster/features/feature_state.ts";
 import { splitSections } from "../cluster/section_codec.ts";
-import type { RetentionRisk } from "../cluster/retention_forecast.ts";
+import type { RetentionRisk } from "../cluster/retention/retention_forecast.ts";
 import {
   createPauseCommand,
   getClusterPause,
   UNCHECKED,
-} from "../cluster/retention_pause.ts";
+} from "../cluster/logs/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
-import { encodeStorageCommand } from "../cluster/storage_state.ts";
+import { encodeStorageCommand } from "../cluster/storage/storage_state.ts";
 import { TRANSACTIONS } from "../cluster/transactions/commands.ts";
 import {
   createFenceRequest,
@@ -60,7 +60,7 @@ import { NameSequence } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { makeConfiguration } from "../raft/configuration.ts";
 import { encodeConfiguration } from "../raft/configuration_codec.ts";
-import { createManifestFiles } from "../replica/packs/manifest_store.ts";
+import { createManifestFiles } from "../replica/pack_store/manifest_store.ts";
 import {
   BASE_FILE_NAME,
   CHECKPOINT_FILE_NAME,

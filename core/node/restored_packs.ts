@@ -12,8 +12,8 @@ import {
   releasePacks,
 } from "../archive/restore_holds.ts";
 import type { RestoreReadOptions } from "../archive/restore_reader.ts";
-import { isCompacted } from "../cluster/compaction_settings.ts";
-import type { Logs } from "../cluster/logs.ts";
+import { isCompacted } from "../cluster/logs/compaction_settings.ts";
+import type { Logs } from "../cluster/logs/logs.ts";
 import type { Clock, Disk } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { isStoreFull, type ObjectStore } from "../object_store.ts";

@@ -1,13 +1,13 @@
 /** Estimates what retention would delete from a restored data directory. It reads no pack. */
-import type { LogState } from "../cluster/logs.ts";
+import type { LogState } from "../cluster/logs/logs.ts";
 import {
   forecastRetention,
   type RetentionRisk,
-} from "../cluster/retention_forecast.ts";
+} from "../cluster/retention/retention_forecast.ts";
 import type { Sections } from "../cluster/sections.ts";
 import type { Log } from "../log/log.ts";
 import type { Manifest } from "../pack/manifest.ts";
-import { listUnpackedSpans } from "../replica/reader.ts";
+import { listUnpackedSpans } from "../replica/reads/reader.ts";
 
 /** The contents of a restored node. */
 interface RestoredNode {

@@ -19,7 +19,7 @@ import type { Disk, Random } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { detectOtherVersion } from "../bytes/format_version.ts";
 import { LOG_START, type LogPoint } from "../ids.ts";
-import { readShutdownMarker } from "../log/shutdown_marker.ts";
+import { readShutdownMarker } from "../log/recovery/shutdown_marker.ts";
 import { entryLengthBytes, type NewEntry } from "../log/entry.ts";
 import {
   listLogFiles,
@@ -32,7 +32,7 @@ import {
   hasEntryAfter,
 } from "../log/format_1.ts";
 import { Log } from "../log/log.ts";
-import { verifyLogFiles } from "../log/verify.ts";
+import { verifyLogFiles } from "../log/recovery/verify.ts";
 import { formatMiB } from "../text/units.ts";
 import { GROUP_ZERO } from "./group_set.ts";
 import {

@@ -6,8 +6,8 @@ import type {
   CommittedReadRequest,
   KeptBatch,
   ReadRequest,
-} from "../log/record_run.ts";
-import { recordEnd } from "../log/record_walk.ts";
+} from "../log/read/record_run.ts";
+import { recordEnd } from "../log/record/record_walk.ts";
 import { isAbortMarker } from "./abort_marker.ts";
 import { decodeRunBatch, getRecordBytes, isBatch, type Run } from "./run.ts";
 

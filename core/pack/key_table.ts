@@ -15,7 +15,7 @@
 import { ByteWriter } from "../bytes/byte_codec.ts";
 import { type Cold, isCold } from "../cold_read.ts";
 import type { LogId } from "../ids.ts";
-import { RecordCursor } from "../log/record_walk.ts";
+import { RecordCursor } from "../log/record/record_walk.ts";
 import type { BlockRange, PackBlockCache } from "./block_cache.ts";
 import { findBlock } from "./pack_format.ts";
 import { decodeRun, type Run } from "./run.ts";

@@ -9,7 +9,7 @@ import {
   getDecodedBytes,
   isStoredBatch,
 } from "../log/compressed_batch.ts";
-import { recordEnd, skipRecords } from "../log/record_walk.ts";
+import { recordEnd, skipRecords } from "../log/record/record_walk.ts";
 
 /** A range of offsets in one log. */
 export interface OffsetRange {
@@ -40,7 +40,7 @@ export interface Run {
   /** The size of the entry header and metadata that preceded the records. */
   readonly overheadBytes: number;
   /**
-   * The encoded records (core/log/record.ts), or one Kafka batch
+   * The encoded records (core/log/record/record.ts), or one Kafka batch
    * (core/log/compressed_batch.ts). `decodeRun` converts a batch to records.
    */
   readonly records: Uint8Array;

@@ -5,8 +5,8 @@
  * the creation time, and a second entry the initial feature level.
  */
 import { encodeCommand } from "../cluster/command_codec.ts";
-import { FEATURES } from "../cluster/feature_levels.ts";
-import { createInitialLevelCommand } from "../cluster/feature_state.ts";
+import { FEATURES } from "../cluster/features/feature_levels.ts";
+import { createInitialLevelCommand } from "../cluster/features/feature_state.ts";
 import { type Cold, isCold } from "../cold_read.ts";
 import { logIndex, term } from "../ids.ts";
 import {

@@ -8,9 +8,9 @@
  * adding an older node. The gate runs them one at a time, each after all earlier
  * entries have been applied. Their checks therefore hold in the order of the log.
  * The gate also raises a new cluster to its initial level when it is first used
- * (core/cluster/feature_state.ts).
+ * (core/cluster/features/feature_state.ts).
  */
-import { completeUploadedState } from "../cluster/backup_state.ts";
+import { completeUploadedState } from "../cluster/backup/backup_state.ts";
 import {
   checkLevelIncrease,
   checkPin,
@@ -23,14 +23,14 @@ import {
   type LevelLimits,
   type LevelVersion,
   type Pin,
-} from "../cluster/feature_levels.ts";
+} from "../cluster/features/feature_levels.ts";
 import {
   createInitialLevelCommand,
   createLevelLabelCommand,
   createPinCommand,
   createRaiseLevelCommand,
-} from "../cluster/feature_state.ts";
-import { findNameFeature } from "../cluster/name_features.ts";
+} from "../cluster/features/feature_state.ts";
+import { findNameFeature } from "../cluster/topics/name_features.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
 import { createPartCommands, RESTORE } from "../cluster/restore_state.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -42,7 +42,7 @@ import type { RaftStatus } from "../raft/status.ts";
 import { notLeaderError, rejectedError } from "./errors.ts";
 import type { Proposals, ProposalsParts } from "./proposals/proposals.ts";
 import type { ChangeOutcome, ReplicaOptions } from "./types.ts";
-import type { FeatureLevelRaise } from "../cluster/level_raise.ts";
+import type { FeatureLevelRaise } from "../cluster/features/level_raise.ts";
 
 /** The dependencies of `FeatureGate`. */
 export interface FeatureGateParts

@@ -4,7 +4,7 @@
  */
 import { type ProglogError, unknownOutcomeError } from "../errors.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
-import { ReadBarriers } from "./loop/read_barriers.ts";
+import { ReadBarriers } from "./reads/read_barriers.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import { Proposals, type ProposalsParts } from "./proposals/proposals.ts";
 import type { ReplicaOptions } from "./types.ts";

@@ -15,8 +15,8 @@ import type { Cold } from "../cold_read.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId, type Offset } from "../ids.ts";
 import { DEFAULT_LOG } from "../names.ts";
-import type { CommittedReadRequest } from "../log/record_run.ts";
-import type { RecoveryReport } from "../log/recovery.ts";
+import type { CommittedReadRequest } from "../log/read/record_run.ts";
+import type { RecoveryReport } from "../log/recovery/recovery.ts";
 import type { Manifest } from "../pack/manifest.ts";
 import type { BlockedElection } from "../raft/blocked_election.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
@@ -32,12 +32,12 @@ import type { ArchiveManager } from "./archive/archive_manager.ts";
 import type { Ownership } from "./archive/ownership.ts";
 import { bootstrap, readCreationTimeMs } from "./bootstrap.ts";
 import { type Components, createComponents } from "./components.ts";
-import type { ExpiryClock } from "./expiry_clock.ts";
+import type { ExpiryClock } from "./retention/expiry_clock.ts";
 import type { FeatureGate } from "./feature_gate.ts";
-import { Fence, type FenceReason } from "./fence.ts";
+import { Fence, type FenceReason } from "./health/fence.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
-import type { ScannedBatch } from "./keys/unpacked_keys.ts";
+import type { ScannedBatch } from "./reads/keys/unpacked_keys.ts";
 import { NodeMemory } from "./node_memory.ts";
 import type {
   AcceptLossOptions,
@@ -45,10 +45,10 @@ import type {
   PackStatus,
 } from "./packs/types.ts";
 import { guardScheduler } from "../timing/guarded_scheduler.ts";
-import type { CommitListener } from "./commit_watchers.ts";
-import type { NewestRecords } from "./reader.ts";
+import type { CommitListener } from "./reads/commit_watchers.ts";
+import type { NewestRecords } from "./reads/reader.ts";
 import type { DiscardedSummary } from "./stored/discarded_entries.ts";
-import { ReplicaLog } from "./replica_log.ts";
+import { ReplicaLog } from "./reads/replica_log.ts";
 import type { RaftCall, ReplicaRaft } from "./loop/ready_worker.ts";
 import { closeFiles, recover, type Recovered } from "./stored/recover.ts";
 import { getReplicaStats, getReplicaStatus } from "./status.ts";
@@ -63,8 +63,8 @@ import type {
   TransferOutcome,
 } from "./types.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
-import type { BackupLeases } from "./backup_leases.ts";
-import type { RestoredLogs } from "./restored_logs.ts";
+import type { BackupLeases } from "./health/backup_leases.ts";
+import type { RestoredLogs } from "./retention/restored_logs.ts";
 
 /**
  * The local member of a Raft group. Methods without a log ID act on the default

@@ -1,11 +1,14 @@
 /** The types of a replica's dependencies, options and results. */
-import type { Feature, MemberSupport } from "../cluster/feature_levels.ts";
+import type {
+  Feature,
+  MemberSupport,
+} from "../cluster/features/feature_levels.ts";
 import type { SectionOptions } from "../cluster/sections.ts";
 import type { Clock, Disk, Random, Scheduler } from "../env.ts";
 import type { ProglogError } from "../errors.ts";
 import type { Term } from "../ids.ts";
 import type { LogWriterConfig } from "../log/log_writer.ts";
-import type { TornTail } from "../log/torn_tail.ts";
+import type { TornTail } from "../log/recovery/torn_tail.ts";
 import type { Attachment } from "../raft/codec.ts";
 import type { RaftConfig } from "../raft/config.ts";
 import type { NodeId } from "../raft/configuration.ts";

@@ -4,7 +4,7 @@
  * messages first, then the longest, then the newest. A new message replaces a
  * queued one with the same key.
  */
-import { binarySearch } from "../binary_search.ts";
+import { binarySearch } from "../collections/binary_search.ts";
 import { BROADCASTS_MAX } from "./swim_limits.ts";
 
 interface Broadcast {

@@ -1,7 +1,10 @@
 /** Connects the authenticator of an agent to its replica, its files and gossip. */
-import { FEATURES } from "../../core/cluster/feature_levels.ts";
-import { ACCESS_AGE_MAX_DEFAULT_MS, AccessAge } from "../service/access_age.ts";
-import { Authenticator } from "../service/authenticator.ts";
+import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
+import {
+  ACCESS_AGE_MAX_DEFAULT_MS,
+  AccessAge,
+} from "../service/access/access_age.ts";
+import { Authenticator } from "../service/access/authenticator.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";

@@ -24,10 +24,10 @@ import {
   type LeaderFinder,
   type LeaderLocation,
   LOCAL_LEADER,
-} from "../service/forward.ts";
+} from "../service/requests/forward.ts";
 import { RaftGroup } from "../service/raft_group.ts";
-import { TransactionExpiry } from "../service/transactions/expiry.ts";
-import type { Guard, GuardSource } from "../service/guard.ts";
+import { TransactionExpiry } from "../service/kafka/transactions/expiry.ts";
+import type { Guard, GuardSource } from "../service/access/guard.ts";
 import type {
   GroupStatus,
   Node,
@@ -42,7 +42,7 @@ import {
 import { startGroupExpiry } from "./consumer_group_expiry.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
-import type { Plan } from "../../core/cluster/plan.ts";
+import type { Plan } from "../../core/cluster/retention/plan.ts";
 import type { RemovalPlan } from "../../core/membership/removal.ts";
 import { describeMissingQuorum } from "../../core/cluster/voter_set.ts";
 import {
@@ -57,7 +57,7 @@ import {
   explainBlockedElection,
   forceElection,
 } from "./cluster/forced_election.ts";
-import type { Authenticator } from "../service/authenticator.ts";
+import type { Authenticator } from "../service/access/authenticator.ts";
 
 /**
  * The delay before a node shuts down after leaving, so that the operator

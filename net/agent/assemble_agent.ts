@@ -21,7 +21,7 @@ import type { Platform } from "./platform.ts";
 import { RateHistory } from "./rate_history.ts";
 import { Readiness } from "./readiness.ts";
 import { RpcPart } from "./rpc_part.ts";
-import { AclGuard } from "../service/guard.ts";
+import { AclGuard } from "../service/access/guard.ts";
 import type { Security } from "./security_part.ts";
 import { StallMonitor } from "./stall_monitor.ts";
 import { reportTables, type TableReport } from "./table_usage.ts";

@@ -9,8 +9,11 @@ import { SECOND_MS } from "../../core/timing/time.ts";
 import { Admin } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
 import { getCodec } from "../gateway/grpc/codecs.ts";
-import { type AuditedChange, type AuditLog } from "../service/dispatcher.ts";
-import { isAccessError } from "../service/guard.ts";
+import {
+  type AuditedChange,
+  type AuditLog,
+} from "../service/requests/dispatcher.ts";
+import { isAccessError } from "../service/access/guard.ts";
 import type { Call } from "../service/types.ts";
 import type { LogFields } from "../telemetry/logger.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";

@@ -1,7 +1,7 @@
 /** Periodically deletes the consumer groups that have been idle for too long. */
 import { isProglogError } from "../../core/errors.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
-import { expireGroups } from "../service/consumer_groups/deletions.ts";
+import { expireGroups } from "../service/kafka/consumer_groups/deletions.ts";
 import type { RaftGroup } from "../service/raft_group.ts";
 import type { Host } from "./host.ts";
 

@@ -14,7 +14,7 @@ import {
 import { TAG_NODE_ID } from "../../core/membership/node_view.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import type { Histogram } from "../../core/histogram.ts";
+import type { Histogram } from "../../core/collections/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { formatMiB } from "../../core/text/units.ts";

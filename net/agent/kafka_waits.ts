@@ -5,7 +5,7 @@
 import type { Transaction } from "../../core/cluster/transactions/types.ts";
 import type { Clock } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
-import { LinkedMap } from "../../core/linked_map.ts";
+import { LinkedMap } from "../../core/collections/linked_map.ts";
 import { escapeInvisible } from "../../core/names.ts";
 import { getWaitRemedy, type KafkaWait } from "../../core/text/kafka_waits.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";

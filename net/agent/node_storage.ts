@@ -8,7 +8,7 @@ import {
   type ArchiveStatus,
   getArchiveProblem,
 } from "../../core/archive/types.ts";
-import type { StorageState } from "../../core/cluster/storage_state.ts";
+import type { StorageState } from "../../core/cluster/storage/storage_state.ts";
 import type { Random } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";

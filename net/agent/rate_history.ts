@@ -3,8 +3,8 @@
  * from the replica's counters. The console draws its charts from them.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
-import type { Histogram } from "../../core/histogram.ts";
-import { estimateQuantile } from "../../core/quantile.ts";
+import type { Histogram } from "../../core/collections/histogram.ts";
+import { estimateQuantile } from "../../core/collections/quantile.ts";
 import type {
   LogMeasures,
   RateSample,

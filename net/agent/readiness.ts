@@ -14,12 +14,12 @@ import { isProglogError } from "../../core/errors.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
-import type { RecordGap } from "../../core/replica/missing_records.ts";
+import type { RecordGap } from "../../core/replica/health/missing_records.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
-import type { AccessAge } from "../service/access_age.ts";
+import type { AccessAge } from "../service/access/access_age.ts";
 
 /** Interval between runs of the checks. */
 const CHECK_INTERVAL_MS = 1_000;

@@ -32,7 +32,7 @@ import {
   AclGuard,
   createAllowAllGuard,
   type GuardSource,
-} from "../service/guard.ts";
+} from "../service/access/guard.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { X509Certificate } from "node:crypto";

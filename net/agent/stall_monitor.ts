@@ -5,7 +5,7 @@
  */
 import type { Scheduler } from "../../core/env.ts";
 import { timerSlackMs } from "../../core/timing/coalescing_scheduler.ts";
-import { Histogram } from "../../core/histogram.ts";
+import { Histogram } from "../../core/collections/histogram.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";

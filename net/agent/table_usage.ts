@@ -14,7 +14,7 @@ import { mapInSteps, type Steps } from "../../core/timing/steps.ts";
 import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Plain } from "../rpc/types.ts";
 import { findLimit } from "../service/limits/limit_rules.ts";
-import { countIdBytes } from "../service/transactions/id_limits.ts";
+import { countIdBytes } from "../service/kafka/transactions/id_limits.ts";
 import type { GroupPart } from "./group_part.ts";
 import { selectWorst } from "./metrics/worst_cases.ts";
 

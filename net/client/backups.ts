@@ -6,7 +6,7 @@
 import {
   type BackupBatch,
   batchEndOffset,
-} from "../../core/cluster/backup_codec.ts";
+} from "../../core/cluster/backup/backup_codec.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import {

@@ -40,7 +40,7 @@ import type { Locate } from "./routing.ts";
 import {
   describeLevelRaise,
   type FeatureLevelRaise,
-} from "../../core/cluster/level_raise.ts";
+} from "../../core/cluster/features/level_raise.ts";
 
 /** Client options with explicit addresses and certificates. */
 export interface ConnectOptions extends ClientOptions {

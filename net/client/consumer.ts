@@ -20,8 +20,8 @@ import {
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { offsetAfter } from "../../core/log/batch_offsets.ts";
-import { selectByKey } from "../../core/log/key_filter.ts";
+import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
+import { selectByKey } from "../../core/log/record/key_filter.ts";
 import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
   APPEND_TIMES,

@@ -7,8 +7,8 @@ import {
   text,
 } from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { normalizeHeader } from "../../core/log/record.ts";
-import { timeAndFlagProperties } from "../../core/log/record_walk.ts";
+import { normalizeHeader } from "../../core/log/record/record.ts";
+import { timeAndFlagProperties } from "../../core/log/record/record_walk.ts";
 import type { GetResponse } from "../rpc/gen/log/v1/log_pb.ts";
 import { CONSISTENCIES } from "../rpc/log_messages.ts";
 import type { Consistency, Withheld } from "../service/types.ts";

@@ -6,7 +6,7 @@
  */
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { LinkedMap } from "../../core/linked_map.ts";
+import { LinkedMap } from "../../core/collections/linked_map.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 
 /** Maximum number of logs that are tracked. The least recently read one is dropped. */

@@ -2,7 +2,7 @@
  * The `Job` that a worker hands to the application, and the worker's internal
  * state of that job.
  */
-import { timeAndFlagProperties } from "../../core/log/record_walk.ts";
+import { timeAndFlagProperties } from "../../core/log/record/record_walk.ts";
 import {
   type Checks,
   milliseconds,

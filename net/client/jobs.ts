@@ -15,11 +15,11 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { normalizeHeader } from "../../core/log/record.ts";
+import { normalizeHeader } from "../../core/log/record/record.ts";
 import {
   type DecodedRecord,
   timeAndFlagProperties,
-} from "../../core/log/record_walk.ts";
+} from "../../core/log/record/record_walk.ts";
 import {
   type JobInfo as WireJob,
   JobState as WireState,

@@ -5,7 +5,7 @@
 import {
   COMPACTION_DURATIONS,
   mapClientDurations,
-} from "../../core/cluster/setting_table.ts";
+} from "../../core/cluster/logs/setting_table.ts";
 import {
   type Check,
   type Checks,

@@ -148,7 +148,10 @@ export type {
 export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";
 export { Queues } from "./queues.ts";
-export type { OldestJob, QueueStats } from "../../core/cluster/queue_stats.ts";
+export type {
+  OldestJob,
+  QueueStats,
+} from "../../core/cluster/queues/queue_stats.ts";
 export type {
   JobName,
   QueueInfo,
@@ -192,8 +195,11 @@ export { Producer } from "./producer.ts";
 export type { ProducerIdentity } from "./producer.ts";
 export { decodeJson, decodeRecords, RecordBuilder } from "./records.ts";
 export type { BatchInput, EncodedRecords, LogRecord } from "./records.ts";
-export { offsetAfter, recordOffset } from "../../core/log/batch_offsets.ts";
-export type { BatchOffsets } from "../../core/log/batch_offsets.ts";
+export {
+  offsetAfter,
+  recordOffset,
+} from "../../core/log/record/batch_offsets.ts";
+export type { BatchOffsets } from "../../core/log/record/batch_offsets.ts";
 export type { RecordOptions } from "./record_options.ts";
 export type { Bytes, WholeNumber } from "../../core/text/arguments.ts";
 export type {
@@ -204,13 +210,13 @@ export type {
   RecordInput,
   RecordWithHeaderMap,
   TombstoneRecord,
-} from "../../core/log/record_input.ts";
-export type { FeatureLevelRaise } from "../../core/cluster/level_raise.ts";
+} from "../../core/log/record/record_input.ts";
+export type { FeatureLevelRaise } from "../../core/cluster/features/level_raise.ts";
 export type { Accepted } from "../../core/cluster/proposal.ts";
-export type { DecodedRecord } from "../../core/log/record_walk.ts";
+export type { DecodedRecord } from "../../core/log/record/record_walk.ts";
 export type { ErrorCode, ErrorDetails, Outcome } from "../../core/errors.ts";
 export { isProglogError, outcomeOf, ProglogError } from "../../core/errors.ts";
-export type { NewRecord, RecordHeader } from "../../core/log/record.ts";
+export type { NewRecord, RecordHeader } from "../../core/log/record/record.ts";
 export type {
   CertificateFiles,
   CertificateTexts,

@@ -14,7 +14,7 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
-import type { QueueStats } from "../../core/cluster/queue_stats.ts";
+import type { QueueStats } from "../../core/cluster/queues/queue_stats.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   JobResult_Outcome as Outcome,

@@ -8,17 +8,17 @@ import {
   optional,
 } from "../../core/text/arguments.ts";
 import type { Clock } from "../../core/env.ts";
-import { withNotBefore } from "../../core/log/job_headers.ts";
+import { withNotBefore } from "../../core/log/record/job_headers.ts";
 import {
   EMPTY_KEY_FLAG,
   type NewRecord,
   type RecordHeader,
-} from "../../core/log/record.ts";
+} from "../../core/log/record/record.ts";
 import {
   type HeaderFields,
   type HeaderMap,
   toHeaders,
-} from "../../core/log/record_input.ts";
+} from "../../core/log/record/record_input.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
 
 /** Options that apply to every record of a batch. */

@@ -13,20 +13,23 @@ import { varintLength, writeVarint } from "../../core/bytes/bytes.ts";
 import {
   checkNotBefore,
   type NotBeforeWarning,
-} from "../../core/log/job_headers.ts";
-import { countBelow, recordOffset } from "../../core/log/batch_offsets.ts";
-import { encodeRecords, type NewRecord } from "../../core/log/record.ts";
+} from "../../core/log/record/job_headers.ts";
+import {
+  countBelow,
+  recordOffset,
+} from "../../core/log/record/batch_offsets.ts";
+import { encodeRecords, type NewRecord } from "../../core/log/record/record.ts";
 import {
   type RecordInput,
   toNewRecord,
   toNewRecords,
-} from "../../core/log/record_input.ts";
+} from "../../core/log/record/record_input.ts";
 import {
   checkRecords,
   type DecodedRecord,
   decodeRecords as decode,
   skipRecords,
-} from "../../core/log/record_walk.ts";
+} from "../../core/log/record/record_walk.ts";
 import { warnOnce } from "../os/options.ts";
 import { WIRE_BYTES } from "../../core/bytes/wire_reader.ts";
 import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
@@ -35,7 +38,7 @@ import {
   formatIgnoredField,
   type IgnoredField,
   type RecordReadOptions,
-} from "../../core/log/record_forms.ts";
+} from "../../core/log/record/record_forms.ts";
 
 /**
  * The records of one atomic batch: a single record, an array of records, or the

@@ -18,7 +18,7 @@ import {
 import { readOptions } from "../os/options.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { sleep } from "../../core/timing/time.ts";
-import { offsetAfter } from "../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import {
   Consumers,

@@ -4,7 +4,7 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
-import { decodeRecords } from "../../core/log/record_walk.ts";
+import { decodeRecords } from "../../core/log/record/record_walk.ts";
 import {
   callback,
   type Checks,

@@ -10,7 +10,7 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
-import { RecordCursor } from "../../core/log/record_walk.ts";
+import { RecordCursor } from "../../core/log/record/record_walk.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TOPIC_PRODUCE_CODEC } from "../rpc/topic_messages.ts";

@@ -12,7 +12,7 @@ import { watchLevelRaise } from "../rpc/level_raise.ts";
 import {
   type FeatureLevelRaise,
   findDeclinedRaise,
-} from "../../core/cluster/level_raise.ts";
+} from "../../core/cluster/features/level_raise.ts";
 
 /** Maximum time before a call fails over to the leader, however long its timeout. */
 const FAILOVER_DELAY_MAX_MS = 60_000;

@@ -4,20 +4,23 @@
  * examples/embedded_log.ts for a complete program.
  * @module
  */
-import { encodeRecords as encodeNewRecords } from "../../core/log/record.ts";
-import { type RecordInput, toNewRecords } from "../../core/log/record_input.ts";
+import { encodeRecords as encodeNewRecords } from "../../core/log/record/record.ts";
+import {
+  type RecordInput,
+  toNewRecords,
+} from "../../core/log/record/record_input.ts";
 import { createDisk as createOsDisk, type OsDisk } from "../os/disk.ts";
 
 export { DEFAULT_LOG_ID, logIndex, offset, term } from "../../core/ids.ts";
 export { Log } from "../../core/log/log.ts";
-export { decodeRecords } from "../../core/log/record_walk.ts";
+export { decodeRecords } from "../../core/log/record/record_walk.ts";
 export type {
   HeaderFields,
   HeaderMap,
   RecordFields,
   RecordInput,
   RecordWithHeaderMap,
-} from "../../core/log/record_input.ts";
+} from "../../core/log/record/record_input.ts";
 export { isProglogError, ProglogError } from "../../core/errors.ts";
 export { createRandom } from "../os/random.ts";
 

@@ -3,7 +3,7 @@
  * decoder if they are not varints, because it does not check wire types. In earlier
  * versions, those were unknown fields that producers could store with any wire type.
  */
-import { HEADER_TAG } from "../../core/log/record.ts";
+import { HEADER_TAG } from "../../core/log/record/record.ts";
 import {
   readVarint,
   skipField,

@@ -3,7 +3,7 @@ import { FEATURE_LEVEL_RAISE } from "../../core/call_headers.ts";
 import {
   decodeLevelRaise,
   type FeatureLevelRaise,
-} from "../../core/cluster/level_raise.ts";
+} from "../../core/cluster/features/level_raise.ts";
 import type { Metadata } from "../protocol/grpc/metadata.ts";
 import { StatusError } from "../protocol/grpc/status.ts";
 

@@ -36,7 +36,7 @@ export interface Relayed {
 export interface ProduceRequest {
   /** The name of the log. Empty means the default log. */
   readonly log: string;
-  /** The records in their stored encoding (core/log/record.ts). */
+  /** The records in their stored encoding (core/log/record/record.ts). */
   readonly records: Uint8Array;
   /** The ID of an idempotent producer, or 0. */
   readonly producerId: bigint;
@@ -134,7 +134,7 @@ export interface PartitionOffset {
 /** A request to append to a topic. See ProduceToTopicRequest in topic_records.proto. */
 export interface TopicProduceRequest {
   readonly topic: string;
-  /** The records in their stored encoding (core/log/record.ts), not yet validated. */
+  /** The records in their stored encoding (core/log/record/record.ts), not yet validated. */
   readonly records: Uint8Array;
   readonly partition: number | undefined;
   /** The ID of the producer, or 0 if the request is not idempotent. */
@@ -172,7 +172,7 @@ export interface TopicFetchRequest {
   readonly expectId: number | undefined;
 }
 
-/** A record of a topic in its stored encoding (core/log/record.ts). */
+/** A record of a topic in its stored encoding (core/log/record/record.ts). */
 export interface EncodedTopicRecord extends PartitionOffset {
   readonly appendTimeMs: number;
   readonly encoded: Uint8Array;
@@ -218,7 +218,7 @@ export interface TransactAppend {
   readonly expectNextOffset?: number | undefined;
   /** The ID that the log must have, or 0. */
   readonly expectLogId: number;
-  /** The records in their stored encoding (core/log/record.ts), not yet validated. */
+  /** The records in their stored encoding (core/log/record/record.ts), not yet validated. */
   readonly records: Uint8Array;
 }
 

@@ -3,7 +3,7 @@
  * group, and the operations on the cluster. net/agent/agent_node.ts implements
  * it.
  */
-import type { Plan } from "../../core/cluster/plan.ts";
+import type { Plan } from "../../core/cluster/retention/plan.ts";
 import type { RemovalPlan } from "../../core/membership/removal.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
 import type { ProglogError } from "../../core/errors.ts";
@@ -13,9 +13,9 @@ import type {
   KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
 import type { RaftGroup } from "./raft_group.ts";
-import type { Guard } from "./guard.ts";
+import type { Guard } from "./access/guard.ts";
 
-export { ANY_LOG } from "./guard.ts";
+export { ANY_LOG } from "./access/guard.ts";
 
 /** One node of a cluster. */
 export interface Node {

@@ -2,7 +2,7 @@
  * Converts the plan of a change, which describes its effects, to the API's
  * message.
  */
-import { canBeForced, type Plan } from "../../core/cluster/plan.ts";
+import { canBeForced, type Plan } from "../../core/cluster/retention/plan.ts";
 import type { VoterSet } from "../../core/cluster/voter_set.ts";
 import type * as api from "../rpc/gen/proglog/v1/plan_pb.ts";
 import type { Fields } from "../rpc/types.ts";

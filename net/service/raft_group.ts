@@ -1,6 +1,6 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
-import { FEATURES } from "../../core/cluster/feature_levels.ts";
-import { ProducerIdIssuer } from "../../core/cluster/producer_ids.ts";
+import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
+import { ProducerIdIssuer } from "../../core/cluster/producers/producer_ids.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
 import {
@@ -12,26 +12,26 @@ import {
 } from "../../core/limits.ts";
 import { NodeBudget } from "../../core/node_budget.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
-import { AccessWatcher } from "./access_watcher.ts";
-import type { Authenticator } from "./authenticator.ts";
-import { Coordinator } from "./consumer_groups/coordinator.ts";
-import { generationStore } from "./consumer_groups/group_store.ts";
-import { PatternMatches } from "./consumer_groups/pattern_matches.ts";
+import { AccessWatcher } from "./access/access_watcher.ts";
+import type { Authenticator } from "./access/authenticator.ts";
+import { Coordinator } from "./kafka/consumer_groups/coordinator.ts";
+import { generationStore } from "./kafka/consumer_groups/group_store.ts";
+import { PatternMatches } from "./kafka/consumer_groups/pattern_matches.ts";
 import { isLogExpired } from "./logs/live_logs.ts";
-import { OffsetWriter } from "./consumer_groups/offset_writer.ts";
-import { ConsumerState } from "./consumers/consumer_state.ts";
-import { Forwarder, type LeaderFinder } from "./forward.ts";
-import { AclGuard, type Guard, type GuardSource } from "./guard.ts";
-import type { LeaderTransport } from "./leader_transport.ts";
+import { OffsetWriter } from "./kafka/consumer_groups/offset_writer.ts";
+import { ConsumerState } from "./consumer_state.ts";
+import { Forwarder, type LeaderFinder } from "./requests/forward.ts";
+import { AclGuard, type Guard, type GuardSource } from "./access/guard.ts";
+import type { LeaderTransport } from "./requests/leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
 import { CatchUpPacer } from "./records/catch_up_pacer.ts";
 import { ProducePauses } from "./records/produce_pauses.ts";
 import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { LeaderTerm } from "./leader_term.ts";
-import { TopicGuard } from "./topic_guard.ts";
-import { TransactionCoordinator } from "./transactions/coordinator.ts";
-import type { FencedGroup } from "./transactions/recovery_fence.ts";
+import { TopicGuard } from "./access/topic_guard.ts";
+import { TransactionCoordinator } from "./kafka/transactions/coordinator.ts";
+import type { FencedGroup } from "./kafka/transactions/recovery_fence.ts";
 import type { LetterErrorListener } from "./queues/dead_letter_writer.ts";
 
 /** The dependencies and settings of a `RaftGroup`. */

@@ -7,34 +7,34 @@ import type { AccessView } from "../../core/cluster/access/types.ts";
 import type { AtomicWrites } from "../../core/cluster/atomic_writes/atomic_writes.ts";
 import type { IdempotencyKeys } from "../../core/cluster/atomic_writes/idempotency_keys.ts";
 import type { AtomicWriter } from "../../core/replica/proposals/atomic_writer.ts";
-import type { ConsumerGroups } from "../../core/cluster/consumer_groups.ts";
-import type { Cursors } from "../../core/cluster/cursors.ts";
+import type { ConsumerGroups } from "../../core/cluster/groups/consumer_groups.ts";
+import type { Cursors } from "../../core/cluster/cursors/cursors.ts";
 import type { FeatureGate } from "../../core/replica/feature_gate.ts";
-import type { FeatureState } from "../../core/cluster/feature_state.ts";
-import type { GuardedClock } from "../../core/cluster/log_lifetime.ts";
-import type { Logs } from "../../core/cluster/logs.ts";
-import type { ProducerTable } from "../../core/cluster/producer_table.ts";
+import type { FeatureState } from "../../core/cluster/features/feature_state.ts";
+import type { GuardedClock } from "../../core/cluster/logs/log_lifetime.ts";
+import type { Logs } from "../../core/cluster/logs/logs.ts";
+import type { ProducerTable } from "../../core/cluster/producers/producer_table.ts";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
-import type { Queues } from "../../core/cluster/queues.ts";
+import type { Queues } from "../../core/cluster/queues/queues.ts";
 import type {
   Command,
   CommandResult,
 } from "../../core/cluster/replicated_state.ts";
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
 import type { StreamBases } from "../../core/cluster/streams/stream_bases.ts";
-import type { Topics } from "../../core/cluster/topics.ts";
+import type { Topics } from "../../core/cluster/topics/topics.ts";
 import type { Transactions } from "../../core/cluster/transactions/transactions.ts";
 import type { Range } from "../../core/cluster/transactions/types.ts";
 import { type Cold, isCold, type ReadAdmission } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
-import type { CommittedReadRequest } from "../../core/log/record_run.ts";
-import type { CommitListener } from "../../core/replica/commit_watchers.ts";
+import type { CommittedReadRequest } from "../../core/log/read/record_run.ts";
+import type { CommitListener } from "../../core/replica/reads/commit_watchers.ts";
 import type { StateCapture } from "../../core/replica/stored/state_capture.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
 import type { Origin, TableGate } from "./limits/table_gate.ts";
-import type { BackupLeases } from "../../core/replica/backup_leases.ts";
-import type { RestoredLogs } from "../../core/replica/restored_logs.ts";
+import type { BackupLeases } from "../../core/replica/health/backup_leases.ts";
+import type { RestoredLogs } from "../../core/replica/retention/restored_logs.ts";
 
 /** One log on the local replica. */
 export interface ServedLog {

@@ -10,7 +10,7 @@ import type { Steps } from "../../core/timing/steps.ts";
 import {
   type AccessOperations,
   accessOperations,
-} from "./access/access_operations.ts";
+} from "./access_admin/access_operations.ts";
 import {
   type AdminOperations,
   adminOperations,
@@ -39,34 +39,34 @@ import {
 import {
   type MembershipOperations,
   membershipOperations,
-} from "./consumer_groups/membership_operations.ts";
+} from "./kafka/consumer_groups/membership_operations.ts";
 import {
   type GroupAdminOperations,
   groupAdminOperations,
-} from "./consumer_groups/group_admin_operations.ts";
+} from "./groups/group_admin_operations.ts";
 import {
   type ConsumerGroupOperations,
   consumerGroupOperations,
-} from "./consumer_groups/group_operations.ts";
+} from "./kafka/consumer_groups/group_operations.ts";
 import {
   type CursorOperations,
   cursorOperations,
-} from "./consumers/cursor_operations.ts";
+} from "./cursors/cursor_operations.ts";
 import {
   Dispatcher,
   type DispatcherOptions,
   type MalformedRequest,
-} from "./dispatcher.ts";
-import type { Authenticator } from "./authenticator.ts";
-import { type ClientRequest, Gate, type GateOptions } from "./gate.ts";
-import { ANY_LOG } from "./guard.ts";
-import { denialError } from "./rules/denial_errors.ts";
+} from "./requests/dispatcher.ts";
+import type { Authenticator } from "./access/authenticator.ts";
+import { type ClientRequest, Gate, type GateOptions } from "./requests/gate.ts";
+import { ANY_LOG } from "./access/guard.ts";
+import { denialError } from "./access/rules/denial_errors.ts";
 import type { LiveReaders } from "./limits/live_readers.ts";
 import { type LogOperations, logOperations } from "./logs/log_operations.ts";
 import {
   type PartitionOperations,
   partitionOperations,
-} from "./partitions/partition_operations.ts";
+} from "./kafka/partitions/partition_operations.ts";
 import {
   type QueueOperations,
   queueOperations,
@@ -90,13 +90,13 @@ import {
 import {
   type TransactionOperations,
   transactionOperations,
-} from "./transactions/transaction_operations.ts";
+} from "./kafka/transactions/transaction_operations.ts";
 import {
   type TransactionAdminOperations,
   transactionAdminOperations,
-} from "./transactions/admin_operations.ts";
+} from "./kafka/transactions/admin_operations.ts";
 import type { Call, Caller, IncomingCall } from "./types.ts";
-import { permits, type Question } from "./rules/explain.ts";
+import { permits, type Question } from "./access_admin/explain.ts";
 
 /**
  * Observes the start and end of every call, for tracing, metrics and logging.

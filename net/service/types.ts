@@ -5,11 +5,14 @@
 import type { Validity } from "../../certs/subject.ts";
 import type { ReadAdmission } from "../../core/cold_read.ts";
 import type { BufferPool } from "../../core/bytes/buffer_pool.ts";
-import type { AppendTimeChange, KeptBatch } from "../../core/log/record_run.ts";
-import type { DecodedRecord } from "../../core/log/record_walk.ts";
+import type {
+  AppendTimeChange,
+  KeptBatch,
+} from "../../core/log/read/record_run.ts";
+import type { DecodedRecord } from "../../core/log/record/record_walk.ts";
 import type { Trace } from "../../core/trace.ts";
 import type { Consistency, Selection } from "../rpc/types.ts";
-import type { Credential } from "./credentials.ts";
+import type { Credential } from "./access/credentials.ts";
 
 export type {
   AppendTimes,

@@ -3,7 +3,7 @@
  * OpenMetrics 1.0. There is no registry: subsystems keep their own counters,
  * and each metric reads them at scrape time.
  */
-import type { Histogram } from "../../core/histogram.ts";
+import type { Histogram } from "../../core/collections/histogram.ts";
 import { mapInSteps, type Steps } from "../../core/timing/steps.ts";
 import type { TimeSlicer } from "../../core/timing/time_slicer.ts";
 

@@ -99,6 +99,7 @@ const GROUPING_FOLDERS: readonly string[] = ["net/gateway", "net/protocol"];
 /** Folders of utilities. They are no parts: every file of their layer may import them. */
 const UTILITY_FOLDERS: readonly string[] = [
   "core/bytes",
+  "core/collections",
   "core/disk",
   "core/text",
   "core/timing",

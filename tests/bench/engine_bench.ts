@@ -12,8 +12,8 @@ import * as os from "node:os";
 import process from "node:process";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../core/ids.ts";
 import { Log } from "../../core/log/log.ts";
-import { encodeRecords } from "../../core/log/record.ts";
-import { checkRecords } from "../../core/log/record_walk.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
+import { checkRecords } from "../../core/log/record/record_walk.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
 

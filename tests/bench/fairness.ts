@@ -4,7 +4,7 @@
  * compares the p99 latency of logs written at 10 records/s with and without one
  * log written at full speed.
  */
-import { encodeRecords } from "../../core/log/record.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import type { LogId } from "../../core/ids.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { readTotals, verifyGrowth } from "./verify.ts";

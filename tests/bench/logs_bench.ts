@@ -16,8 +16,8 @@ import assert from "node:assert/strict";
 import * as os from "node:os";
 import process from "node:process";
 import { ByteReader } from "../../core/bytes/byte_codec.ts";
-import { encodeLogCommand } from "../../core/cluster/log_commands.ts";
-import { LOGS } from "../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../core/cluster/logs/logs.ts";
 import {
   DEFAULT_LOG_ID,
   type LogId,
@@ -26,7 +26,7 @@ import {
   term,
 } from "../../core/ids.ts";
 import { Log } from "../../core/log/log.ts";
-import { encodeRecords } from "../../core/log/record.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
@@ -34,10 +34,10 @@ import { Replica } from "../../core/replica/replica.ts";
 import { benchAgents } from "./agent_logs.ts";
 import { benchFairness } from "./fairness.ts";
 import { readTotals, verifyGrowth } from "./verify.ts";
-import { encodeCursorCommand } from "../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../core/cluster/cursors.ts";
+import { encodeCursorCommand } from "../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../core/cluster/cursors/cursors.ts";
 import { toGroupReplica } from "../../net/agent/group_part.ts";
-import { CommitQueue } from "../../net/service/consumers/commit_queue.ts";
+import { CommitQueue } from "../../net/service/cursors/commit_queue.ts";
 
 const CURSOR_COUNT = 1_000;
 const COMMIT_RATES = [

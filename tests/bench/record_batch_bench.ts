@@ -5,8 +5,8 @@
  * Usage: `deno task bench record-batch`
  */
 import { cpus } from "node:os";
-import { encodeRecords } from "../../core/log/record.ts";
-import { checkRecords } from "../../core/log/record_walk.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
+import { checkRecords } from "../../core/log/record/record_walk.ts";
 import { crc32c } from "../../net/protocol/kafka/records/crc32c.ts";
 import { decodeBatches } from "../../net/protocol/kafka/records/decode_batch.ts";
 import { encodeBatch } from "../../net/protocol/kafka/records/encode_batch.ts";

@@ -3,7 +3,7 @@
  * them to a server without running a client.
  */
 import { concatBytes } from "../../core/bytes/bytes.ts";
-import { encodeRecords } from "../../core/log/record.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import { frameMessage } from "../../net/protocol/grpc/framing.ts";
 import {
   createClientConnection,

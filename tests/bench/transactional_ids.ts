@@ -3,7 +3,7 @@
  * and a checkpoint every 10 seconds. With `--random`, UUIDs fill the table to its limit.
  */
 import assert from "node:assert/strict";
-import { issueProducerIdAt } from "../../core/cluster/producer_ids.ts";
+import { issueProducerIdAt } from "../../core/cluster/producers/producer_ids.ts";
 import { COMPACT_ID_BYTES_MAX } from "../../core/limits.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import { StateMachine } from "../core/cluster/transactions/state_machine.ts";

@@ -4,7 +4,7 @@
  * first violation is recorded and ends the campaign.
  */
 import { isProglogError, outcomeOf } from "../../core/errors.ts";
-import { RecordCursor } from "../../core/log/record_walk.ts";
+import { RecordCursor } from "../../core/log/record/record_walk.ts";
 import { createClient } from "../../net/client/connect.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
 import {

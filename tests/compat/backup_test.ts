@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { SUPPORTED_LEVEL } from "../../core/cluster/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { proglog } from "../cli/support/proglog.ts";
 import { until, Workspace } from "../e2e/support/process.ts";

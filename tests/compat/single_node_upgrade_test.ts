@@ -3,7 +3,7 @@
  * its pin allows, is rolled back, and is upgraded for good.
  */
 import assert from "node:assert/strict";
-import { SUPPORTED_LEVEL } from "../../core/cluster/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { Workspace } from "../e2e/support/process.ts";

@@ -4,7 +4,7 @@
  * the CLI and client of each version run against agents of the other.
  */
 import assert from "node:assert/strict";
-import { SUPPORTED_LEVEL } from "../../core/cluster/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 import * as current from "../../net/client/mod.ts";
 import { VERSION } from "../../net/version.ts";
 import { RELEASES } from "../../scripts/check/released.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { encodeRecords } from "../../core/log/record.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import { readCertificateFiles } from "../../net/auth/certificate_files.ts";
 import { createClient } from "../../net/client/connect.ts";
 import { dialGrpc } from "../../net/protocol/grpc/dial.ts";

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
-import { encodeRecords } from "../../core/log/record.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import {
   decodeProduceResponse,

@@ -9,7 +9,7 @@
  * 0.5.0 cover their two formats.
  */
 import assert from "node:assert/strict";
-import { SUPPORTED_LEVEL } from "../../core/cluster/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 import { createTarball } from "../../scripts/release/tarball.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles } from "../e2e/support/storage.ts";

@@ -3,18 +3,18 @@
  * of use would. It applies commands directly, so it needs no Raft and no disk.
  */
 import assert from "node:assert/strict";
-import { encodeGroupCommand } from "../../core/cluster/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../core/cluster/consumer_groups.ts";
+import { encodeGroupCommand } from "../../core/cluster/groups/consumer_group_codec.ts";
+import { CONSUMER_GROUPS } from "../../core/cluster/groups/consumer_groups.ts";
 import {
   getLevelVersion,
   SUPPORTED_LEVEL,
-} from "../../core/cluster/feature_levels.ts";
-import { createRaiseLevelCommand } from "../../core/cluster/feature_state.ts";
-import { encodeQueueCommand } from "../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../core/cluster/queues.ts";
+} from "../../core/cluster/features/feature_levels.ts";
+import { createRaiseLevelCommand } from "../../core/cluster/features/feature_state.ts";
+import { encodeQueueCommand } from "../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../core/cluster/queues/queues.ts";
 import type { Command } from "../../core/cluster/replicated_state.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import { encodeTopicCommand } from "../../core/cluster/topic_commands.ts";
+import { encodeTopicCommand } from "../../core/cluster/topics/topic_commands.ts";
 import {
   decodeTransactionResult,
   encodeTransactionCommand,

@@ -4,7 +4,7 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import { BackupLeases } from "../../core/replica/backup_leases.ts";
+import { BackupLeases } from "../../core/replica/health/backup_leases.ts";
 import { KeyWatches } from "../../core/replica/proposals/key_watches.ts";
 import type { GroupReplica } from "../../net/service/replica.ts";
 import type { Node } from "../../net/service/node.ts";

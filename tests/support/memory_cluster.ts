@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { Histogram } from "../../core/histogram.ts";
+import { Histogram } from "../../core/collections/histogram.ts";
 import { type Offset, offset } from "../../core/ids.ts";
-import { recordEnd } from "../../core/log/record_walk.ts";
+import { recordEnd } from "../../core/log/record/record_walk.ts";
 import type { GrpcClient } from "../../net/protocol/grpc/grpc_client.ts";
 import type {
   MethodHandler,
@@ -17,10 +17,10 @@ import type {
 } from "../../net/protocol/grpc/types.ts";
 import type { RecordBatch } from "../../net/service/types.ts";
 import type { ServedLog } from "../../net/service/replica.ts";
-import type { CommittedReadRequest } from "../../core/log/record_run.ts";
+import type { CommittedReadRequest } from "../../core/log/read/record_run.ts";
 import type { Node } from "../../net/service/node.ts";
 import { tryToStatusError } from "../../net/rpc/error_status.ts";
-import { Waiters } from "../../core/replica/reader.ts";
+import { Waiters } from "../../core/replica/reads/reader.ts";
 import { type ClusterCalls, fakeCluster } from "./fake_cluster.ts";
 import { makeGrpcPair } from "./grpc_pair.ts";
 import { InstantTime } from "./instant_time.ts";
@@ -29,7 +29,7 @@ import { apiMethods } from "../../net/gateway/grpc/methods.ts";
 import {
   type LeaderLocation,
   LOCAL_LEADER,
-} from "../../net/service/forward.ts";
+} from "../../net/service/requests/forward.ts";
 import type { RaftGroup } from "../../net/service/raft_group.ts";
 import type { Service } from "../../net/service/service.ts";
 import { createTestNode, createTestService } from "./test_service.ts";

@@ -2,7 +2,7 @@
  * Reads everything that a client can observe about the records of a log, so
  * that tests can compare two logs.
  */
-import { recordEnd } from "../../core/log/record_walk.ts";
+import { recordEnd } from "../../core/log/record/record_walk.ts";
 import type { ConsumeRange, ProglogClient } from "../../net/client/mod.ts";
 
 /** The offset, append time and hex-encoded bytes of a record. */

@@ -3,12 +3,12 @@ import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { Metadata } from "../../net/protocol/grpc/metadata.ts";
 import { GrpcTransport } from "../../net/gateway/grpc/grpc_transport.ts";
-import { LOCAL_LEADER } from "../../net/service/forward.ts";
+import { LOCAL_LEADER } from "../../net/service/requests/forward.ts";
 import {
   RaftGroup,
   type RaftGroupOptions,
 } from "../../net/service/raft_group.ts";
-import { createAllowAllGuard } from "../../net/service/guard.ts";
+import { createAllowAllGuard } from "../../net/service/access/guard.ts";
 import { LiveReaders } from "../../net/service/limits/live_readers.ts";
 import { OpenStreams } from "../../net/service/limits/open_streams.ts";
 import { SubjectLimits } from "../../net/service/limits/subject_limits.ts";

@@ -6,7 +6,7 @@ import {
   type TransactionCommand,
 } from "../../core/cluster/transactions/commands.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../core/ids.ts";
-import { encodeRecords } from "../../core/log/record.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 
 const utf8 = new TextEncoder();

@@ -19,7 +19,7 @@ import {
   RECORD_BYTES_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
 } from "../../../core/limits.ts";
-import { SUPPORTED_LEVEL } from "../../../core/cluster/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import {
   BUDGET_BYTES_MIN,

@@ -1,6 +1,6 @@
 /**
  * Writes and reads a backup file as a sequence of compressed, checksummed
- * blocks. The format is defined in core/cluster/backup_codec.ts.
+ * blocks. The format is defined in core/cluster/backup/backup_codec.ts.
  */
 import { ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import {
@@ -13,7 +13,7 @@ import {
   encodeBlock,
   isBlockIntact,
   writeBatch,
-} from "../../../core/cluster/backup_codec.ts";
+} from "../../../core/cluster/backup/backup_codec.ts";
 import type { DiskFile } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {

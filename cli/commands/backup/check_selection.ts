@@ -2,17 +2,17 @@
  * Checks the logs of `restore --log` against the target cluster before anything is
  * written: its feature level, its limits on records and labels, and its tables.
  */
-import { STREAM_TYPE_LABEL } from "../../../core/cluster/compaction_rules.ts";
-import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
+import { STREAM_TYPE_LABEL } from "../../../core/cluster/topics/compaction_rules.ts";
+import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   type Feature,
   FEATURES,
-} from "../../../core/cluster/feature_levels.ts";
-import { isExpired } from "../../../core/cluster/log_lifetime.ts";
-import { findFeature } from "../../../core/cluster/name_features.ts";
-import { PAUSE_LABEL } from "../../../core/cluster/retention_pause.ts";
+} from "../../../core/cluster/features/feature_levels.ts";
+import { isExpired } from "../../../core/cluster/logs/log_lifetime.ts";
+import { findFeature } from "../../../core/cluster/topics/name_features.ts";
+import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
 import { fitsTable } from "../../../core/cluster/tables.ts";
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";

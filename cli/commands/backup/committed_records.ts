@@ -7,11 +7,11 @@ import {
   type BackupBatch,
   type BackupHead,
   batchEndOffset,
-} from "../../../core/cluster/backup_codec.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
+} from "../../../core/cluster/backup/backup_codec.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { Transactions } from "../../../core/cluster/transactions/transactions.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 
 /**
  * Yields the batches of a backup without their aborted records, and then the

@@ -12,14 +12,14 @@ import {
   decodeBatches,
   decodeEnd,
   decodeHead,
-} from "../../../core/cluster/backup_codec.ts";
-import { decodeBackupState } from "../../../core/cluster/backup_state.ts";
-import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
+} from "../../../core/cluster/backup/backup_codec.ts";
+import { decodeBackupState } from "../../../core/cluster/backup/backup_state.ts";
+import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { checkRecords } from "../../../core/log/record_walk.ts";
+import { checkRecords } from "../../../core/log/record/record_walk.ts";
 import {
   type BackupDisk,
   type Block,

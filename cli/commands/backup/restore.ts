@@ -13,7 +13,7 @@ import {
 import {
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
-} from "../../../core/cluster/retention_pause.ts";
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";

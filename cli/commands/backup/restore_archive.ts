@@ -11,7 +11,7 @@ import {
 import type { RestoreTarget } from "../../../core/archive/restore_plan.ts";
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { Surveyor } from "../../../core/archive/survey.ts";
-import { getClusterPause } from "../../../core/cluster/retention_pause.ts";
+import { getClusterPause } from "../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   type ArchiveRestoreOptions,

@@ -7,17 +7,17 @@ import {
   type BackupBatch,
   batchEndOffset,
   batchRecordCount,
-} from "../../../core/cluster/backup_codec.ts";
+} from "../../../core/cluster/backup/backup_codec.ts";
 import {
   checkLevelIncrease,
   type Feature,
   SUPPORTED_LEVEL,
-} from "../../../core/cluster/feature_levels.ts";
+} from "../../../core/cluster/features/feature_levels.ts";
 import type { RestoreState } from "../../../core/cluster/restore_state.ts";
 import {
   PAUSE_ALL_LABEL,
   UNCHECKED,
-} from "../../../core/cluster/retention_pause.ts";
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";

@@ -8,23 +8,23 @@ import {
   type BackupBatch,
   batchEndOffset,
   batchRecordCount,
-} from "../../../core/cluster/backup_codec.ts";
-import { STREAM_TYPE_LABEL } from "../../../core/cluster/compaction_rules.ts";
-import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
+} from "../../../core/cluster/backup/backup_codec.ts";
+import { STREAM_TYPE_LABEL } from "../../../core/cluster/topics/compaction_rules.ts";
+import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   inheritLabels,
   inheritLimits,
-} from "../../../core/cluster/setting_rules.ts";
+} from "../../../core/cluster/logs/setting_rules.ts";
 import {
   CONFIRMED,
   PAUSE_LABEL,
   UNCHECKED,
-} from "../../../core/cluster/retention_pause.ts";
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
+} from "../../../core/cluster/logs/retention_pause.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { ConsumeBatch, ProglogClient } from "../../../net/client/mod.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";

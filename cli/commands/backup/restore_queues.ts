@@ -1,5 +1,5 @@
 /** Recreates the work queues of one restored log, with their settings and progress. */
-import type { QueueState } from "../../../core/cluster/queues.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";

@@ -1,13 +1,13 @@
 /** Reports what retention would delete at once from restored logs, and whether it is paused. */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   effectiveLimits,
   type RetentionLimits,
-} from "../../../core/cluster/retention.ts";
+} from "../../../core/cluster/retention/retention.ts";
 import {
   forecastRetention,
   type RetentionRisk,
-} from "../../../core/cluster/retention_forecast.ts";
+} from "../../../core/cluster/retention/retention_forecast.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatRecordCount } from "../../text/units.ts";

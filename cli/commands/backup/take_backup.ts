@@ -10,14 +10,14 @@ import {
   batchRecordCount,
   encodeEnd,
   encodeHead,
-} from "../../../core/cluster/backup_codec.ts";
-import { reduceToBackup } from "../../../core/cluster/backup_state.ts";
+} from "../../../core/cluster/backup/backup_codec.ts";
+import { reduceToBackup } from "../../../core/cluster/backup/backup_state.ts";
 import {
   isCompacted,
   mayHaveGaps,
-} from "../../../core/cluster/compaction_settings.ts";
-import { SUPPORTED_LEVEL } from "../../../core/cluster/feature_levels.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
+} from "../../../core/cluster/logs/compaction_settings.ts";
+import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { Disk } from "../../../core/env.ts";

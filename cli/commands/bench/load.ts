@@ -4,7 +4,7 @@
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { Latencies, type LatencySummary } from "./latencies.ts";

@@ -6,8 +6,14 @@
  */
 import { ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
-import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
-import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
+import {
+  encodeRecords,
+  type NewRecord,
+} from "../../../core/log/record/record.ts";
+import {
+  decodeRecord,
+  RecordCursor,
+} from "../../../core/log/record/record_walk.ts";
 import type { ConsumeBatch, EncodedRecords } from "../../../net/client/mod.ts";
 import { shiftStreamEnd } from "./stream_metadata.ts";
 
@@ -112,7 +118,7 @@ export function concatUnchanged(
 
 /**
  * Writes the current record with extra encoded fields appended to it.
- * Concatenated protobuf fields form one message (see core/log/record.ts).
+ * Concatenated protobuf fields form one message (see core/log/record/record.ts).
  */
 function writeRecord(
   writer: ByteWriter,

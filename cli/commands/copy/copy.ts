@@ -3,7 +3,7 @@
  * or another cluster. An interrupted copy resumes where it stopped. With --follow
  * it runs continuously as a mirror.
  */
-import { formatWithheld } from "../../../core/cluster/log_ends.ts";
+import { formatWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import {
   type AnyCommand,
   Command,

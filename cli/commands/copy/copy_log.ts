@@ -3,12 +3,12 @@
  * exactly once (see copy_target.ts). Reading overlaps with writing. A mirror is
  * a copy that keeps following its source.
  */
-import { STREAM_TYPE_LABEL } from "../../../core/cluster/compaction_rules.ts";
+import { STREAM_TYPE_LABEL } from "../../../core/cluster/topics/compaction_rules.ts";
 import {
   countWithheld,
   type LogEnds,
   toLogEnds,
-} from "../../../core/cluster/log_ends.ts";
+} from "../../../core/cluster/logs/log_ends.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isOutage } from "../../../core/outcomes.ts";

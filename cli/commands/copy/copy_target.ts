@@ -15,14 +15,14 @@ import {
   countWithheld,
   formatWithheld,
   toLogEnds,
-} from "../../../core/cluster/log_ends.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
+} from "../../../core/cluster/logs/log_ends.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import {
   isProglogError,
   outcomeOf,
   ProglogError,
 } from "../../../core/errors.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import type {
   ConsumeBatch,
   LogInfo,

@@ -8,8 +8,8 @@ import {
   countWithheld,
   type LogEnds,
   toLogEnds,
-} from "../../../core/cluster/log_ends.ts";
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
+} from "../../../core/cluster/logs/log_ends.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import { sleep } from "../../../core/timing/time.ts";

@@ -2,7 +2,7 @@
 import {
   inheritLabels,
   inheritLimits,
-} from "../../../core/cluster/setting_rules.ts";
+} from "../../../core/cluster/logs/setting_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";

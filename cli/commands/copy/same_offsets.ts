@@ -5,8 +5,11 @@
  */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
-import { countBelow, recordOffset } from "../../../core/log/batch_offsets.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+import {
+  countBelow,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import {
   type ConsumeBatch,
   decodeRecords,

@@ -20,8 +20,11 @@ import {
   type StateHeader,
 } from "../../../core/cluster/streams/state_headers.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { decodeRecord, skipRecords } from "../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import {
+  decodeRecord,
+  skipRecords,
+} from "../../../core/log/record/record_walk.ts";
 import type { ConsumeBatch } from "../../../net/client/mod.ts";
 import type { CopySide } from "./copy_side.ts";
 

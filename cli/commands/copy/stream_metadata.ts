@@ -3,9 +3,9 @@
  * is copied. The metadata contains offsets, and a record may have a different
  * offset in the target log.
  */
-import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { STATE_HEADER } from "../../../core/cluster/streams/state_headers.ts";
-import type { RecordHeader } from "../../../core/log/record.ts";
+import type { RecordHeader } from "../../../core/log/record/record.ts";
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -1,6 +1,6 @@
 /** The topic configuration that the new target of a copy inherits from its source. */
-import { isConfigInherited } from "../../../core/cluster/setting_rules.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
+import { isConfigInherited } from "../../../core/cluster/logs/setting_rules.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { type ErrorCode, isProglogError } from "../../../core/errors.ts";
 import type { LogChanges, LogInfo } from "../../../net/client/mod.ts";
 import type { CopySide, DescribedSide } from "./copy_side.ts";

@@ -1,9 +1,9 @@
 /** The compaction settings in `proglog logs`: their options and their output. */
-import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   COMPACTION_DURATIONS,
   type CompactionDuration,
-} from "../../../core/cluster/setting_table.ts";
+} from "../../../core/cluster/logs/setting_table.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import type { LogChanges, LogCompaction } from "../../../net/client/mod.ts";
 import { Command, Option, type OptionsOf } from "../../options/commander.ts";

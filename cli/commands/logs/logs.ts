@@ -1,7 +1,7 @@
 /**
  * `proglog logs`: lists, creates, describes, changes, renames and deletes logs.
  */
-import { validateLabels } from "../../../core/cluster/setting_rules.ts";
+import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import {
   addOptions,

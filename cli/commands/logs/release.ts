@@ -3,7 +3,7 @@ import {
   awaitsRelease,
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
-} from "../../../core/cluster/retention_pause.ts";
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import type { LogInfo, Logs, Mode, Plan } from "../../../net/client/mod.ts";

@@ -1,6 +1,6 @@
 /** Fetches the leader's warnings about the rules of access, for `health`. */
 import { isProglogError } from "../../../core/errors.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClusterSnapshot } from "./cluster_snapshot.ts";

@@ -4,7 +4,7 @@
  */
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
-import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
+import { describeUnsupportedLevel } from "../../../core/cluster/features/feature_levels.ts";
 import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";

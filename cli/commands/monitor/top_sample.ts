@@ -16,7 +16,7 @@ import {
 } from "./cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
-import { estimateQuantile } from "../../../core/quantile.ts";
+import { estimateQuantile } from "../../../core/collections/quantile.ts";
 
 /** The state of the cluster at one point in time. */
 export interface Sample {

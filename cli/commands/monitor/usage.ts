@@ -1,5 +1,5 @@
 /** `proglog usage`: shows how full the shared tables are, and who holds their entries. */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";

@@ -15,12 +15,15 @@ import {
   printNotice,
   writeJsonLines,
 } from "../../terminal/output.ts";
-import { type DumpLine, dumpLogFiles } from "../../../core/log/dump.ts";
+import {
+  type DumpLine,
+  dumpLogFiles,
+} from "../../../core/log/recovery/dump.ts";
 import {
   repairLogFiles,
   type RepairOptions,
-} from "../../../core/log/repair_files.ts";
-import { verifyLogFiles } from "../../../core/log/verify.ts";
+} from "../../../core/log/recovery/repair_files.ts";
+import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { formatTable } from "../../text/table.ts";
 import { createRandom } from "../../../net/os/random.ts";

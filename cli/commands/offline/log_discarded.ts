@@ -6,7 +6,7 @@ import { redactCommand } from "../../../core/cluster/access/redaction.ts";
 import { dirname, resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
 import { decodeEntryRecords } from "../../../core/log/compressed_batch.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import {
   type DiscardedFile,
   listDiscardedFiles,

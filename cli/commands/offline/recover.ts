@@ -35,9 +35,9 @@ import {
   formatRestoredAccess,
   reportAccess,
 } from "../../shared/access_report.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { canRequestFence } from "../../../core/cluster/transactions/fence_label.ts";
-import { describeLevelRaise } from "../../../core/cluster/level_raise.ts";
+import { describeLevelRaise } from "../../../core/cluster/features/level_raise.ts";
 
 /** Creates the `proglog recover` command. */
 export function recoverCommand(): AnyCommand {

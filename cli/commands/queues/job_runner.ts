@@ -6,7 +6,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { checkNotBefore } from "../../../core/log/job_headers.ts";
+import { checkNotBefore } from "../../../core/log/record/job_headers.ts";
 import { isOutage } from "../../../core/outcomes.ts";
 import type { Job } from "../../../net/client/mod.ts";
 import { createScheduler } from "../../../net/os/clock.ts";

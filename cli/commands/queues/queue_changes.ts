@@ -9,7 +9,7 @@ import {
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
-import { NO_EFFECT } from "../../../core/cluster/plan.ts";
+import { NO_EFFECT } from "../../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {

@@ -7,9 +7,9 @@ import {
   DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
   REQUEUE_CURSOR,
-} from "../../../core/cluster/dead_letter_log.ts";
+} from "../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
+import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
 import type {
   Producer,
   ProglogClient,

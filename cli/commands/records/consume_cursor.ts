@@ -5,7 +5,7 @@
  * the lease is released.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { recordOffset } from "../../../core/log/batch_offsets.ts";
+import { recordOffset } from "../../../core/log/record/batch_offsets.ts";
 import { isOutage } from "../../../core/outcomes.ts";
 import type {
   ProglogClient,

@@ -3,8 +3,8 @@
  * with the records on stdin. Exit code 0 marks them as processed.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import {
   describeExit,
   isStartFailure,

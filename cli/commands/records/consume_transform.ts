@@ -4,7 +4,7 @@
  */
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../../core/limits.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import type {
   LogRecord,
   TransactionAppend,

@@ -4,9 +4,12 @@
  */
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import {
+  decodeRecord,
+  RecordCursor,
+} from "../../../core/log/record/record_walk.ts";
 import { formatMiB } from "../../../core/text/units.ts";
 import { describeExit, type ShellResult } from "../../../net/os/shell.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";

@@ -4,7 +4,7 @@
  * caller discards the records with later append times.
  */
 import { isProglogError } from "../../../core/errors.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import type {
   ConsumeBatch,
   ConsumeRange,

@@ -6,8 +6,8 @@ import {
   outcomeOf,
   withOutcome,
 } from "../../../core/errors.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import {
   invalidArgumentError,
   wholeNumber,

@@ -10,7 +10,7 @@ import {
   withOutcome,
 } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import {
   type Accepted,
   type BatchInput,

@@ -5,8 +5,11 @@
  */
 import { Command, type OptionsOf } from "../../options/commander.ts";
 import { equalBytes } from "../../../core/bytes/bytes.ts";
-import { withNotBefore } from "../../../core/log/job_headers.ts";
-import type { NewRecord, RecordHeader } from "../../../core/log/record.ts";
+import { withNotBefore } from "../../../core/log/record/job_headers.ts";
+import type {
+  NewRecord,
+  RecordHeader,
+} from "../../../core/log/record/record.ts";
 import type { RecordBuilder } from "../../../net/client/mod.ts";
 import type { Line } from "./line_splitter.ts";
 import { repeatableOption, valueOption } from "../../options/options.ts";

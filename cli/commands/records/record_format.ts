@@ -2,7 +2,7 @@
  * Format strings for `consume --format`, such as '%o %t %k %v\n'. The field
  * letters match those of kcat where possible.
  */
-import type { RecordHeader } from "../../../core/log/record.ts";
+import type { RecordHeader } from "../../../core/log/record/record.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";

@@ -7,14 +7,14 @@ import { Buffer } from "node:buffer";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
-import { type NewRecord } from "../../../core/log/record.ts";
+import { type NewRecord } from "../../../core/log/record/record.ts";
 import {
   encodeLatin1,
   type Fields,
   formatIgnoredField,
   type IgnoredField,
-} from "../../../core/log/record_forms.ts";
-import { toNewRecord } from "../../../core/log/record_input.ts";
+} from "../../../core/log/record/record_forms.ts";
+import { toNewRecord } from "../../../core/log/record/record_input.ts";
 import { quoteName } from "../../../core/names.ts";
 import { findJsonMistake } from "../../text/json_mistakes.ts";
 import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";

@@ -3,7 +3,7 @@
  * format.
  */
 import { concatBytes, equalBytes } from "../../../core/bytes/bytes.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
 import { escapeJson, writeOut } from "../../terminal/output.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";

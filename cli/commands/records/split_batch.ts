@@ -1,6 +1,6 @@
 /** Splits a batch of encoded records without copying them. */
-import { sliceOffsets } from "../../../core/log/batch_offsets.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { sliceOffsets } from "../../../core/log/record/batch_offsets.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { PrintableBatch } from "./record_printer.ts";
 
 /**

@@ -5,7 +5,7 @@ import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
 import { previewLevelRaise } from "../../shared/connection.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 
 /** A range of times to which the archive can no longer restore after a change. */
 interface LostHistory {

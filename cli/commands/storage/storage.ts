@@ -1,5 +1,5 @@
 /** `proglog storage`: shows and manages packs, the archive and erasure. */
-import { parseStorageSettings } from "../../../core/cluster/storage_settings.ts";
+import { parseStorageSettings } from "../../../core/cluster/storage/storage_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseArchiveAddress } from "../../../net/store/address.ts";
 import type { AnyCommand } from "../../options/commander.ts";

@@ -1,5 +1,8 @@
 /** Formats topics as text and JSON. */
-import { countWithheld, toLogEnds } from "../../../core/cluster/log_ends.ts";
+import {
+  countWithheld,
+  toLogEnds,
+} from "../../../core/cluster/logs/log_ends.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type {
   PartitionInfo,

@@ -2,7 +2,7 @@
 import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
-} from "../../../core/cluster/setting_table.ts";
+} from "../../../core/cluster/logs/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";

@@ -1,5 +1,5 @@
 /** `proglog topics`: lists, creates, describes, changes, grows and deletes topics. */
-import { findIgnoredConfigs } from "../../../core/cluster/ignored_configs.ts";
+import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";

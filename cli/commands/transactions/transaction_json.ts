@@ -4,7 +4,7 @@
  * object as in `produce --json-input`. The client validates all other fields.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import { quoteName } from "../../../core/names.ts";
 import { describeType } from "../../../core/text/arguments.ts";
 import { normalizeLines, readUtf8 } from "../../../core/text/text_format.ts";

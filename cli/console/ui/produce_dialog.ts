@@ -1,6 +1,6 @@
 /** The dialog that appends a record to a log or a topic. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import { TOMBSTONE_FLAG } from "../../../core/log/record/record.ts";
 import { encodeBase64 } from "../../text/record_to_json.ts";
 import { call } from "./api.ts";
 import { errorMessage, formatCount } from "./format.ts";

@@ -3,7 +3,10 @@
  * the nodes' counters or from the samples that each node keeps for the past
  * hour.
  */
-import { type BucketCounts, estimateQuantile } from "../../../core/quantile.ts";
+import {
+  type BucketCounts,
+  estimateQuantile,
+} from "../../../core/collections/quantile.ts";
 import type {
   Durations,
   LogMeasures,

@@ -5,7 +5,7 @@ import {
   NO_TIMESTAMP_FLAG,
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
-} from "../../../core/log/record.ts";
+} from "../../../core/log/record/record.ts";
 import { recordToJson } from "../../text/record_to_json.ts";
 import { errorMessage, formatTime, pluralize } from "./format.ts";
 import type { Batch, WireRecord } from "./messages.ts";

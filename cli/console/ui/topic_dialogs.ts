@@ -1,6 +1,6 @@
 /** The dialogs that create, grow, configure and delete a topic. */
 import { useState } from "preact/hooks";
-import { findIgnoredConfigs } from "../../../core/cluster/ignored_configs.ts";
+import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { pluralize } from "./format.ts";
 import type { Topic } from "./messages.ts";

@@ -3,7 +3,7 @@
  * table shares its blocks, and each block caches its encoding, so a change costs time
  * in proportion to the blocks that it touches.
  */
-import { binarySearch } from "../../binary_search.ts";
+import { binarySearch } from "../../collections/binary_search.ts";
 import { decode, encode, listToEnd } from "../../bytes/layout.ts";
 import { ENTRY } from "./codec.ts";
 import type { AccessEntry } from "./types.ts";

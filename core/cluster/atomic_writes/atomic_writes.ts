@@ -15,13 +15,16 @@ import {
   PRODUCER_AGE_MAX_MS,
   PRODUCER_COUNT_MAX,
 } from "../../limits.ts";
-import { LinkedMap } from "../../linked_map.ts";
+import { LinkedMap } from "../../collections/linked_map.ts";
 import type { Steps } from "../../timing/steps.ts";
-import type { Cursors } from "../cursors.ts";
-import { LOG_ID } from "../log_commands.ts";
-import type { Logs } from "../logs.ts";
-import { type ProducerTable, SHORTENED_FRACTION } from "../producer_table.ts";
-import type { Queues } from "../queues.ts";
+import type { Cursors } from "../cursors/cursors.ts";
+import { LOG_ID } from "../logs/log_commands.ts";
+import type { Logs } from "../logs/logs.ts";
+import {
+  type ProducerTable,
+  SHORTENED_FRACTION,
+} from "../producers/producer_table.ts";
+import type { Queues } from "../queues/queues.ts";
 import type {
   CommandResult,
   CommittedEntry,

@@ -19,8 +19,8 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
-import { CURSOR_FIELDS } from "../cursor_commands.ts";
-import { LOG_ID } from "../log_commands.ts";
+import { CURSOR_FIELDS } from "../cursors/cursor_commands.ts";
+import { LOG_ID } from "../logs/log_commands.ts";
 
 /** The tag of the section. It is permanent. */
 export const ATOMIC_WRITES = 11;

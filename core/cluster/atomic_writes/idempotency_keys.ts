@@ -6,7 +6,7 @@
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { readList, writeList } from "../../bytes/byte_steps.ts";
 import { list, struct, type ValueOf, varint } from "../../bytes/layout.ts";
-import { Heap, type HeapItem } from "../../heap.ts";
+import { Heap, type HeapItem } from "../../collections/heap.ts";
 import type { LogId } from "../../ids.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../limits.ts";
 import type { Steps } from "../../timing/steps.ts";

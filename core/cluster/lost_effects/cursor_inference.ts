@@ -10,10 +10,16 @@ import {
   type AtomicWrite,
   decodeAtomicCommand,
 } from "../atomic_writes/commands.ts";
-import { type CursorRef, decodeCursorCommand } from "../cursor_commands.ts";
-import { CURSORS, type CursorState } from "../cursors.ts";
-import { decodeQueueCommand, encodeQueueCommand } from "../queue_commands.ts";
-import { QUEUES } from "../queues.ts";
+import {
+  type CursorRef,
+  decodeCursorCommand,
+} from "../cursors/cursor_commands.ts";
+import { CURSORS, type CursorState } from "../cursors/cursors.ts";
+import {
+  decodeQueueCommand,
+  encodeQueueCommand,
+} from "../queues/queue_commands.ts";
+import { QUEUES } from "../queues/queues.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";

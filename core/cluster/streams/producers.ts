@@ -4,7 +4,7 @@
  * form a chain, which no other records interrupt. If a trim deletes the start of the
  * last chain, stream_bases.ts keeps the producers of the deleted part.
  */
-import { offsetAfter } from "../../log/batch_offsets.ts";
+import { offsetAfter } from "../../log/record/batch_offsets.ts";
 import {
   backwardSteps,
   listStateHeaders,

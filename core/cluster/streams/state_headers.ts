@@ -3,8 +3,8 @@ import {
   type BatchOffsets,
   offsetAfter,
   recordOffset,
-} from "../../log/batch_offsets.ts";
-import { RecordCursor } from "../../log/record_walk.ts";
+} from "../../log/record/batch_offsets.ts";
+import { RecordCursor } from "../../log/record/record_walk.ts";
 
 /** The name of the record header that holds the append state as JSON. */
 export const STATE_HEADER = "durable-stream";

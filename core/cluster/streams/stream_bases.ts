@@ -18,8 +18,8 @@ import {
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { LOG_ID } from "../log_commands.ts";
-import type { Logs } from "../logs.ts";
+import { LOG_ID } from "../logs/log_commands.ts";
+import type { Logs } from "../logs/logs.ts";
 import type {
   Command,
   CommandResult,

@@ -15,8 +15,8 @@ import {
   varint,
 } from "../../bytes/layout.ts";
 import { isProglogError } from "../../errors.ts";
-import { GROUP_COMMIT, STRING } from "../consumer_group_codec.ts";
-import { LOG_ID } from "../log_commands.ts";
+import { GROUP_COMMIT, STRING } from "../groups/consumer_group_codec.ts";
+import { LOG_ID } from "../logs/log_commands.ts";
 import type { Command } from "../replicated_state.ts";
 import type { ProducerEpoch } from "./types.ts";
 

@@ -1,18 +1,18 @@
 /**
  * The replicated state of the recovery fence, which fences every transactional ID
  * after history may have been lost. Any code that gives up history requests the
- * fence, and the leader carries it out (net/service/transactions/recovery_fence.ts).
+ * fence, and the leader carries it out (net/service/kafka/transactions/recovery_fence.ts).
  *
  * The state is a label of the default log, so it needs no feature level. Its value
  * is "requested", or "TERM:MILLISECONDS" after a fence. The format is permanent.
  */
 import { ProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID } from "../../ids.ts";
-import { createLabelCommand } from "../feature_state.ts";
-import { checkLabelChange } from "../log_settings.ts";
-import type { Logs } from "../logs.ts";
+import { createLabelCommand } from "../features/feature_state.ts";
+import { checkLabelChange } from "../logs/log_settings.ts";
+import type { Logs } from "../logs/logs.ts";
 import type { Command, CommandResult } from "../replicated_state.ts";
-import { LOG_SETTINGS } from "../setting_table.ts";
+import { LOG_SETTINGS } from "../logs/setting_table.ts";
 
 const LABEL = LOG_SETTINGS.recoveryFence.label;
 const REQUESTED = "requested";

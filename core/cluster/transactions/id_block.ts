@@ -24,7 +24,7 @@ import {
   varint,
 } from "../../bytes/layout.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
-import { STRING } from "../consumer_group_codec.ts";
+import { STRING } from "../groups/consumer_group_codec.ts";
 import { PRODUCER_EPOCH } from "./commands.ts";
 import { type IdleId, TRANSACTION_STATES } from "./types.ts";
 

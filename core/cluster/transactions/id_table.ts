@@ -5,8 +5,11 @@
  */
 import type { LogId } from "../../ids.ts";
 import { TRANSACTIONAL_ID_COUNT_MAX } from "../../limits.ts";
-import { LinkedSet, type ReadonlyLinkedSet } from "../../linked_map.ts";
-import { OWNER_SHARE } from "../consumer_group_quota.ts";
+import {
+  LinkedSet,
+  type ReadonlyLinkedSet,
+} from "../../collections/linked_map.ts";
+import { OWNER_SHARE } from "../groups/consumer_group_quota.ts";
 import { SubjectCounts } from "../subject_counts.ts";
 import type { EvictionBound } from "../tables.ts";
 import { CompactIds } from "./compact_ids.ts";

@@ -8,7 +8,7 @@
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { readList, writeList } from "../../bytes/byte_steps.ts";
 import { collectInSteps, type Steps } from "../../timing/steps.ts";
-import { STRING } from "../consumer_group_codec.ts";
+import { STRING } from "../groups/consumer_group_codec.ts";
 import type { CommandResult, TableSection } from "../replicated_state.ts";
 import { CompactIds } from "./compact_ids.ts";
 import type { IdTable } from "./id_table.ts";

@@ -3,12 +3,12 @@
  * by group. A transaction has at most one offset for each group and log.
  */
 import type { LogId } from "../../ids.ts";
-import type { GroupCommit } from "../consumer_group_codec.ts";
-import { groupBytes, offsetBytes } from "../consumer_group_quota.ts";
+import type { GroupCommit } from "../groups/consumer_group_codec.ts";
+import { groupBytes, offsetBytes } from "../groups/consumer_group_quota.ts";
 import type {
   CommittedOffset,
   GroupIdentity,
-} from "../consumer_group_types.ts";
+} from "../groups/consumer_group_types.ts";
 import type { Transaction } from "./types.ts";
 
 /** The pending offsets of one transaction for one group. There is at least one. */

@@ -19,8 +19,8 @@ import {
   varint,
 } from "../../bytes/layout.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { GROUP_COMMIT, STRING } from "../consumer_group_codec.ts";
-import { LOG_ID } from "../log_commands.ts";
+import { GROUP_COMMIT, STRING } from "../groups/consumer_group_codec.ts";
+import { LOG_ID } from "../logs/log_commands.ts";
 import { PRODUCER_EPOCH } from "./commands.ts";
 import type { IdTable } from "./id_table.ts";
 import type { LogRanges } from "./log_ranges.ts";

@@ -1,7 +1,7 @@
 /**
  * The transactions section of the replicated state. The records of a Kafka
  * transaction are appended at once, and one command decides its outcome. This
- * section tracks which offsets are open or aborted, and core/replica/reader.ts hides
+ * section tracks which offsets are open or aborted, and core/replica/reads/reader.ts hides
  * them. The leader checks permissions and timeouts before it proposes a command.
  *
  * Invariants:
@@ -17,19 +17,22 @@ import {
   TRANSACTION_RANGE_COUNT_MAX,
   TRANSACTIONAL_ID_BYTES_MAX,
 } from "../../limits.ts";
-import type { ReadonlyLinkedSet } from "../../linked_map.ts";
+import type { ReadonlyLinkedSet } from "../../collections/linked_map.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { COMPACTION_LABELS } from "../compaction_settings.ts";
-import { type GroupCommit, utf8Bytes } from "../consumer_group_codec.ts";
-import type { ConsumerGroups } from "../consumer_groups.ts";
-import { FEATURES } from "../feature_levels.ts";
+import { COMPACTION_LABELS } from "../logs/compaction_settings.ts";
+import { type GroupCommit, utf8Bytes } from "../groups/consumer_group_codec.ts";
+import type { ConsumerGroups } from "../groups/consumer_groups.ts";
+import { FEATURES } from "../features/feature_levels.ts";
 import {
   applyLogChange,
   checkLabelChange,
   countLabelChars,
-} from "../log_settings.ts";
-import type { Logs } from "../logs.ts";
-import { producerKey, type ProducerTable } from "../producer_table.ts";
+} from "../logs/log_settings.ts";
+import type { Logs } from "../logs/logs.ts";
+import {
+  producerKey,
+  type ProducerTable,
+} from "../producers/producer_table.ts";
 import type {
   CommandResult,
   CommittedEntry,

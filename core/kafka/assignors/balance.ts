@@ -7,7 +7,7 @@
  * the greedy result until it is optimal or `STEPS_MAX` is reached.
  */
 import { assert } from "../../assert.ts";
-import { Heap } from "../../heap.ts";
+import { Heap } from "../../collections/heap.ts";
 
 /** The number of edge visits after which the best result so far is used. */
 const STEPS_MAX = 4_000_000;

@@ -17,11 +17,11 @@
  */
 import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
-import type { StoredMember } from "../../cluster/consumer_group_types.ts";
+import type { StoredMember } from "../../cluster/groups/consumer_group_types.ts";
 import {
   COORDINATOR_LEADER_ID,
   type GenerationChange,
-} from "../../cluster/generation_changes.ts";
+} from "../../cluster/groups/generation_changes.ts";
 import { GENERATION_BYTES_MAX } from "../../limits.ts";
 import { ASSIGNOR_NAMES, type AssignorName } from "../assignors/assign.ts";
 import { CONSUMER_PROTOCOL } from "../consumer_protocol.ts";

@@ -8,8 +8,8 @@
  * thus never knows an epoch or a partition that the next coordinator lacks.
  */
 import { assert } from "../../assert.ts";
-import type { Generation } from "../../cluster/consumer_group_types.ts";
-import { COORDINATOR_LEADER_ID } from "../../cluster/generation_changes.ts";
+import type { Generation } from "../../cluster/groups/consumer_group_types.ts";
+import { COORDINATOR_LEADER_ID } from "../../cluster/groups/generation_changes.ts";
 import type { Random } from "../../env.ts";
 import { CONSUMER_PROTOCOL, encodeAssignment } from "../consumer_protocol.ts";
 import type { GroupOutput, RequestContext } from "../group_machine.ts";

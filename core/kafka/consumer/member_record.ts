@@ -18,8 +18,8 @@ import {
   trailing,
   varint,
 } from "../../bytes/layout.ts";
-import { INT32, STRING } from "../../cluster/consumer_group_codec.ts";
-import type { StoredMember } from "../../cluster/consumer_group_types.ts";
+import { INT32, STRING } from "../../cluster/groups/consumer_group_codec.ts";
+import type { StoredMember } from "../../cluster/groups/consumer_group_types.ts";
 import { isProglogError } from "../../errors.ts";
 import {
   decodeAssignmentUserData,

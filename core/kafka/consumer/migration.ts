@@ -2,7 +2,7 @@
  * Converts a live group between the classic and the consumer protocol. Members keep
  * their IDs and partitions, and a generation ID becomes a member epoch or the reverse.
  */
-import type { Generation } from "../../cluster/consumer_group_types.ts";
+import type { Generation } from "../../cluster/groups/consumer_group_types.ts";
 import { isLogName } from "../../names.ts";
 import {
   type ClassicSubscription,

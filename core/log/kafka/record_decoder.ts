@@ -21,7 +21,7 @@ import {
   TOMBSTONE_FLAG,
   VALUE_TAG,
   ZERO_TIMESTAMP_FLAG,
-} from "../record.ts";
+} from "../record/record.ts";
 import {
   BASE_TIMESTAMP_AT,
   BatchError,

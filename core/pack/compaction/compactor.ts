@@ -14,7 +14,7 @@
  * 5. A lost range stays lost, and supersedes nothing.
  */
 import type { LogId } from "../../ids.ts";
-import { RecordCursor } from "../../log/record_walk.ts";
+import { RecordCursor } from "../../log/record/record_walk.ts";
 import { getKeyBytes } from "../limits.ts";
 import { type Extent, isLost, type Pack } from "../manifest.ts";
 import { type RewriteContext, rewritePacks } from "../rewrite.ts";

@@ -4,7 +4,7 @@
  * at least as old as the next record with a plausible time. If none follows, its
  * age counts from the first job that stopped at it.
  */
-import { CLOCK_SKEW_MAX_MS } from "../../log/time_search.ts";
+import { CLOCK_SKEW_MAX_MS } from "../../log/read/time_search.ts";
 import { type Extent, isLost } from "../manifest.ts";
 import type { PackReader } from "../pack_reader.ts";
 import type { OffsetRange, Pause } from "../run.ts";

@@ -5,7 +5,7 @@
  * Without space for that file, the pass ends where the map is full.
  */
 import type { LogId } from "../../ids.ts";
-import { RecordCursor } from "../../log/record_walk.ts";
+import { RecordCursor } from "../../log/record/record_walk.ts";
 import { hashKey } from "../key_table.ts";
 import { type Extent, isLost } from "../manifest.ts";
 import type { PackReader } from "../pack_reader.ts";

@@ -13,7 +13,7 @@
 import { assert } from "../../assert.ts";
 import { ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
-import { RecordCursor } from "../../log/record_walk.ts";
+import { RecordCursor } from "../../log/record/record_walk.ts";
 import { isAbortMarker } from "../abort_marker.ts";
 import { hashKey, type KeySlice } from "../key_table.ts";
 import { PACK_LIMITS } from "../limits.ts";

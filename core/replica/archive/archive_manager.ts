@@ -13,7 +13,7 @@ import type {
 import { getObjectName } from "../../archive/objects.ts";
 import { verifyArchive } from "../../archive/verify.ts";
 import { SECOND_MS } from "../../timing/time.ts";
-import type { SegmentReclaimer } from "../segment_reclaimer.ts";
+import type { SegmentReclaimer } from "../retention/segment_reclaimer.ts";
 import { ArchiveHandover, type HandoverParts } from "./handover.ts";
 import { LeaderTasks, type LeaderTasksParts } from "./leader_tasks.ts";
 import type { Ownership, OwnerTerm } from "./ownership.ts";

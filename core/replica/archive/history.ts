@@ -3,7 +3,7 @@ import {
   describeLastEntry,
   type EntryIdentity,
 } from "../../archive/objects.ts";
-import { LinkedMap } from "../../linked_map.ts";
+import { LinkedMap } from "../../collections/linked_map.ts";
 import type { Log } from "../../log/log.ts";
 import { NO_PAUSE } from "../../pack/run.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";

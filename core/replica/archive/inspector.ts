@@ -16,7 +16,7 @@ import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
-import type { ManifestStore } from "../packs/manifest_store.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
 import type { Passes } from "../tasks/passes.ts";
 import type { ReplicaOptions } from "../types.ts";

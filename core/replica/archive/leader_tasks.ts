@@ -8,7 +8,7 @@ import { SECOND_MS } from "../../timing/time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
 import { getThrottleLimits } from "../packs/segment_policy.ts";
-import type { DropCaller } from "../segment_reclaimer.ts";
+import type { DropCaller } from "../retention/segment_reclaimer.ts";
 import type {
   Task,
   TaskDefinition,

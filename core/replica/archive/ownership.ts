@@ -8,12 +8,12 @@ import {
   sourceKey,
 } from "../../archive/owner_objects.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
-import { FEATURES } from "../../cluster/feature_levels.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { generateClusterId } from "../../cluster/node_identity.ts";
 import {
   encodeStorageCommand,
   type StorageCommand,
-} from "../../cluster/storage_state.ts";
+} from "../../cluster/storage/storage_state.ts";
 import { proposeFence } from "../../cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
@@ -24,9 +24,9 @@ import {
 } from "../../object_store.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FeatureGate } from "../feature_gate.ts";
-import type { ManifestStore } from "../packs/manifest_store.ts";
-import type { StorageReports } from "../storage_reports.ts";
-import type { TaskCommands } from "../tasks/commands.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
+import type { TaskCommands } from "../proposals/task_commands.ts";
 import { Claim, readOwner } from "./claim.ts";
 import { History } from "./history.ts";
 import { Holds } from "./holds.ts";

@@ -15,7 +15,7 @@ import type { SyncReport } from "../../raft/messages.ts";
 import { majority } from "../../raft/quorum.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { ArchiveTerm } from "./term.ts";

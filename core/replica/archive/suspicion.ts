@@ -11,9 +11,9 @@
  */
 import type { Head } from "../../archive/owner_objects.ts";
 import { crc32 } from "../../bytes/crc32.ts";
-import { createLabelCommand } from "../../cluster/feature_state.ts";
+import { createLabelCommand } from "../../cluster/features/feature_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
-import { LOG_SETTINGS } from "../../cluster/setting_table.ts";
+import { LOG_SETTINGS } from "../../cluster/logs/setting_table.ts";
 import { isProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID } from "../../ids.ts";
 import { voterIds } from "../../raft/configuration.ts";
@@ -22,9 +22,9 @@ import { majority } from "../../raft/quorum.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { rejectedError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { PackStorage } from "../packs/pack_storage.ts";
-import type { StorageReports } from "../storage_reports.ts";
-import type { TaskCommands } from "../tasks/commands.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
+import type { TaskCommands } from "../proposals/task_commands.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { Origin } from "./origin.ts";
 import type { ArchiveTerm } from "./term.ts";

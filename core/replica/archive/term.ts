@@ -7,8 +7,8 @@ import type { Pause } from "../../pack/run.ts";
 import { SECOND_MS, sleep } from "../../timing/time.ts";
 import { notLeaderError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import { createPause } from "../packs/pacer.ts";
-import type { PackStorage } from "../packs/pack_storage.ts";
+import { createPause } from "../tasks/pacer.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { ReplicaOptions } from "../types.ts";
 

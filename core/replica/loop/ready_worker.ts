@@ -24,9 +24,9 @@ import type {
 import type { DiskSpace } from "../disk_space.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError } from "../errors.ts";
-import type { MissingRecords } from "../missing_records.ts";
-import type { StorageReports } from "../storage_reports.ts";
-import type { ReplicaReader } from "../reader.ts";
+import type { MissingRecords } from "../health/missing_records.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
+import type { ReplicaReader } from "../reads/reader.ts";
 import type { PendingRequests } from "../pending_requests.ts";
 import type { Waker } from "../proposals/proposals.ts";
 import type { LocalEntry } from "../proposals/local_entry.ts";

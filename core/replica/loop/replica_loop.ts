@@ -18,7 +18,7 @@ import { BurstGate } from "./burst_gate.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
 import type { MemoryAccount, NodeMemory } from "../node_memory.ts";
 import type { PendingRequests } from "../pending_requests.ts";
-import type { ReplicaReader } from "../reader.ts";
+import type { ReplicaReader } from "../reads/reader.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Leadership, ReplicaEnvironment } from "../types.ts";

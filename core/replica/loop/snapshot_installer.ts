@@ -7,9 +7,9 @@
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Log } from "../../log/log.ts";
-import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../log/segment/segment_header.ts";
 import type { Reset } from "../../raft/ready.ts";
-import type { ManifestStore } from "../packs/manifest_store.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
 import type { DiskSpace } from "../disk_space.ts";

@@ -5,7 +5,7 @@
  */
 import { assert } from "../../assert.ts";
 import type { Clock, Scheduler } from "../../env.ts";
-import { Histogram } from "../../histogram.ts";
+import { Histogram } from "../../collections/histogram.ts";
 import type { Log } from "../../log/log.ts";
 import type { HardState, Persist, PersistEntry } from "../../raft/ready.ts";
 import type { FsyncPolicy } from "../fsync.ts";

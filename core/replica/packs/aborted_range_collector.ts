@@ -11,9 +11,9 @@ import { TRANSACTION_RANGE_COUNT_MAX } from "../../limits.ts";
 import type { Log } from "../../log/log.ts";
 import { Manifest } from "../../pack/manifest.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
-import type { StorageReports } from "../storage_reports.ts";
-import type { TaskCommands } from "../tasks/commands.ts";
-import type { ManifestStore } from "./manifest_store.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
+import type { TaskCommands } from "../proposals/task_commands.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
 
 /** Maximum number of logs in one command. Each takes up to 13 bytes. */
 const COMMAND_LOGS_MAX = 4_096;

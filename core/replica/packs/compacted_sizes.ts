@@ -3,17 +3,17 @@
  * superseded or aborted records. The work follows from the manifest, so a new leader
  * completes the corrections that its predecessor did not make.
  */
-import { encodeLogCommand } from "../../cluster/log_commands.ts";
-import { LOGS } from "../../cluster/logs.ts";
+import { encodeLogCommand } from "../../cluster/logs/log_commands.ts";
+import { LOGS } from "../../cluster/logs/logs.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { summarizeProgress } from "../../pack/compaction/progress.ts";
 import { Manifest } from "../../pack/manifest.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
-import type { ReplicaReader } from "../reader.ts";
-import type { TaskCommands } from "../tasks/commands.ts";
-import type { ManifestStore } from "./manifest_store.ts";
+import type { ReplicaReader } from "../reads/reader.ts";
+import type { TaskCommands } from "../proposals/task_commands.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
 
 /** Maximum number of corrections in flight. */
 const CORRECTIONS_IN_FLIGHT_MAX = 256;

@@ -4,7 +4,7 @@
  * be packed, and the leader compacts the topic (compaction_planner.ts). Unlike an
  * erasure, this does not compact other logs, so a short lag costs them little.
  */
-import { isCompacted } from "../../cluster/compaction_settings.ts";
+import { isCompacted } from "../../cluster/logs/compaction_settings.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Log } from "../../log/log.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";

@@ -5,8 +5,8 @@
  */
 import type { Sections } from "../../cluster/sections.ts";
 import type { CompactionTask } from "../../pack/compaction/compactor.ts";
-import { COMPACTION_DELAY_MAX_MS } from "../backup_leases.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import { COMPACTION_DELAY_MAX_MS } from "../health/backup_leases.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /** The fraction of a deadline that a delay may use. Compaction is due after half of it. */

@@ -6,10 +6,10 @@ import {
   type Compaction,
   getCompaction,
   isCompacted,
-} from "../../cluster/compaction_settings.ts";
-import type { Logs, LogState } from "../../cluster/logs.ts";
-import type { Erasure } from "../../cluster/storage_state.ts";
-import type { Topics } from "../../cluster/topics.ts";
+} from "../../cluster/logs/compaction_settings.ts";
+import type { Logs, LogState } from "../../cluster/logs/logs.ts";
+import type { Erasure } from "../../cluster/storage/storage_state.ts";
+import type { Topics } from "../../cluster/topics/topics.ts";
 import type { LogId } from "../../ids.ts";
 import type {
   CompactionTask,

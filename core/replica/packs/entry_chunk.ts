@@ -6,7 +6,7 @@ import { assert } from "../../assert.ts";
 import type { LogId } from "../../ids.ts";
 import { decodeEntryRecords } from "../../log/compressed_batch.ts";
 import { decodeEntries, type Entry } from "../../log/entry.ts";
-import { decodeGapMarker } from "../../log/gap_marker.ts";
+import { decodeGapMarker } from "../../log/record/gap_marker.ts";
 import { replaceAborted } from "../../pack/abort_marker.ts";
 import {
   clipRun,

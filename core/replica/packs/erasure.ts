@@ -15,7 +15,7 @@ import {
   writeU64,
 } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
-import type { ErasureRequest } from "../../cluster/storage_state.ts";
+import type { ErasureRequest } from "../../cluster/storage/storage_state.ts";
 import { replaceFileDurably } from "../../disk/directories.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";

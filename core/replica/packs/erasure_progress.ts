@@ -3,17 +3,17 @@
  * restart the deadline of an unfinished one: its command names the oldest such
  * request, so the deadline also survives restarts and elections.
  */
-import { FEATURES } from "../../cluster/feature_levels.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import type { Command } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import {
   encodeStorageCommand,
   type ErasureRequest,
-} from "../../cluster/storage_state.ts";
+} from "../../cluster/storage/storage_state.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /** Maximum number of unfinished requests that are tracked separately. */

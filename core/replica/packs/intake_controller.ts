@@ -14,7 +14,7 @@ import type { SegmentPressure } from "../../raft/messages.ts";
 import { MINUTE_MS, SECOND_MS } from "../../timing/time.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { AppendThrottle } from "../proposals/append_throttle.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { Task } from "../tasks/scheduler.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {

@@ -6,7 +6,7 @@
  */
 import type { NodeId } from "../../raft/configuration.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /** Maximum wait of one job, and of all jobs for a follower that does not advance. */

@@ -23,8 +23,8 @@ import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Passes, PassPosition } from "../tasks/passes.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions, ScrubOptions } from "../types.ts";
-import type { ManifestStore } from "./manifest_store.ts";
-import type { PackStorage } from "./pack_storage.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";
 import type { PackCounters } from "./types.ts";
 

@@ -4,7 +4,7 @@
  * copies the records that remain, and lists the others as lost. Followers check
  * that manifest like any other, so one that can read such a record refuses it.
  */
-import { FEATURES } from "../../cluster/feature_levels.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { proposeFence } from "../../cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";

@@ -3,7 +3,7 @@
  * parts that this node lacks, and keeps them if an attempt fails, so that even a
  * large manifest arrives while jobs keep replacing it.
  */
-import type { ManifestReference } from "../../cluster/storage_state.ts";
+import type { ManifestReference } from "../../cluster/storage/storage_state.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import {
   decodeRoot,
@@ -14,9 +14,9 @@ import { loadManifest } from "../../pack/manifest_loader.ts";
 import { checkPart, type PartReference } from "../../pack/manifest_part.ts";
 import { type Home, LOCAL, manifestKey, partKey } from "../../pack/names.ts";
 import type { Pause } from "../../pack/run.ts";
-import type { ManifestStore } from "./manifest_store.ts";
-import type { NewestManifest } from "./newest_manifest.ts";
-import type { PackStorage } from "./pack_storage.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
+import type { NewestManifest } from "../pack_store/newest_manifest.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";
 
 /** The dependencies of `ManifestFetcher`. */

@@ -5,7 +5,7 @@
  * deleting them does not require ownership of the prefix.
  */
 import { isProglogError, ProglogError } from "../../errors.ts";
-import type { PackStorage } from "./pack_storage.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
 
 /** The number of failed jobs whose output may remain before no more are started. */
 const ABANDONED_JOBS_MAX = 2;

@@ -11,8 +11,8 @@
  */
 import { writeManifest } from "../../archive/manifests.ts";
 import { assert } from "../../assert.ts";
-import { FEATURES } from "../../cluster/feature_levels.ts";
-import { encodeStorageCommand } from "../../cluster/storage_state.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
+import { encodeStorageCommand } from "../../cluster/storage/storage_state.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import type { Manifest } from "../../pack/manifest.ts";
@@ -32,8 +32,8 @@ import {
 import type { Pause } from "../../pack/run.ts";
 import { notLeaderError, rejectedError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { MissingRecords } from "../missing_records.ts";
-import type { TaskCommands } from "../tasks/commands.ts";
+import type { MissingRecords } from "../health/missing_records.ts";
+import type { TaskCommands } from "../proposals/task_commands.ts";
 import type {
   ManifestInstaller,
   ManifestInstallerParts,

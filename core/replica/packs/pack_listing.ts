@@ -4,7 +4,7 @@ import type { Pack } from "../../pack/manifest.ts";
 import { isArchived, packKey } from "../../pack/names.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import { listByHome, type Usages } from "../../pack/usage_tracker.ts";
-import type { PackStorage } from "./pack_storage.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
 
 /** Returns the live packs whose objects are missing, or have another size. */
 export async function findMissingObjects(

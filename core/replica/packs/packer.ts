@@ -3,13 +3,13 @@
  * is in the archive, every job builds on the last published one, because the packs
  * of earlier manifests may be deleted. replacement.ts has the only exception.
  */
-import { getCompaction } from "../../cluster/compaction_settings.ts";
-import { FEATURES } from "../../cluster/feature_levels.ts";
+import { getCompaction } from "../../cluster/logs/compaction_settings.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { ProglogError } from "../../errors.ts";
 import { LOCAL } from "../../pack/names.ts";
 import { planRewrite } from "../../pack/planner.ts";
 import type { Pause } from "../../pack/run.ts";
-import type { ExpiryClock } from "../expiry_clock.ts";
+import type { ExpiryClock } from "../retention/expiry_clock.ts";
 import { CompactionDelay } from "./compaction_delay.ts";
 import {
   type CompactionPlan,

@@ -21,8 +21,8 @@ import {
 } from "../repair/messages.ts";
 import type { ReplicaOptions } from "../types.ts";
 import { type Chunk, ChunkRequests } from "./chunk_requests.ts";
-import type { ManifestStore } from "./manifest_store.ts";
-import type { PackStorage } from "./pack_storage.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
+import type { PackStorage } from "../pack_store/pack_storage.ts";
 
 /** The number of chunks of one pack that are requested at a time. */
 const CHUNKS_IN_FLIGHT = 4;

@@ -17,7 +17,7 @@ import { isArchived } from "../../pack/names.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import { majority } from "../../raft/quorum.ts";
-import { isUnreadableError } from "./archive_reads.ts";
+import { isUnreadableError } from "../pack_store/archive_reads.ts";
 import type { PackJob, PackJobRunnerParts } from "./pack_job_runner.ts";
 import { findMissingObjects } from "./pack_listing.ts";
 import { listPackInput } from "./worker/job_input.ts";

@@ -6,17 +6,17 @@
  * because a log whose oldest record has outlived the limit is no longer short-lived,
  * whether a cursor holds that record or the producers have stopped.
  */
-import { isCompacted } from "../../cluster/compaction_settings.ts";
-import type { LogSummary } from "../../cluster/logs.ts";
-import { effectiveLimits } from "../../cluster/retention.ts";
-import { isRetentionPaused } from "../../cluster/retention_pause.ts";
+import { isCompacted } from "../../cluster/logs/compaction_settings.ts";
+import type { LogSummary } from "../../cluster/logs/logs.ts";
+import { effectiveLimits } from "../../cluster/retention/retention.ts";
+import { isRetentionPaused } from "../../cluster/logs/retention_pause.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Log, SegmentStats } from "../../log/log.ts";
 import type { PackLimits } from "../../pack/limits.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import { estimateLiveBytes, type PackUsage } from "../../pack/usage.ts";
 import type { ReplicaOptions } from "../types.ts";
-import type { ManifestStore } from "./manifest_store.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
 
 /** Minimum share of a pack's live records that makes the pack short-lived. */
 const SHORT_LIVED_FRACTION_MIN = 3 / 4;

@@ -5,10 +5,10 @@
  * Without an archive, short-lived records do not count toward the default limit.
  */
 import type { Log, SegmentStats } from "../../log/log.ts";
-import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../log/segment/segment_header.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { SegmentPressure } from "../../raft/messages.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
   RetentionForecast,

@@ -6,9 +6,9 @@
 import type { NodeId } from "../../raft/configuration.ts";
 import type { SnapshotResponse } from "../../raft/messages.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
-import type { ManifestStore } from "./manifest_store.ts";
+import type { ManifestStore } from "../pack_store/manifest_store.ts";
 
 /** The time without contact after which a follower no longer delays jobs. */
 const CONTACT_TIMEOUT_MS = 2_000;

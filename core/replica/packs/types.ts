@@ -1,5 +1,5 @@
 /** The options and the status of a replica's packs. */
-import type { ErasureRequest } from "../../cluster/storage_state.ts";
+import type { ErasureRequest } from "../../cluster/storage/storage_state.ts";
 import type { ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import type { ArchiveAddress, ObjectStore } from "../../object_store.ts";

@@ -3,7 +3,7 @@
  * Raft.
  */
 import type { LogId } from "../../ids.ts";
-import { LinkedMap } from "../../linked_map.ts";
+import { LinkedMap } from "../../collections/linked_map.ts";
 import type { LocalEntry } from "./local_entry.ts";
 
 /**

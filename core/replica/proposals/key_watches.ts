@@ -4,11 +4,11 @@
  * are added later. Records are scanned only while their topic has a watch.
  */
 import type { Proposal } from "../../cluster/proposal.ts";
-import type { Topics } from "../../cluster/topics.ts";
+import type { Topics } from "../../cluster/topics/topics.ts";
 import { type LogId, logIndex } from "../../ids.ts";
 import { decodeEntryRecords } from "../../log/compressed_batch.ts";
-import { hasKey } from "../../log/key_filter.ts";
-import { RecordCursor } from "../../log/record_walk.ts";
+import { hasKey } from "../../log/record/key_filter.ts";
+import { RecordCursor } from "../../log/record/record_walk.ts";
 import { hashKey } from "../../pack/key_table.ts";
 
 /** A key in the topic that a log belongs to. */

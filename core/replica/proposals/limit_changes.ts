@@ -3,7 +3,7 @@
  * was computed from the old limits must not be proposed after such a command.
  */
 import type { Command } from "../../cluster/replicated_state.ts";
-import { findLogWithChangedLimits } from "../../cluster/retention.ts";
+import { findLogWithChangedLimits } from "../../cluster/retention/retention.ts";
 import type { LogId } from "../../ids.ts";
 
 /** The set of logs whose retention limits are being changed. */

@@ -6,7 +6,7 @@ import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { encodeCommand } from "../../cluster/command_codec.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
-import { encodeMarks } from "../../cluster/producer_table.ts";
+import { encodeMarks } from "../../cluster/producers/producer_table.ts";
 import type {
   Command,
   CommandResult,
@@ -26,7 +26,7 @@ import {
 } from "../../ids.ts";
 import { BATCH_BYTES_TARGET } from "../../limits.ts";
 import { type Codec, ENTRY_HEADER_BYTES } from "../../log/entry.ts";
-import { encodeGapMarker } from "../../log/gap_marker.ts";
+import { encodeGapMarker } from "../../log/record/gap_marker.ts";
 import { rejectedError } from "../errors.ts";
 import type { EntryWaiter, PendingEntry } from "../stored/entries.ts";
 import type { TracedRequest } from "./entry_traces.ts";

@@ -6,25 +6,25 @@
  */
 import { ACCESS } from "../../cluster/access/codec.ts";
 import { getCommandBytesMax } from "../../cluster/command_codec.ts";
-import { checkConditionReadable } from "../../cluster/log_ends.ts";
+import { checkConditionReadable } from "../../cluster/logs/log_ends.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
 import {
   ATOMIC_WRITES,
   PUBLISHER_ID,
 } from "../../cluster/atomic_writes/commands.ts";
-import { FEATURES } from "../../cluster/feature_levels.ts";
-import { FEATURE_LEVEL } from "../../cluster/feature_state.ts";
-import { STORAGE } from "../../cluster/storage_state.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
+import { FEATURE_LEVEL } from "../../cluster/features/feature_state.ts";
+import { STORAGE } from "../../cluster/storage/storage_state.ts";
 import { STREAM_BASES } from "../../cluster/streams/stream_bases.ts";
-import { freesSpace } from "../../cluster/logs.ts";
-import { tryDecodeTopicCommand } from "../../cluster/topic_commands.ts";
+import { freesSpace } from "../../cluster/logs/logs.ts";
+import { tryDecodeTopicCommand } from "../../cluster/topics/topic_commands.ts";
 import { mayEndTransaction } from "../../cluster/transactions/commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
 import { TRANSACTIONS } from "../../cluster/transactions/commands.ts";
 import { ProglogError } from "../../errors.ts";
-import { Histogram } from "../../histogram.ts";
+import { Histogram } from "../../collections/histogram.ts";
 import {
   DEFAULT_LOG_ID,
   type LogId,
@@ -37,11 +37,11 @@ import {
   REQUEST_OVERHEAD_BYTES,
   SKIPPED_OFFSET_MAX,
 } from "../../limits.ts";
-import { BytesByLog } from "../bytes_by_log.ts";
+import { BytesByLog } from "../reads/bytes_by_log.ts";
 import { notLeaderError, rejectedError } from "../errors.ts";
-import type { ReadBarriers } from "../loop/read_barriers.ts";
+import type { ReadBarriers } from "../reads/read_barriers.ts";
 import type { DiskSpace } from "../disk_space.ts";
-import type { StorageReports } from "../storage_reports.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { MemoryAccount, NodeMemory } from "../node_memory.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
@@ -50,7 +50,7 @@ import { AtomicWriter } from "./atomic_writer.ts";
 import { EntryTraces } from "./entry_traces.ts";
 import { LimitChanges } from "./limit_changes.ts";
 import { PipeliningPolicy } from "./pipelining.ts";
-import { NEW_REQUEST, type ProducerCheckResult } from "./producers.ts";
+import { NEW_REQUEST, type ProducerCheckResult } from "../stored/producers.ts";
 import { EntryQueue } from "./entry_queue.ts";
 import {
   AtomicEntry,

@@ -4,7 +4,7 @@
  * the end offsets. Without it, a log that has no records after the damage
  * rejects appends until the entries are repaired or dropped.
  */
-import type { Logs } from "../../cluster/logs.ts";
+import type { Logs } from "../../cluster/logs/logs.ts";
 import { ProglogError } from "../../errors.ts";
 import type { LogId, LogPoint } from "../../ids.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";

@@ -6,8 +6,8 @@
  */
 import { assert } from "../../assert.ts";
 import { decodeCommand } from "../../cluster/command_codec.ts";
-import { decodeMarks } from "../../cluster/producer_table.ts";
-import { decodeGapMarker } from "../../log/gap_marker.ts";
+import { decodeMarks } from "../../cluster/producers/producer_table.ts";
+import { decodeGapMarker } from "../../log/record/gap_marker.ts";
 import type {
   CommandResult,
   CommittedEntry,

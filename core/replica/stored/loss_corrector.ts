@@ -8,8 +8,8 @@
  * needs none. If that does not converge, the lost entries are not dropped.
  */
 import type { AppliedState } from "../../cluster/applied_state.ts";
-import type { CursorState } from "../../cluster/cursors.ts";
-import { FEATURES } from "../../cluster/feature_levels.ts";
+import type { CursorState } from "../../cluster/cursors/cursors.ts";
+import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import {
   CursorInference,
   describeCursor,

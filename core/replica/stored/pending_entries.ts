@@ -15,10 +15,10 @@ import type {
   CommandResult,
   SectionTag,
 } from "../../cluster/replicated_state.ts";
-import { LOGS, tryDecodeLogCommand } from "../../cluster/logs.ts";
-import { TOPICS } from "../../cluster/topic_commands.ts";
+import { LOGS, tryDecodeLogCommand } from "../../cluster/logs/logs.ts";
+import { TOPICS } from "../../cluster/topics/topic_commands.ts";
 import { TRANSACTIONS } from "../../cluster/transactions/commands.ts";
-import { findLogWithChangedLimits } from "../../cluster/retention.ts";
+import { findLogWithChangedLimits } from "../../cluster/retention/retention.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ProglogError } from "../../errors.ts";
 import {
@@ -30,7 +30,7 @@ import {
 } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
-import { Producers } from "../proposals/producers.ts";
+import { Producers } from "./producers.ts";
 import { notLeaderError } from "../errors.ts";
 import {
   createNoopEntry,

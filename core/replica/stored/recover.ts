@@ -12,13 +12,13 @@ import { isProglogError, ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex, term } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import { Log } from "../../log/log.ts";
-import type { RecoveryReport } from "../../log/recovery.ts";
-import type { TornTail } from "../../log/torn_tail.ts";
+import type { RecoveryReport } from "../../log/recovery/recovery.ts";
+import type { TornTail } from "../../log/recovery/torn_tail.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { isOverruled } from "../../raft/forced_elections.ts";
 import type { HardState } from "../../raft/ready.ts";
 import { TimeSlicer } from "../../timing/time_slicer.ts";
-import { ManifestStore } from "../packs/manifest_store.ts";
+import { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
   BASE_FILE_NAME,

@@ -14,7 +14,7 @@ import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import { type Entry, peekHeader, toEntry } from "../../log/entry.ts";
-import type { EntriesRequest, EntryRange } from "../../log/log_reader.ts";
+import type { EntriesRequest, EntryRange } from "../../log/read/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { finishSteps, type Steps } from "../../timing/steps.ts";

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../assert.ts";
 import { concatInSteps } from "../../bytes/byte_steps.ts";
-import { isUnsupportedLevelError } from "../../cluster/feature_state.ts";
+import { isUnsupportedLevelError } from "../../cluster/features/feature_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Snapshot } from "../../raft/messages.ts";

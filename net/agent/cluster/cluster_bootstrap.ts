@@ -3,7 +3,7 @@
  * node waits, it stores and advertises the initial voters that it agrees to, and
  * logs the reason for waiting.
  */
-import { findCommonLevel } from "../../../core/cluster/feature_levels.ts";
+import { findCommonLevel } from "../../../core/cluster/features/feature_levels.ts";
 import { deriveClusterId } from "../../../core/cluster/node_identity.ts";
 import { toNodeViews } from "../../../core/membership/node_view.ts";
 import type { PeerConnections } from "../../../core/membership/reconcile_types.ts";

@@ -3,7 +3,10 @@
  * transferring leadership, stepping down, and removing a member.
  */
 import type { GossipLiveness } from "../../../core/membership/node_view.ts";
-import { type Plan, throwIfRejected } from "../../../core/cluster/plan.ts";
+import {
+  type Plan,
+  throwIfRejected,
+} from "../../../core/cluster/retention/plan.ts";
 import {
   findRemovalTarget,
   planRemoval,

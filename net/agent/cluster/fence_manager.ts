@@ -3,7 +3,7 @@
  * any source reports a reason to do so. For example, gossip may report another
  * node with the same ID.
  */
-import type { FenceReason } from "../../../core/replica/fence.ts";
+import type { FenceReason } from "../../../core/replica/health/fence.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 

@@ -7,7 +7,7 @@ import {
   type Plan,
   type PlanRejection,
   throwIfRejected,
-} from "../../../core/cluster/plan.ts";
+} from "../../../core/cluster/retention/plan.ts";
 import {
   nameBlockingMembers,
   type ReplicaStatus,

@@ -1,14 +1,14 @@
 /** Enumerates the partitions that consumer groups read, from the replicated state. */
-import type { StoredGroup } from "../../../core/cluster/consumer_group_types.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import type { StoredGroup } from "../../../core/cluster/groups/consumer_group_types.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
   CONSUMER_PROTOCOL,
   findSubscribedTopics,
 } from "../../../core/kafka/consumer_protocol.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
-import { listAssignments } from "../../service/consumer_groups/group_filter.ts";
-import { findCommittedOffset } from "../../service/consumer_groups/uncommitted_lag.ts";
+import { listAssignments } from "../../service/kafka/consumer_groups/group_filter.ts";
+import { findCommittedOffset } from "../../service/groups/uncommitted_lag.ts";
 import type { GroupReplica } from "../../service/replica.ts";
 
 /** The number of partitions that are visited in one step. */

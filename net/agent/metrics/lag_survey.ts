@@ -3,8 +3,8 @@
  * those that get series. Times are computed from records, so a survey refreshes them
  * only for the worst cursors and a rotating share of the others.
  */
-import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
+import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
@@ -17,14 +17,14 @@ import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import {
   findCommittedOffset,
   findUncommittedInput,
-} from "../../service/consumer_groups/uncommitted_lag.ts";
+} from "../../service/groups/uncommitted_lag.ts";
 import {
   computeLag,
   countLag,
   type LagCounts,
   type LagInput,
   type LagTimes,
-} from "../../service/consumers/cursor_lag.ts";
+} from "../../service/cursors/cursor_lag.ts";
 import type { GroupReplica } from "../../service/replica.ts";
 import type { GroupPart } from "../group_part.ts";
 import { visitUncommitted } from "./group_partitions.ts";

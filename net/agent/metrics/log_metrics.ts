@@ -4,8 +4,8 @@
  * counted, and summed under the label `_other`.
  */
 import type { LogId } from "../../../core/ids.ts";
-import type { Logs, LogState } from "../../../core/cluster/logs.ts";
-import type { BytesByLog } from "../../../core/replica/bytes_by_log.ts";
+import type { Logs, LogState } from "../../../core/cluster/logs/logs.ts";
+import type { BytesByLog } from "../../../core/replica/reads/bytes_by_log.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";

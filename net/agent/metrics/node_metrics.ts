@@ -6,7 +6,7 @@ import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import type { GrpcServer } from "../../protocol/grpc/server.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
-import type { Authenticator } from "../../service/authenticator.ts";
+import type { Authenticator } from "../../service/access/authenticator.ts";
 import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import type { DiskMonitor } from "../disk_monitor.ts";
@@ -29,7 +29,7 @@ import { createEvictionMetrics, createTableMetrics } from "./table_metrics.ts";
 import { createTransactionMetrics } from "./transaction_metrics.ts";
 import { createMemoryMetrics, type MemorySources } from "./memory_metrics.ts";
 import type { TableReport } from "../table_usage.ts";
-import { listPausedLogs } from "../../../core/cluster/retention_pause.ts";
+import { listPausedLogs } from "../../../core/cluster/logs/retention_pause.ts";
 
 /** The subsystems from which the metrics are read. */
 export interface MetricSources

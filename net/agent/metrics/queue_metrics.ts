@@ -2,8 +2,8 @@
  * Metrics of work queues: their backlog and their failures. Only the leader exports
  * them. Every queue has series, which `QUEUE_COUNT_MAX` bounds.
  */
-import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
+import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock } from "../../../core/env.ts";
 import { collectInSteps, type Steps } from "../../../core/timing/steps.ts";

@@ -1,7 +1,7 @@
 /** Metrics of Kafka transactions and of native ones. */
 import { SECOND_MS } from "../../../core/timing/time.ts";
 import type { GroupReplica } from "../../service/replica.ts";
-import { reportOldestTransaction } from "../../service/transactions/open_report.ts";
+import { reportOldestTransaction } from "../../service/kafka/transactions/open_report.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 import type { ConsumerSources } from "./lag_survey.ts";
 

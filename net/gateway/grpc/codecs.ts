@@ -1,5 +1,5 @@
 /** Selects the codec of each method that a follower forwards to the leader. */
-import type { SubscribeEvent } from "../../service/consumers/subscribe.ts";
+import type { SubscribeEvent } from "../../service/cursors/subscribe.ts";
 import type {
   FetchResponse,
   ProduceRequest,

@@ -1,5 +1,5 @@
 /** Converts the messages of Log.Get to and from the types of the service. */
-import { toTimeFields } from "../../../core/log/record.ts";
+import { toTimeFields } from "../../../core/log/record/record.ts";
 import type { GetRequest, GetResponse } from "../../service/types.ts";
 import { decodeRequest } from "../../rpc/codec.ts";
 import {

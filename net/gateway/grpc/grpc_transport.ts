@@ -1,7 +1,7 @@
 /**
  * Forwards requests to the leader as calls of the same gRPC method. Request
  * headers carry the original caller and its deadline, which the leader checks
- * in net/service/gate.ts.
+ * in net/service/requests/gate.ts.
  */
 import {
   CALLER_DEADLINE,
@@ -27,17 +27,17 @@ import type {
   ForwardOptions,
   LeaderConnection,
   LeaderTransport,
-} from "../../service/leader_transport.ts";
-import { callerTraceContext } from "../../service/trace_context.ts";
+} from "../../service/requests/leader_transport.ts";
+import { callerTraceContext } from "../../service/requests/trace_context.ts";
 import type { Codec } from "../../rpc/codec.ts";
 import { getCodec } from "./codecs.ts";
 import { asProglogError } from "../../rpc/error_status.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { methodPath } from "../../rpc/protobuf.ts";
 import type { ApiMethod } from "../../rpc/types.ts";
-import { formatCredential } from "../../service/credentials.ts";
+import { formatCredential } from "../../service/access/credentials.ts";
 import { watchLevelRaise } from "../../rpc/level_raise.ts";
-import { parseLevel } from "../../../core/cluster/feature_levels.ts";
+import { parseLevel } from "../../../core/cluster/features/feature_levels.ts";
 
 /**
  * Maximum number of concurrent calls per connection. It is below the server's

@@ -7,7 +7,7 @@ import type {
   ThrottledSink,
   UnaryHandler,
 } from "../../protocol/grpc/types.ts";
-import type { UnaryOperation } from "../../service/dispatcher.ts";
+import type { UnaryOperation } from "../../service/requests/dispatcher.ts";
 import type { Service } from "../../service/service.ts";
 import type { RequestStream, Sink } from "../../service/types.ts";
 import { checkRequestSize, type Codec } from "../../rpc/codec.ts";

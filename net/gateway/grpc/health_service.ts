@@ -16,7 +16,7 @@ import {
   HealthCheckResponse_ServingStatus as WireStatus,
   HealthCheckResponseSchema,
 } from "../../rpc/gen/grpc/health/v1/health_pb.ts";
-import { parseName } from "../../service/guard.ts";
+import { parseName } from "../../service/access/guard.ts";
 
 /** Whether a service can handle requests. */
 export type ServingStatus = "serving" | "not_serving";

@@ -7,8 +7,8 @@
  * leader understands.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import { toTimeFields } from "../../../core/log/record.ts";
-import { decodeRecord } from "../../../core/log/record_walk.ts";
+import { toTimeFields } from "../../../core/log/record/record.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
 import type {
   AssignedJob,
   HeldJob,

@@ -11,7 +11,7 @@ import type { Methods } from "../../protocol/grpc/types.ts";
 import type {
   StreamOperation,
   UnaryOperation,
-} from "../../service/dispatcher.ts";
+} from "../../service/requests/dispatcher.ts";
 import type { Service } from "../../service/service.ts";
 import {
   plainCodec,

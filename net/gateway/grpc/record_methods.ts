@@ -4,14 +4,14 @@
  * front of them.
  */
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { PREFIX_SIZE_BYTES } from "../../protocol/grpc/framing.ts";
 import type {
   MessageSink,
   MethodHandler,
   ServerCall,
 } from "../../protocol/grpc/types.ts";
-import type { SubscribeEvent } from "../../service/consumers/subscribe.ts";
+import type { SubscribeEvent } from "../../service/cursors/subscribe.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { Service } from "../../service/service.ts";
 import type { FetchRequest, FetchResponse } from "../../service/types.ts";

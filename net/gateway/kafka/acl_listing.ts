@@ -4,7 +4,7 @@ import type { Scheduler } from "../../../core/env.ts";
 import { mapLazily } from "../../protocol/kafka/elements.ts";
 import type { DESCRIBE_ACLS } from "../../protocol/kafka/messages/acls.ts";
 import type { LazyResponseOf } from "../../protocol/kafka/schema.ts";
-import { listPage } from "../../service/access/listing.ts";
+import { listPage } from "../../service/access_admin/listing.ts";
 import { TurnBudget } from "../../service/limits/turn_budget.ts";
 import {
   type AclFilter,

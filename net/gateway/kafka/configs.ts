@@ -2,7 +2,7 @@
  * Serves ListConfigResources, DescribeConfigs, AlterConfigs and
  * IncrementalAlterConfigs. Only the settings of topics can be changed.
  */
-import { explainIgnoredConfig } from "../../../core/cluster/ignored_configs.ts";
+import { explainIgnoredConfig } from "../../../core/cluster/logs/ignored_configs.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import {

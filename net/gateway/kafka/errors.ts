@@ -13,7 +13,7 @@ import {
 import {
   getRejection,
   type Rejection,
-} from "../../service/transactions/errors.ts";
+} from "../../service/kafka/transactions/errors.ts";
 import type { KafkaCall } from "./route.ts";
 import { isTableLimitError } from "../../../core/cluster/tables.ts";
 

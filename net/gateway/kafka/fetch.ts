@@ -19,12 +19,12 @@ import type {
   Fetched,
   FetchResult,
   PartitionRead,
-} from "../../service/partitions/fetch_types.ts";
+} from "../../service/kafka/partitions/fetch_types.ts";
 import {
   type Outcome,
   toFailure,
-} from "../../service/partitions/partition_lookup.ts";
-import type { RecordEncoder } from "../../service/partitions/read_pass.ts";
+} from "../../service/kafka/partition_lookup.ts";
+import type { RecordEncoder } from "../../service/kafka/partitions/read_pass.ts";
 import type { ErrorTable } from "./errors.ts";
 import {
   FetchSessions,

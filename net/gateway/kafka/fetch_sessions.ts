@@ -8,11 +8,11 @@ import { SubjectCounts } from "../../../core/cluster/subject_counts.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import type { FETCH } from "../../protocol/kafka/messages/records.ts";
 import type { RequestOf } from "../../protocol/kafka/schema.ts";
-import type { PartitionRead } from "../../service/partitions/fetch_types.ts";
+import type { PartitionRead } from "../../service/kafka/partitions/fetch_types.ts";
 import {
   estimateTopicBytes,
   FetchSession,
-} from "../../service/partitions/fetch_session.ts";
+} from "../../service/kafka/partitions/fetch_session.ts";
 import type { FetchSessionStats } from "./request_stats.ts";
 import type { KafkaCall, KafkaConnection, KafkaContext } from "./route.ts";
 import type { TopicIds } from "./topic_ids.ts";

@@ -1,5 +1,5 @@
 /** Maps the errors of the operations on consumer groups to Kafka's error codes. */
-import { LEVEL_ERROR_KINDS } from "../../../core/cluster/feature_levels.ts";
+import { LEVEL_ERROR_KINDS } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { ErrorKind } from "../../../core/error_kinds.ts";
 import {

@@ -23,7 +23,7 @@ import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type {
   ConsumerGroupOperations,
   DescribedGroup,
-} from "../../service/consumer_groups/group_operations.ts";
+} from "../../service/kafka/consumer_groups/group_operations.ts";
 import { getAuthorizedOperations } from "./authorization.ts";
 import { reportGroupError } from "./group_errors.ts";
 import {

@@ -6,7 +6,7 @@
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { FairQueue } from "../../../core/fair_queue.ts";
+import { FairQueue } from "../../../core/collections/fair_queue.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { toNetworkKey } from "../../transport/admission.ts";
 

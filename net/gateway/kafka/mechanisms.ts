@@ -15,7 +15,7 @@ import {
   parseClientFinal,
   parseClientFirst,
 } from "../../protocol/kafka/scram.ts";
-import type { Authenticator } from "../../service/authenticator.ts";
+import type { Authenticator } from "../../service/access/authenticator.ts";
 import type { Caller } from "../../service/types.ts";
 import type { PasswordVerifier } from "./password_verifier.ts";
 

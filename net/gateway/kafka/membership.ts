@@ -11,7 +11,7 @@ import {
   SYNC_GROUP,
 } from "../../protocol/kafka/messages/groups.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import type { MembershipOperations } from "../../service/consumer_groups/membership_operations.ts";
+import type { MembershipOperations } from "../../service/kafka/consumer_groups/membership_operations.ts";
 import { reportGroupError } from "./group_errors.ts";
 import {
   type KafkaCall,

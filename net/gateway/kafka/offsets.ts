@@ -17,14 +17,14 @@ import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type {
   CommitFailure,
   CommitOffsetsRequest,
-} from "../../service/consumer_groups/commit_offsets.ts";
+} from "../../service/kafka/consumer_groups/commit_offsets.ts";
 import type {
   FetchedOffset,
   FetchedOffsets,
   OffsetsQuery,
-} from "../../service/consumer_groups/fetch_offsets.ts";
-import type { PartitionRef } from "../../service/consumer_groups/group_access.ts";
-import type { ConsumerGroupOperations } from "../../service/consumer_groups/group_operations.ts";
+} from "../../service/kafka/consumer_groups/fetch_offsets.ts";
+import type { PartitionRef } from "../../service/kafka/consumer_groups/group_access.ts";
+import type { ConsumerGroupOperations } from "../../service/kafka/consumer_groups/group_operations.ts";
 import {
   createOffsetErrorReporter,
   reportCommitError,

@@ -7,7 +7,7 @@ import { mapInSteps, type Steps } from "../../../core/timing/steps.ts";
 import {
   type Outcome,
   toFailure,
-} from "../../service/partitions/partition_lookup.ts";
+} from "../../service/kafka/partition_lookup.ts";
 import { type ErrorFields, type ErrorTable, reportError } from "./errors.ts";
 import type { KafkaCall } from "./route.ts";
 

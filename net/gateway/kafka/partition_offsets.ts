@@ -8,7 +8,7 @@ import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import type {
   FoundOffset,
   OffsetQuery,
-} from "../../service/partitions/partition_offsets.ts";
+} from "../../service/kafka/partitions/partition_offsets.ts";
 import {
   NODE_ERROR_CODES,
   READ_ERROR_CODES,

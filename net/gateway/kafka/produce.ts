@@ -16,14 +16,14 @@ import {
   type FailureScope,
   isBlockedError,
   needsNewConnection,
-} from "../../service/partitions/partition_blocks.ts";
+} from "../../service/kafka/partitions/partition_blocks.ts";
 import {
   getInvalidIndexes,
   type PartitionWrite,
   type WriteRequest,
   type Written,
-} from "../../service/partitions/write_partitions.ts";
-import { getRejection } from "../../service/transactions/errors.ts";
+} from "../../service/kafka/partitions/write_partitions.ts";
+import { getRejection } from "../../service/kafka/transactions/errors.ts";
 import { type ErrorTable, reportError, toKafkaCode } from "./errors.ts";
 import {
   flattenPartitions,
@@ -140,7 +140,7 @@ function reportUnacknowledged(
 
 /**
  * Ends the connection if this node leads, but accepts a retry only on another one.
- * net/service/partitions/write_lane.ts explains why no other failure ends it.
+ * net/service/kafka/partitions/write_lane.ts explains why no other failure ends it.
  */
 function closeIfUnusable(
   { connection }: KafkaCall,

@@ -1,7 +1,7 @@
 /** The counters of the Kafka listener that metrics export. */
 import type { Clock } from "../../../core/env.ts";
 import type { ErrorCode } from "../../../core/errors.ts";
-import { Histogram } from "../../../core/histogram.ts";
+import { Histogram } from "../../../core/collections/histogram.ts";
 import type { Api } from "../../protocol/kafka/schema.ts";
 
 /** The first error of a request. "internal" means that its handler has a bug. */

@@ -7,8 +7,8 @@ import type {
   LazyResponseOf,
   RequestOf,
 } from "../../protocol/kafka/schema.ts";
-import type { ConnectionInput } from "../../service/partitions/partition_blocks.ts";
-import type { RackReplicas } from "../../service/partitions/read_replicas.ts";
+import type { ConnectionInput } from "../../service/kafka/partitions/partition_blocks.ts";
+import type { RackReplicas } from "../../service/kafka/partitions/read_replicas.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call } from "../../service/types.ts";
 import type { FetchSessionStats } from "./request_stats.ts";

@@ -32,7 +32,7 @@ import type {
   RequestOf,
   ResponseOf,
 } from "../../protocol/kafka/schema.ts";
-import type { ConnectionInput } from "../../service/partitions/partition_blocks.ts";
+import type { ConnectionInput } from "../../service/kafka/partitions/partition_blocks.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call, Caller, IncomingCall } from "../../service/types.ts";
 import type { PasswordVerifier } from "./password_verifier.ts";

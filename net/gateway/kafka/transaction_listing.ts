@@ -17,7 +17,7 @@ import {
   LIST_TRANSACTIONS,
 } from "../../protocol/kafka/messages/transactions.ts";
 import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
-import { compileTopicPattern } from "../../service/consumer_groups/topic_pattern.ts";
+import { compileTopicPattern } from "../../service/kafka/consumer_groups/topic_pattern.ts";
 import type { Service } from "../../service/service.ts";
 import { NODE_ERROR_CODES } from "./fetch.ts";
 import { reportGroupError } from "./group_errors.ts";

@@ -12,9 +12,9 @@ import {
   TXN_OFFSET_COMMIT,
 } from "../../protocol/kafka/messages/transactions.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import type { ProducerClaim } from "../../service/transactions/coordinator.ts";
-import { getRejection } from "../../service/transactions/errors.ts";
-import type { TransactionOperations } from "../../service/transactions/transaction_operations.ts";
+import type { ProducerClaim } from "../../service/kafka/transactions/coordinator.ts";
+import { getRejection } from "../../service/kafka/transactions/errors.ts";
+import type { TransactionOperations } from "../../service/kafka/transactions/transaction_operations.ts";
 import { reportCommitError } from "./group_errors.ts";
 import { serveCommit } from "./offsets.ts";
 import { flattenPartitions, nestOutcomes, settle } from "./partition_lists.ts";

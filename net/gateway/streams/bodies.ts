@@ -8,8 +8,8 @@ import {
   type BatchOffsets,
   countBelow,
   offsetAfter,
-} from "../../../core/log/batch_offsets.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+} from "../../../core/log/record/batch_offsets.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { checkElementCount, splitValues } from "../../rpc/json_scanner.ts";
 import { HttpError, isJson } from "./headers.ts";
 import type { MessagePage } from "./store.ts";

@@ -6,7 +6,7 @@
 import { EMPTY_BYTES, equalBytes } from "../../../core/bytes/bytes.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import { NO_BUFFERING_HEADERS } from "../../protocol/http/response.ts";
 import type { HttpResponse } from "../../protocol/http/types.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";

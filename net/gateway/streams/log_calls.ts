@@ -2,7 +2,7 @@
 import type { Action } from "../../../core/actions.ts";
 import type { Clock, Random } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import type {
   AlterLogRequest,
   CreateLogRequest,

@@ -8,7 +8,7 @@ import {
   countWithheld,
   formatWithheld,
   toLogEnds,
-} from "../../../core/cluster/log_ends.ts";
+} from "../../../core/cluster/logs/log_ends.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   Append,

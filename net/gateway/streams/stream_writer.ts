@@ -6,7 +6,7 @@
  * detect a duplicate.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { LABELS } from "../../service/streams/stream_labels.ts";
 import type {
   StreamAppendRequest,

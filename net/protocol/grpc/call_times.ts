@@ -4,7 +4,7 @@
  */
 import process from "node:process";
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { Histogram } from "../../../core/histogram.ts";
+import { Histogram } from "../../../core/collections/histogram.ts";
 import { STATUS, type StatusCode } from "./status.ts";
 import type { MethodHandler } from "./types.ts";
 

@@ -3,7 +3,7 @@
  * round-robin. A reservation covers a whole request, so its holder never waits for
  * more memory, and connections cannot deadlock.
  */
-import { FairQueue } from "../../../core/fair_queue.ts";
+import { FairQueue } from "../../../core/collections/fair_queue.ts";
 
 /** A claim on the memory of one request. */
 export interface Reservation {

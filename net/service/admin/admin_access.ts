@@ -4,7 +4,7 @@ import type {
   OperationSpec,
   StreamOperation,
   UnaryOperation,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import { ANY_LOG, type Node } from "../node.ts";
 import type { Call } from "../types.ts";
 

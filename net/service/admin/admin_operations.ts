@@ -11,7 +11,7 @@ import {
   type ApiOperation,
   type Dispatcher,
   unlessDryRun,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";
@@ -23,8 +23,8 @@ import {
 import type { AgentProcess, LogLines } from "./agent_process.ts";
 import { featureLevelReport, statusReport } from "./status_report.ts";
 import { trim } from "./trim.ts";
-import { confirmAccess } from "../access_confirmations.ts";
-import { listUses } from "../credential_exchange.ts";
+import { confirmAccess } from "./access_confirmations.ts";
+import { listUses } from "./credential_exchange.ts";
 
 /** The operations on an agent, and on the feature level of its cluster. */
 export interface AdminOperations {

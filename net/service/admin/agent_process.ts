@@ -8,8 +8,8 @@ import type {
   ArchiveReport,
   VerifyArchiveOptions,
 } from "../../../core/archive/types.ts";
-import type { StorageState } from "../../../core/cluster/storage_state.ts";
-import type { Histogram } from "../../../core/histogram.ts";
+import type { StorageState } from "../../../core/cluster/storage/storage_state.ts";
+import type { Histogram } from "../../../core/collections/histogram.ts";
 import type { DamagedRange } from "../../../core/log/damage.ts";
 import type { PassStatus } from "../../../core/replica/tasks/passes.ts";
 import type {

@@ -10,19 +10,22 @@ import {
   encodeStateForClient,
   markOpenLogs,
   OPEN_LOG_END_OFFSET,
-} from "../../../core/cluster/backup_state.ts";
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+} from "../../../core/cluster/backup/backup_state.ts";
+import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../../core/ids.ts";
-import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import { EMPTY_RECORD } from "../../../core/pack/abort_marker.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { findLog } from "../logs/log_lookup.ts";
 import { isCompactedLog } from "../records/key_search.ts";
-import type { Dispatcher, StreamOperation } from "../dispatcher.ts";
+import type { Dispatcher, StreamOperation } from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Node } from "../node.ts";
 import { readWithReservation } from "../records/fetch.ts";
@@ -33,7 +36,10 @@ import type { ServedLog } from "../replica.ts";
 import type { Call, RecordBatch, Sink } from "../types.ts";
 import { adminStream, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess } from "./agent_process.ts";
-import { authorizeExport, checkNoneDenied } from "../rules/indirect_access.ts";
+import {
+  authorizeExport,
+  checkNoneDenied,
+} from "../access/rules/indirect_access.ts";
 
 /** The size of one response with replicated state. */
 const STATE_PART_BYTES = 256 * 1024;

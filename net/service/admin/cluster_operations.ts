@@ -14,8 +14,8 @@ import {
   runOnLeader,
   type UnaryOperation,
   unlessDryRun,
-} from "../dispatcher.ts";
-import { parseLogName, parseName } from "../guard.ts";
+} from "../requests/dispatcher.ts";
+import { parseLogName, parseName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";

@@ -2,7 +2,7 @@
  * Enables the archive of a cluster. The choice of an archive is permanent, so
  * every member must first prove that it can use it.
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import {

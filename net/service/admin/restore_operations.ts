@@ -2,7 +2,7 @@
  * The operations that restore a backup into an unused cluster. Each one is
  * idempotent: records that the log already has are not appended again.
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   encodeRestoreCommand,
   RESTORE,
@@ -15,10 +15,14 @@ import {
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
-import { checkRecords } from "../../../core/log/record_walk.ts";
+import { checkRecords } from "../../../core/log/record/record_walk.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
+import {
+  always,
+  type ApiOperation,
+  type Dispatcher,
+} from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
 import type { ServedLog } from "../replica.ts";
@@ -27,13 +31,13 @@ import { authorizeAdmin } from "./admin_access.ts";
 import {
   authorizeRestoredRecords,
   checkNoneDenied,
-} from "../rules/indirect_access.ts";
+} from "../access/rules/indirect_access.ts";
 import {
   executeChange,
   raiseForRequest,
   type RequestScope,
-} from "../level_raise.ts";
-import { findDeclinedRaise } from "../../../core/cluster/level_raise.ts";
+} from "../requests/level_raise.ts";
+import { findDeclinedRaise } from "../../../core/cluster/features/level_raise.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {

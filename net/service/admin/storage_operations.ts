@@ -2,8 +2,8 @@
  * The operations on packs and on the archive. They need the permission "admin",
  * and are exempt from rate limits.
  */
-import { parseStorageSettings } from "../../../core/cluster/storage_settings.ts";
-import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
+import { parseStorageSettings } from "../../../core/cluster/storage/storage_settings.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage/storage_state.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -13,7 +13,7 @@ import {
   type ApiOperation,
   type Dispatcher,
   type StreamOperation,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { adminOperation, adminStream, authorizeAdmin } from "./admin_access.ts";
@@ -26,9 +26,13 @@ import {
 } from "./enable_archive.ts";
 import { rethrowStoreError } from "./archive_probe.ts";
 import { verifyArchive } from "./verify_archive.ts";
-import { authorizeExport } from "../rules/indirect_access.ts";
-import { executeChange, previewFeature, withFeature } from "../level_raise.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { authorizeExport } from "../access/rules/indirect_access.ts";
+import {
+  executeChange,
+  previewFeature,
+  withFeature,
+} from "../requests/level_raise.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;

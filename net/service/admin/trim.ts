@@ -1,5 +1,8 @@
 /** Deletes the oldest records of a log on an operator's request. */
-import { checkTrim, planTrim } from "../../../core/cluster/plan_records.ts";
+import {
+  checkTrim,
+  planTrim,
+} from "../../../core/cluster/retention/plan_records.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
@@ -12,10 +15,10 @@ import {
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { findLogAfterBarrier } from "../logs/log_lookup.ts";
-import { runOnLeader } from "../dispatcher.ts";
+import { runOnLeader } from "../requests/dispatcher.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import { withCursors } from "../logs/log_plans.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";

@@ -1,6 +1,6 @@
 /** Verifies the archive on the receiving node, and streams the progress. */
 import type { ArchiveProblem } from "../../../core/archive/types.ts";
-import type { Logs } from "../../../core/cluster/logs.ts";
+import type { Logs } from "../../../core/cluster/logs/logs.ts";
 import type * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";

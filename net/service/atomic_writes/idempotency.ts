@@ -9,14 +9,14 @@ import type {
   IdempotencyKey,
   RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
-import type { Logs } from "../../../core/cluster/logs.ts";
+import type { Logs } from "../../../core/cluster/logs/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
   IDEMPOTENCY_TTL_DEFAULT_MS,
   IDEMPOTENCY_TTL_MAX_MS,
 } from "../../../core/limits.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import { invalidTransactionError } from "./errors.ts";
 
 /** Maximum size of an idempotency key in UTF-8. */

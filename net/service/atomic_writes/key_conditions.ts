@@ -7,7 +7,7 @@
  * 4. `AtomicWriter` queues the transaction only if the watch is still valid.
  */
 import { toBase64 } from "../../../core/bytes/base64.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -17,7 +17,7 @@ import type {
   TransactKeyCondition,
   TransactRequest,
 } from "../../rpc/types.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { findLog } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -31,8 +31,8 @@ import {
 } from "../records/key_search.ts";
 import type { Call } from "../types.ts";
 import { invalidTransactionError, mapParts } from "./errors.ts";
-import { waitForPublication } from "./publication.ts";
-import { raiseForRequest } from "../level_raise.ts";
+import { waitForPublication } from "../records/publication.ts";
+import { raiseForRequest } from "../requests/level_raise.ts";
 
 /** The logs that the conditions of an append cover: those that `get` searches. */
 interface Scope {

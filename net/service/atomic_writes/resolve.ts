@@ -8,25 +8,25 @@ import type {
   AtomicAppend,
   AtomicWrite,
 } from "../../../core/cluster/atomic_writes/commands.ts";
-import { checkConditionReadable } from "../../../core/cluster/log_ends.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import { checkConditionReadable } from "../../../core/cluster/logs/log_ends.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
   ATOMIC_WRITE_BYTES_MAX,
   ATOMIC_WRITE_PARTS_MAX,
 } from "../../../core/limits.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type {
   TransactAppend,
   TransactCommit,
   TransactJob,
   TransactRequest,
 } from "../../rpc/types.ts";
-import { admitCommit } from "../consumers/cursor_changes.ts";
-import { authorizeCursor } from "../consumers/cursor_access.ts";
-import { openLog } from "../consumers/open_cursor.ts";
-import { type Guard, parseLogName, parseName } from "../guard.ts";
+import { admitCommit } from "../cursors/cursor_changes.ts";
+import { authorizeCursor } from "../cursors/cursor_access.ts";
+import { openLog } from "../cursors/open_cursor.ts";
+import { type Guard, parseLogName, parseName } from "../access/guard.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import {
   findLog,

@@ -10,7 +10,7 @@ import {
   type RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import { selectTransactMethod } from "../../../core/cluster/atomic_writes/methods.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   isProglogError,
   type ProglogError,
@@ -31,9 +31,9 @@ import type {
   TransactResponse,
 } from "../../rpc/types.ts";
 import { leaderBarrier } from "../barriers.ts";
-import { authorizeRead } from "../consumers/open_cursor.ts";
-import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
-import { type Guard, parseLogName } from "../guard.ts";
+import { authorizeRead } from "../cursors/open_cursor.ts";
+import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
+import { type Guard, parseLogName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { cancelledError } from "../records/produce.ts";
@@ -51,9 +51,9 @@ import {
   validateIdempotencyKey,
 } from "./idempotency.ts";
 import { KeyConditions, validateKeyConditions } from "./key_conditions.ts";
-import { waitForPublication } from "./publication.ts";
+import { waitForPublication } from "../records/publication.ts";
 import { countRecordBytes, getAppendAccess, Resolver } from "./resolve.ts";
-import { raiseForRequest } from "../level_raise.ts";
+import { raiseForRequest } from "../requests/level_raise.ts";
 
 /** The codes of the errors that are stored as the result of an idempotent request. */
 const REJECTION_CODES: ReadonlySet<ProglogError["code"]> = new Set([

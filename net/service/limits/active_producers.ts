@@ -2,12 +2,12 @@
  * Attributes active producers to subjects. The replicated producer table stores no
  * subjects, so a leader learns them from the appends that it receives.
  */
-import type { ProducerKey } from "../../../core/cluster/producer_table.ts";
+import type { ProducerKey } from "../../../core/cluster/producers/producer_table.ts";
 import {
   type Holdings,
   SubjectCounts,
 } from "../../../core/cluster/subject_counts.ts";
-import { LinkedMap } from "../../../core/linked_map.ts";
+import { LinkedMap } from "../../../core/collections/linked_map.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
 
 /** The time after its last append for which a producer counts as active. */

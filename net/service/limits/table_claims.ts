@@ -1,13 +1,13 @@
 /** Determines which entries a change would add to the shared tables. */
-import type { GroupIdentity } from "../../../core/cluster/consumer_group_types.ts";
+import type { GroupIdentity } from "../../../core/cluster/groups/consumer_group_types.ts";
 import {
   type CursorRef,
   decodeCursorCommand,
-} from "../../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors.ts";
-import { LOGS, tryDecodeLogCommand } from "../../../core/cluster/logs.ts";
-import { decodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues.ts";
+} from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
+import { LOGS, tryDecodeLogCommand } from "../../../core/cluster/logs/logs.ts";
+import { decodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { CommandTable } from "../../../core/cluster/tables.ts";
@@ -15,7 +15,7 @@ import {
   type TopicCommand,
   TOPICS,
   tryDecodeTopicCommand,
-} from "../../../core/cluster/topic_commands.ts";
+} from "../../../core/cluster/topics/topic_commands.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 

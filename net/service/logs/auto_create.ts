@@ -2,8 +2,8 @@
  * Creates a log on its first append, if automatic creation is enabled and the
  * caller has the permission "create".
  */
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   isProglogError,
   ProglogError,
@@ -13,7 +13,7 @@ import { isLogName } from "../../../core/names.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import { isLogExpired } from "./live_logs.ts";
-import { type Guard, isDenial } from "../guard.ts";
+import { type Guard, isDenial } from "../access/guard.ts";
 
 /** Creates missing logs. Concurrent appends to one log share one creation. */
 export class AutoCreator {

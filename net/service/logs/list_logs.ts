@@ -2,8 +2,8 @@
  * Lists the logs that a caller may see. There can be 100,000 logs, and each
  * needs a policy check, so the scan yields to the event loop.
  */
-import { binarySearch } from "../../../core/binary_search.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
+import { binarySearch } from "../../../core/collections/binary_search.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { collectInSteps, type Steps } from "../../../core/timing/steps.ts";
 import {
   type ListLogsRequest,

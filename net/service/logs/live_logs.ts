@@ -2,9 +2,12 @@
  * Decides whether a log exists for clients. A log that has expired does not, although
  * it stays in the replicated state until the leader's next sweep deletes it.
  */
-import { hasExpired, mayExpire } from "../../../core/cluster/log_lifetime.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
-import { isRetentionPaused } from "../../../core/cluster/retention_pause.ts";
+import {
+  hasExpired,
+  mayExpire,
+} from "../../../core/cluster/logs/log_lifetime.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 

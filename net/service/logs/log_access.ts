@@ -1,9 +1,9 @@
 /** Permission checks for operations that accept any of several permissions on a log. */
 import type { Action } from "../../../core/actions.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import type { Guard } from "../guard.ts";
+import type { Guard } from "../access/guard.ts";
 import type { Caller } from "../types.ts";
-import { maySeeSettings } from "../rules/indirect_access.ts";
+import { maySeeSettings } from "../access/rules/indirect_access.ts";
 import { isStateLabel, type LogInfo } from "./log_info.ts";
 
 /** The permission that lets a caller see that a log exists. */

@@ -1,39 +1,36 @@
 /** Creates, describes, alters, deletes and renames a log on the leader. */
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
-import { checkLogCommand } from "../../../core/cluster/compaction_rules.ts";
-import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
-import { isReservedLabel } from "../../../core/cluster/feature_state.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
+import { checkLogCommand } from "../../../core/cluster/topics/compaction_rules.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { isReservedLabel } from "../../../core/cluster/features/feature_state.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import {
   encodeLogCommand,
   type LogChange,
   type LogCommand,
-} from "../../../core/cluster/log_commands.ts";
+} from "../../../core/cluster/logs/log_commands.ts";
 import {
   LIFETIME_LABELS,
   shouldRecordUse,
-} from "../../../core/cluster/log_lifetime.ts";
+} from "../../../core/cluster/logs/log_lifetime.ts";
 import { encodeProducers } from "../../../core/cluster/streams/producers.ts";
-import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
-import { throwIfRejected } from "../../../core/cluster/plan.ts";
-import { planDeletion } from "../../../core/cluster/plan_records.ts";
-import { PAUSE_LABEL } from "../../../core/cluster/retention_pause.ts";
-import { validateLabels } from "../../../core/cluster/setting_rules.ts";
-import { checkPartitionCommand } from "../../../core/cluster/topic_rules.ts";
+import { LOGS, type LogState } from "../../../core/cluster/logs/logs.ts";
+import { throwIfRejected } from "../../../core/cluster/retention/plan.ts";
+import { planDeletion } from "../../../core/cluster/retention/plan_records.ts";
+import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
+import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
+import { checkPartitionCommand } from "../../../core/cluster/topics/topic_rules.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { findLogState, isLogExpired } from "./live_logs.ts";
 import { noSuchLogError, wrongLogIdError } from "./log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
-import {
-  findTopicEffect,
-  type TopicEffect,
-} from "../topics/extend_retention.ts";
+import { findTopicEffect, type TopicEffect } from "./extend_retention.ts";
 import { removeTopic, requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import {
@@ -51,7 +48,7 @@ import {
   previewFeature,
   raiseForRequest,
   withFeature,
-} from "../level_raise.ts";
+} from "../requests/level_raise.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 
 /** Maximum number of partitions that one request alters concurrently. */

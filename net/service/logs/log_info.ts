@@ -8,16 +8,16 @@ import {
   isCompacted,
   mayHaveGaps,
   readCompactionLabels,
-} from "../../../core/cluster/compaction_settings.ts";
-import { visibleLabels } from "../../../core/cluster/feature_state.ts";
-import type { LogChange } from "../../../core/cluster/log_commands.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
+} from "../../../core/cluster/logs/compaction_settings.ts";
+import { visibleLabels } from "../../../core/cluster/features/feature_state.ts";
+import type { LogChange } from "../../../core/cluster/logs/log_commands.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import {
   COMPACTION_DURATIONS,
   mapCompactionDurations,
-} from "../../../core/cluster/setting_table.ts";
+} from "../../../core/cluster/logs/setting_table.ts";
 import type { GroupReplica } from "../replica.ts";
-import { isProducerChange } from "../../../core/cluster/setting_rules.ts";
+import { isProducerChange } from "../../../core/cluster/logs/setting_rules.ts";
 
 /**
  * The settings of a log. A retention limit of 0 means unlimited, and undefined

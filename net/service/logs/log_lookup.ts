@@ -8,10 +8,10 @@ import { findClosestMatch } from "../../../core/text/closest_match.ts";
 import { logNameBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
-import { hasPartitionName } from "../topic_guard.ts";
+import { hasPartitionName } from "../access/topic_guard.ts";
 import type { Call, Caller } from "../types.ts";
 import { findLogState, getLogId, isLogExpired } from "./live_logs.ts";
-import { type Guard, isDenial } from "../guard.ts";
+import { type Guard, isDenial } from "../access/guard.ts";
 
 /** The parsed name of a log, and the action that was authorized for that name. */
 export interface LogAccess {

@@ -1,6 +1,6 @@
 /** The operations that manage logs, and the permissions that they need. */
 import type { Action } from "../../../core/actions.ts";
-import { isProducerChange } from "../../../core/cluster/setting_rules.ts";
+import { isProducerChange } from "../../../core/cluster/logs/setting_rules.ts";
 import {
   type ListLogsRequest,
   Logs,
@@ -11,8 +11,8 @@ import {
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
-} from "../dispatcher.ts";
-import { type Guard, parseLogName } from "../guard.ts";
+} from "../requests/dispatcher.ts";
+import { type Guard, parseLogName } from "../access/guard.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import { listLogs, type LogPage } from "./list_logs.ts";
@@ -32,7 +32,10 @@ import {
   type RenameLogRequest,
 } from "./log_changes.ts";
 import { isStateLabel, type LogInfo, toLogChange } from "./log_info.ts";
-import { authorizeRename, checkNotDenied } from "../rules/indirect_access.ts";
+import {
+  authorizeRename,
+  checkNotDenied,
+} from "../access/rules/indirect_access.ts";
 
 /** The operations on logs. All of them run on the leader. */
 export interface LogOperations {

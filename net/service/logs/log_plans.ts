@@ -5,36 +5,36 @@
 import {
   computeStartOffset,
   effectiveLimits,
-} from "../../../core/cluster/retention.ts";
+} from "../../../core/cluster/retention/retention.ts";
 import {
   getCompaction,
   isCompacted,
-} from "../../../core/cluster/compaction_settings.ts";
-import type { LogChange } from "../../../core/cluster/log_commands.ts";
-import { applyLogChange } from "../../../core/cluster/log_settings.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
-import { isExpired } from "../../../core/cluster/log_lifetime.ts";
+} from "../../../core/cluster/logs/compaction_settings.ts";
+import type { LogChange } from "../../../core/cluster/logs/log_commands.ts";
+import { applyLogChange } from "../../../core/cluster/logs/log_settings.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import { isExpired } from "../../../core/cluster/logs/log_lifetime.ts";
 import {
   NO_EFFECT,
   type Plan,
   type PlanRejection,
-} from "../../../core/cluster/plan.ts";
+} from "../../../core/cluster/retention/plan.ts";
 import {
   type LogWithCursors,
   planDeletion,
   planTopicDeletion,
   planTrim,
   sumPlans,
-} from "../../../core/cluster/plan_records.ts";
-import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
-import { validateLabels } from "../../../core/cluster/setting_rules.ts";
-import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+} from "../../../core/cluster/retention/plan_records.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
+import { COMPACTION_DURATIONS } from "../../../core/cluster/logs/setting_table.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import {
   isRetentionPaused,
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
-} from "../../../core/cluster/retention_pause.ts";
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { readWhenWarm } from "../cold_reads.ts";

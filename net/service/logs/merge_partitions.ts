@@ -1,6 +1,6 @@
 /** Replaces the partitions of a topic in a listing of logs with one entry. */
-import type { LogState } from "../../../core/cluster/logs.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { GroupReplica } from "../replica.ts";
 
 /**

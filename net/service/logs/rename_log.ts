@@ -9,25 +9,25 @@ import {
   DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
   findDeadLetterLog,
-} from "../../../core/cluster/dead_letter_log.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+} from "../../../core/cluster/queues/dead_letter_log.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   encodeLogCommand,
   type LogCommand,
-} from "../../../core/cluster/log_commands.ts";
-import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
+} from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS, type LogState } from "../../../core/cluster/logs/logs.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
-import { decodeRecord } from "../../../core/log/record_walk.ts";
+import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
 import { DEFAULT_LOG, isShortName } from "../../../core/names.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { executeCommand, readNextRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { authorizeRename } from "../rules/indirect_access.ts";
+import { authorizeRename } from "../access/rules/indirect_access.ts";
 
 const FORMER_NAME_LABEL = LOG_SETTINGS.formerName.label;
 

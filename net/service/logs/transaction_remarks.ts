@@ -1,5 +1,5 @@
 /** Adds to the plan of a deletion how it affects the open Kafka transactions. */
-import type { Plan } from "../../../core/cluster/plan.ts";
+import type { Plan } from "../../../core/cluster/retention/plan.ts";
 import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { RaftGroup } from "../raft_group.ts";

@@ -3,7 +3,7 @@
  * retried nor discarded. The queues of a log share one dead-letter log, so the
  * leader has to read that log to count them. It caches the result.
  */
-import { findDeadLetterLog } from "../../../core/cluster/dead_letter_log.ts";
+import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";

@@ -10,14 +10,14 @@
 import {
   REQUEUE_CURSOR,
   RESOLVED_QUEUE,
-} from "../../../core/cluster/dead_letter_log.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
-import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
+} from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import type { OffsetRuns } from "../../../core/cluster/queues/offset_runs.ts";
 import {
   encodeQueueCommand,
   type QueueCommand,
-} from "../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues.ts";
+} from "../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
@@ -26,8 +26,8 @@ import {
   isLetterPart,
   joinLetterParts,
   type LetterHead,
-} from "../../../core/log/dead_letter.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
+} from "../../../core/log/record/dead_letter.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import type { ReadContext } from "../cold_reads.ts";
 import {
   executeCommand,

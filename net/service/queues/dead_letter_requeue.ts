@@ -5,26 +5,29 @@
  * fails in between, the dead letter stays unresolved, so a job may be
  * duplicated but is never lost.
  */
-import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
 import {
   DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
   findDeadLetterLog,
   REQUEUE_CURSOR,
-} from "../../../core/cluster/dead_letter_log.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
+} from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
+import {
+  encodeRecords,
+  type NewRecord,
+} from "../../../core/log/record/record.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-import { checkNotDenied } from "../rules/indirect_access.ts";
+import { checkNotDenied } from "../access/rules/indirect_access.ts";
 import type { Call } from "../types.ts";
-import { changeCursor } from "../consumers/cursor_changes.ts";
-import { openLog } from "../consumers/open_cursor.ts";
+import { changeCursor } from "../cursors/cursor_changes.ts";
+import { openLog } from "../cursors/open_cursor.ts";
 import { executeCommand } from "../replica.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { tryFindLog } from "../logs/log_lookup.ts";
 import { admitAppend } from "../records/admit_append.ts";
@@ -36,7 +39,7 @@ import {
   openDeadLetters,
   type StoredDeadLetter,
 } from "./dead_letter_log.ts";
-import { checkCursorNotDenied } from "../consumers/cursor_access.ts";
+import { checkCursorNotDenied } from "../cursors/cursor_access.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_THRESHOLD_BYTES = 1024 * 1024;

@@ -4,21 +4,21 @@
  * producer epoch, so a dead letter that an earlier leader appended is
  * recognized as a duplicate.
  */
-import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import {
   deadLetterLogName,
   findDeadLetterLog,
-} from "../../../core/cluster/dead_letter_log.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
-import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
-import { type DeadJob, QUEUES } from "../../../core/cluster/queues.ts";
+} from "../../../core/cluster/queues/dead_letter_log.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
+import { type DeadJob, QUEUES } from "../../../core/cluster/queues/queues.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
-import { encodeLetter } from "../../../core/log/dead_letter.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
+import { encodeLetter } from "../../../core/log/record/dead_letter.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import {
   executeCommand,
   type GroupReplica,

@@ -4,8 +4,8 @@
  * The rest is shared by a dynamic threshold: the more a queue holds, the more it
  * must leave free for the others.
  */
-import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
-import type { QueueState } from "../../../core/cluster/queues.ts";
+import type { JobDispatcher } from "../../../core/cluster/queues/job_dispatcher.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
 
 /** The approximate heap size of a tracked job, without and with its key. */

@@ -1,10 +1,13 @@
 /** The operations with which an operator inspects and repairs jobs. */
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { type NewRecord, toTimeFields } from "../../../core/log/record.ts";
+import {
+  type NewRecord,
+  toTimeFields,
+} from "../../../core/log/record/record.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { Call } from "../types.ts";
-import { authorizeRead } from "../consumers/open_cursor.ts";
+import { authorizeRead } from "../cursors/open_cursor.ts";
 import {
   type ChangeJobsRequest,
   type ChangeJobsResponse,
@@ -23,7 +26,7 @@ import {
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { JobChange } from "./job_changes.ts";
 import {

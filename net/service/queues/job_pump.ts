@@ -11,8 +11,8 @@ import { assert } from "../../../core/assert.ts";
 import type {
   JobDispatcher,
   JobStatus,
-} from "../../../core/cluster/job_dispatcher.ts";
-import type { QueueState } from "../../../core/cluster/queues.ts";
+} from "../../../core/cluster/queues/job_dispatcher.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";

@@ -19,12 +19,15 @@
 import {
   JobDispatcher,
   type JobStatus,
-} from "../../../core/cluster/job_dispatcher.ts";
+} from "../../../core/cluster/queues/job_dispatcher.ts";
 import {
   encodeQueueCommand,
   type Outcome,
-} from "../../../core/cluster/queue_commands.ts";
-import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
+} from "../../../core/cluster/queues/queue_commands.ts";
+import {
+  QUEUES,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";

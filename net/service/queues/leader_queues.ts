@@ -2,9 +2,9 @@
  * The work queues that this node serves while it is the leader. Each is opened
  * on first use.
  */
-import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
-import type { QueueState } from "../../../core/cluster/queues.ts";
+import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";

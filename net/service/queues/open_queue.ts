@@ -6,12 +6,15 @@ import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import {
   excludesQueuesAndStreams,
   formatGapsConflict,
-} from "../../../core/cluster/compaction_rules.ts";
+} from "../../../core/cluster/topics/compaction_rules.ts";
 import {
   encodeQueueCommand,
   type QueueSettings,
-} from "../../../core/cluster/queue_commands.ts";
-import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
+} from "../../../core/cluster/queues/queue_commands.ts";
+import {
+  QUEUES,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Call } from "../types.ts";
@@ -20,17 +23,17 @@ import {
   type OpenedLog,
   resolvePosition,
   searchTailPosition,
-} from "../consumers/open_cursor.ts";
+} from "../cursors/open_cursor.ts";
 import type { Plain } from "../../rpc/types.ts";
 import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import {
   authorizeCursor,
   authorizeNewQueue,
-} from "../consumers/cursor_access.ts";
-import { checkNotGroupCursor } from "../consumer_groups/native_access.ts";
+} from "../cursors/cursor_access.ts";
+import { checkNotGroupCursor } from "../kafka/consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
-import { executeChange } from "../level_raise.ts";
+import { executeChange } from "../requests/level_raise.ts";
 
 /** The name and the settings of a queue, as specified in a request. */
 export type QueueOptions = Plain<QueueOptionsMessage>;

@@ -2,13 +2,13 @@
  * Commits the outcomes of a queue's jobs. Outcomes that arrive while a command
  * is in flight are batched into the next one.
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   type Outcome,
   outcomeBytesMax,
   requiresJobHistory,
   withoutJobHistory,
-} from "../../../core/cluster/queue_commands.ts";
+} from "../../../core/cluster/queues/queue_commands.ts";
 import { deferred } from "../../../core/timing/deferred.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";

@@ -2,9 +2,9 @@
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { deferred } from "../../../core/timing/deferred.ts";
 import type { Call } from "../types.ts";
-import { authorizeCursor } from "../consumers/cursor_access.ts";
-import { openLog } from "../consumers/open_cursor.ts";
-import { parseName } from "../guard.ts";
+import { authorizeCursor } from "../cursors/cursor_access.ts";
+import { openLog } from "../cursors/open_cursor.ts";
+import { parseName } from "../access/guard.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
   clampCapacity,

@@ -1,19 +1,19 @@
 /** The operations on work queues. They need the permission "consume" on the log. */
-import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
-import type { Outcome } from "../../../core/cluster/queue_commands.ts";
-import type { QueueState } from "../../../core/cluster/queues.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { Outcome } from "../../../core/cluster/queues/queue_commands.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
-import { authorizeCursor, isCursorHidden } from "../consumers/cursor_access.ts";
+import { authorizeCursor, isCursorHidden } from "../cursors/cursor_access.ts";
 import {
   authorizeRead,
   cursorRef,
   type OpenedLog,
   openLog,
-} from "../consumers/open_cursor.ts";
+} from "../cursors/open_cursor.ts";
 import {
   type ListQueuesRequest,
   type ListQueuesResponse,
@@ -28,7 +28,7 @@ import {
   type Dispatcher,
   type DuplexOperation,
   type UnaryOperation,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import { ANY_LOG } from "../node.ts";
 import { isLogExpired } from "../logs/live_logs.ts";
 import type { RaftGroup } from "../raft_group.ts";

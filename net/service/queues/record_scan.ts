@@ -1,14 +1,14 @@
 /**
  * Reads the records of a log for inspection, without blocking the event loop.
  */
-import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
+import type { OffsetRuns } from "../../../core/cluster/queues/offset_runs.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import {
   type DecodedRecord,
   decodeRecord,
   RecordCursor,
-} from "../../../core/log/record_walk.ts";
+} from "../../../core/log/record/record_walk.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { type ReadContext, waitForRead } from "../cold_reads.ts";

@@ -3,12 +3,12 @@ import { deferred } from "../../../core/timing/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import type { Call, RequestStream, Sink } from "../types.ts";
-import { authorizeCursor } from "../consumers/cursor_access.ts";
-import { authorizeRead, cursorRef, openLog } from "../consumers/open_cursor.ts";
+import { authorizeCursor } from "../cursors/cursor_access.ts";
+import { authorizeRead, cursorRef, openLog } from "../cursors/open_cursor.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Node } from "../node.ts";
-import { parseName } from "../guard.ts";
-import { routeStream } from "../relay.ts";
+import { parseName } from "../access/guard.ts";
+import { routeStream } from "../requests/relay.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { checkLogId, ReadAccess } from "../read_access.ts";
 import {

@@ -7,7 +7,7 @@
  * which each protocol decodes them. The replica checks what depends on the entries
  * in flight: producer sequences, expected offsets, disk space and restores.
  */
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { isLogExpired, type LogTable } from "../logs/live_logs.ts";

@@ -1,7 +1,7 @@
 /** The rules for records that are appended to a compacted log. */
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { GroupReplica } from "../replica.ts";
 
 /**

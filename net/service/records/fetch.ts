@@ -4,17 +4,17 @@
  * the start offset, and the reservation of memory for the response.
  */
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
-import { countWithheld } from "../../../core/cluster/log_ends.ts";
+import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
-import { waitForPublication } from "../atomic_writes/publication.ts";
+import { waitForPublication } from "./publication.ts";
 import { readBarrier } from "../barriers.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import { waitForRead } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import { checkLogId, confirmLogId, ReadAccess } from "../read_access.ts";
 import type { ServedLog } from "../replica.ts";

@@ -3,11 +3,11 @@
  * splits each into responses of the requested size, and then waits for appends. A
  * stalled reader holds one chunk, plus what its connection has queued.
  */
-import { countWithheld } from "../../../core/cluster/log_ends.ts";
+import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";

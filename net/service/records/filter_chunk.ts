@@ -2,11 +2,14 @@
  * Filters a chunk, which is the result of one read, by key, and splits the
  * matching records into responses.
  */
-import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
-import { selectByKey } from "../../../core/log/key_filter.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
+import { selectByKey } from "../../../core/log/record/key_filter.ts";
 import type { FetchRequest, RecordBatch, Selection } from "../types.ts";
 import { batchRecords } from "./record_batch.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 
 /** The selected records of a range of offsets. `baseOffset` is the start of the range. */
 export interface FilteredBatch {

@@ -7,7 +7,7 @@
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import type { Node } from "../node.ts";
 import { checkLogId, ReadAccess } from "../read_access.ts";

@@ -5,8 +5,8 @@
  */
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
-import type { ForwardedCall } from "../leader_transport.ts";
-import { callerTraceContext } from "../trace_context.ts";
+import type { ForwardedCall } from "../requests/leader_transport.ts";
+import { callerTraceContext } from "../requests/trace_context.ts";
 import type { Call, ProduceResponse } from "../types.ts";
 import {
   cancelledError,

@@ -10,8 +10,8 @@ import {
   offsetAfter,
   recordOffset,
   sliceOffsets,
-} from "../../../core/log/batch_offsets.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+} from "../../../core/log/record/batch_offsets.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import type { ServedLog } from "../replica.ts";
 import type { FetchResponse, RecordBatch } from "../types.ts";
 import { batchRecords, emptyBatch } from "./record_batch.ts";

@@ -2,18 +2,18 @@
  * Looks up the newest record of a key in a compacted log or topic, on the local
  * replica.
  */
-import { countWithheld } from "../../../core/cluster/log_ends.ts";
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { decodeRecord } from "../../../core/log/record_walk.ts";
-import { waitForPublication } from "../atomic_writes/publication.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
+import { waitForPublication } from "./publication.ts";
 import { readBarrier } from "../barriers.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";

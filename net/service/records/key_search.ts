@@ -4,12 +4,12 @@
  * ways, and their choice changes when the topic grows.
  */
 import { toBase64 } from "../../../core/bytes/base64.ts";
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
-import { offsetAfter } from "../../../core/log/batch_offsets.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call, RecordBatch } from "../types.ts";

@@ -6,8 +6,8 @@
  */
 import type { Scheduler } from "../../../core/env.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
-import { LinkedMap } from "../../../core/linked_map.ts";
-import { CHECK_INTERVAL_MS } from "../access_watcher.ts";
+import { LinkedMap } from "../../../core/collections/linked_map.ts";
+import { CHECK_INTERVAL_MS } from "../access/access_watcher.ts";
 import { TurnBudget } from "../limits/turn_budget.ts";
 import type { Node } from "../node.ts";
 import type { RecordBatch } from "../types.ts";

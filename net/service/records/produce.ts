@@ -4,8 +4,8 @@
  */
 import type { Proposal } from "../../../core/cluster/proposal.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { checkRecords } from "../../../core/log/record_walk.ts";
-import { stripServerFields } from "../../../core/log/server_fields.ts";
+import { checkRecords } from "../../../core/log/record/record_walk.ts";
+import { stripServerFields } from "../../../core/log/record/server_fields.ts";
 import { type Repeatable, toCallerError } from "../../../core/outcomes.ts";
 import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
@@ -15,9 +15,9 @@ import {
   tryFindLog,
   wrongLogIdError,
 } from "../logs/log_lookup.ts";
-import type { LeaderTask } from "../forward.ts";
+import type { LeaderTask } from "../requests/forward.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { admitAppend } from "./admit_append.ts";

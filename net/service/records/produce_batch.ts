@@ -3,7 +3,7 @@
  * they need only one proposal or one message to the leader.
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-import { checkRecords } from "../../../core/log/record_walk.ts";
+import { checkRecords } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ProduceResponse } from "../types.ts";
 import { checkCompactedRecords } from "./compacted_records.ts";

@@ -19,9 +19,12 @@ import {
 } from "../../../core/outcomes.ts";
 import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
-import type { Forwarder, LeaderTask } from "../forward.ts";
-import type { ForwardedCall, ForwardedStream } from "../leader_transport.ts";
-import type { RetryState } from "../retries.ts";
+import type { Forwarder, LeaderTask } from "../requests/forward.ts";
+import type {
+  ForwardedCall,
+  ForwardedStream,
+} from "../requests/leader_transport.ts";
+import type { RetryState } from "../requests/retries.ts";
 import type { ProduceRequest, ProduceResponse, Sink } from "../types.ts";
 
 /** Number of completed requests after which the queue is compacted. */

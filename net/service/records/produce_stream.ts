@@ -6,7 +6,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
 import { withChildSpan } from "../../../core/trace.ts";
-import { checkCredential } from "../guard.ts";
+import { checkCredential } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import type {
   Call,

@@ -1,6 +1,9 @@
 /** Splits the result of one read into smaller batches, one per response. */
-import { recordOffset, sliceOffsets } from "../../../core/log/batch_offsets.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import {
+  recordOffset,
+  sliceOffsets,
+} from "../../../core/log/record/batch_offsets.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { RecordBatch } from "../types.ts";
 
 /**

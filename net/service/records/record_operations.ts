@@ -6,7 +6,7 @@ import type {
   DuplexOperation,
   StreamOperation,
   UnaryOperation,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import type {
   FetchRequest,
   FetchResponse,

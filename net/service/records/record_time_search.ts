@@ -7,9 +7,12 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
-import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
-import { NO_TIMESTAMP_FLAG } from "../../../core/log/record.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
+import { NO_TIMESTAMP_FLAG } from "../../../core/log/record/record.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";

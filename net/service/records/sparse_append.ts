@@ -3,12 +3,15 @@
  * Each run of consecutive offsets becomes one entry. Every run expects the end
  * of the previous one, so a failure leaves a prefix of the records in the log.
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Accepted, Proposal } from "../../../core/cluster/proposal.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
-import { type OffsetRun, toRuns } from "../../../core/log/batch_offsets.ts";
-import { skipRecords } from "../../../core/log/record_walk.ts";
+import {
+  type OffsetRun,
+  toRuns,
+} from "../../../core/log/record/batch_offsets.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 
 /** A proposal that applies only at a certain end of its log. */

@@ -4,7 +4,10 @@
  * doubling length from the end of the log.
  */
 import { type Offset, offset } from "../../../core/ids.ts";
-import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { type ReadContext, readWhenWarm } from "../cold_reads.ts";
 import type { ServedLog } from "../replica.ts";

@@ -1,5 +1,5 @@
 /** Tells the reader of a stream that the stream stops at an open transaction. */
-import { countWithheld } from "../../../core/cluster/log_ends.ts";
+import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import type { ServedLog } from "../replica.ts";
 import type { FetchResponse, Sink } from "../types.ts";
 

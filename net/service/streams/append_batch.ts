@@ -10,12 +10,12 @@ import {
   mergeProducers,
 } from "../../../core/cluster/streams/producers.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import {
   checkRecords,
   decodeRecords,
   skipRecords,
-} from "../../../core/log/record_walk.ts";
+} from "../../../core/log/record/record_walk.ts";
 import type { LogInfo } from "../logs/log_info.ts";
 import {
   type AppendDecision,

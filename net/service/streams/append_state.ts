@@ -11,8 +11,8 @@ import {
   toProducerFields,
 } from "../../../core/cluster/streams/producers.ts";
 import { STATE_HEADER } from "../../../core/cluster/streams/state_headers.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
-import type { RecordHeader } from "../../../core/log/record.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
+import type { RecordHeader } from "../../../core/log/record/record.ts";
 import type {
   AppendConditions,
   ProducerSequence,

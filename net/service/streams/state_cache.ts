@@ -1,5 +1,5 @@
 /** A bounded cache for the state of recently used streams. */
-import { LinkedMap } from "../../../core/linked_map.ts";
+import { LinkedMap } from "../../../core/collections/linked_map.ts";
 
 const ENTRIES_MAX = 1_000;
 

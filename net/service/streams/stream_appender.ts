@@ -13,7 +13,7 @@
  * further requests are then deferred until the batch completes, so that a busy
  * producer cannot starve it.
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { RecordReader } from "../../../core/cluster/streams/state_headers.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import {

@@ -2,12 +2,12 @@
 import {
   formatGapsConflict,
   STREAM_TYPE_LABEL,
-} from "../../../core/cluster/compaction_rules.ts";
-import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
+} from "../../../core/cluster/topics/compaction_rules.ts";
+import { LIFETIME_LABELS } from "../../../core/cluster/logs/log_lifetime.ts";
 import {
   LOG_SETTINGS,
   WHOLE_NUMBER,
-} from "../../../core/cluster/setting_table.ts";
+} from "../../../core/cluster/logs/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { trimBlanks } from "../../../core/text/field_text.ts";
 import type { LogInfo } from "../logs/log_info.ts";

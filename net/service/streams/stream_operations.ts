@@ -1,9 +1,9 @@
 /** The operations that serve the appends of Durable Streams. */
 import type { Action } from "../../../core/actions.ts";
 import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
-import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
+import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName } from "../guard.ts";
+import { parseLogName } from "../access/guard.ts";
 import type { Call } from "../types.ts";
 import { appendRequestBytes } from "./append_batch.ts";
 import { StreamAppender } from "./stream_appender.ts";

@@ -52,7 +52,7 @@ export interface LogPosition {
 /** One attempt to append to a stream. */
 export interface StreamAppendRequest extends Omit<AppendConditions, "outcome"> {
   readonly name: string;
-  /** The messages as encoded records (core/log/record.ts). It may be empty. */
+  /** The messages as encoded records (core/log/record/record.ts). It may be empty. */
   readonly records: Uint8Array;
   /**
    * The idempotency token: a random ID that is stored with the records. All

@@ -1,6 +1,6 @@
 /** Splits the records of a request into one batch for each partition. */
-import { partitionForKey } from "../../../core/log/partitioner.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { partitionForKey } from "../../../core/log/record/partitioner.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 

@@ -5,13 +5,13 @@
  */
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import { crc32 } from "../../../core/bytes/crc32.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import type { TopicFetchRequest, TopicFetchResponse } from "../../rpc/types.ts";
-import { waitForPublication } from "../atomic_writes/publication.ts";
+import { waitForPublication } from "../records/publication.ts";
 import { logNameBarrier, readBarrier } from "../barriers.ts";
 import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import { waitForRead } from "../cold_reads.ts";

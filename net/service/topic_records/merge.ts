@@ -10,10 +10,13 @@ import {
   type ReadAdmission,
 } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { Heap, type HeapItem } from "../../../core/heap.ts";
+import { Heap, type HeapItem } from "../../../core/collections/heap.ts";
 import { offset } from "../../../core/ids.ts";
-import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
-import { recordEnd } from "../../../core/log/record_walk.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
+import { recordEnd } from "../../../core/log/record/record_walk.ts";
 import type { EncodedTopicRecord } from "../../rpc/types.ts";
 import type { CatchUpPacer } from "../records/catch_up_pacer.ts";
 import { readBatch } from "../records/fetch.ts";

@@ -5,9 +5,9 @@
  * reaches only some partitions. Each partition therefore gets the request's sequence
  * as the producer's epoch, which may skip numbers, with the sequence number 1.
  */
-import { producerKey } from "../../../core/cluster/producer_table.ts";
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import { producerKey } from "../../../core/cluster/producers/producer_table.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import {
   isProglogError,
   outcomeOf,
@@ -21,7 +21,7 @@ import type {
   TopicProduceRequest,
   TopicProduceResponse,
 } from "../../rpc/types.ts";
-import { runOnLeader } from "../dispatcher.ts";
+import { runOnLeader } from "../requests/dispatcher.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { checkCompactedRecords } from "../records/compacted_records.ts";

@@ -1,6 +1,6 @@
 /** Finds the offsets at which the first request of a reader starts in a topic. */
-import { countWithheld } from "../../../core/cluster/log_ends.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import type { TopicFetchRequest } from "../../rpc/types.ts";

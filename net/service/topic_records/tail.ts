@@ -3,9 +3,12 @@
  * backward from their ends. The replicated state has the time of each partition's
  * last append, so partitions without a recent record are not read.
  */
-import { Heap, type HeapItem } from "../../../core/heap.ts";
+import { Heap, type HeapItem } from "../../../core/collections/heap.ts";
 import { offset } from "../../../core/ids.ts";
-import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
 import { type ReadContext, readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";

@@ -4,8 +4,8 @@
  * producer may choose any partition, and growth moves no records.
  */
 import { toBase64 } from "../../../core/bytes/base64.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {

@@ -15,8 +15,8 @@ import {
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
-} from "../dispatcher.ts";
-import { ScratchBuffer } from "../partitions/scratch_buffer.ts";
+} from "../requests/dispatcher.ts";
+import { ScratchBuffer } from "../records/scratch_buffer.ts";
 import { checkTopicName } from "../topics/topic_changes.ts";
 import { TopicFetch } from "./fetch.ts";
 import { produceToTopic } from "./produce.ts";

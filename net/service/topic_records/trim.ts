@@ -1,5 +1,5 @@
 /** Deletes the oldest records of every partition of a topic, on the leader. */
-import { planTopicTrim } from "../../../core/cluster/plan_records.ts";
+import { planTopicTrim } from "../../../core/cluster/retention/plan_records.ts";
 import type { Offset } from "../../../core/ids.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import type {

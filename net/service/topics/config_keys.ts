@@ -1,10 +1,10 @@
 /**
  * The configuration keys of a Kafka topic, with their types, defaults and valid
  * values. config_mapping.ts applies some of them to logs, and
- * core/cluster/topic_settings.ts parses others. The rest are only stored, and
- * core/cluster/ignored_configs.ts gives the reasons.
+ * core/cluster/topics/topic_settings.ts parses others. The rest are only stored, and
+ * core/cluster/logs/ignored_configs.ts gives the reasons.
  */
-import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
+import { COMPACTION_DURATIONS } from "../../../core/cluster/logs/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 

@@ -7,19 +7,19 @@
 import {
   COMPACTION_LABELS,
   isCompacted,
-} from "../../../core/cluster/compaction_settings.ts";
+} from "../../../core/cluster/logs/compaction_settings.ts";
 import type {
   LogChange,
   RetentionLimit,
-} from "../../../core/cluster/log_commands.ts";
-import type { LogSettings } from "../../../core/cluster/log_settings.ts";
-import type { RetentionLimits } from "../../../core/cluster/retention.ts";
+} from "../../../core/cluster/logs/log_commands.ts";
+import type { LogSettings } from "../../../core/cluster/logs/log_settings.ts";
+import type { RetentionLimits } from "../../../core/cluster/retention/retention.ts";
 import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
   RETENTION_SETTINGS,
-} from "../../../core/cluster/setting_table.ts";
-import type { TopicConfigs } from "../../../core/cluster/topic_commands.ts";
+} from "../../../core/cluster/logs/setting_table.ts";
+import type { TopicConfigs } from "../../../core/cluster/topics/topic_commands.ts";
 import {
   type ConfigChange,
   ConfigOperation,

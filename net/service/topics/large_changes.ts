@@ -4,7 +4,7 @@
  * together could delay its heartbeats long enough to cause an election.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import { throwIfAbandoned } from "../abandoned_calls.ts";
+import { throwIfAbandoned } from "../requests/abandoned_calls.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 

@@ -1,6 +1,6 @@
 /** Authorizes the log names that the new partitions of a topic take. */
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
-import { authorizeResource } from "../ownership.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import { authorizeResource } from "../access/ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Caller } from "../types.ts";
 

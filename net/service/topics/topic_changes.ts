@@ -2,22 +2,22 @@
  * Creates, describes, grows, configures and deletes a topic on the leader. A topic
  * of one partition without a configuration needs no feature level.
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
-import { findIgnoredConfigs } from "../../../core/cluster/ignored_configs.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import {
   encodeTopicCommand,
   type TopicCommand,
   type TopicConfigs,
-} from "../../../core/cluster/topic_commands.ts";
+} from "../../../core/cluster/topics/topic_commands.ts";
 import {
   adaptChange,
   partitionLogName,
-} from "../../../core/cluster/topic_rules.ts";
-import { DEFAULT_LOG_SETTINGS } from "../../../core/cluster/log_settings.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+} from "../../../core/cluster/topics/topic_rules.ts";
+import { DEFAULT_LOG_SETTINGS } from "../../../core/cluster/logs/log_settings.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
@@ -49,7 +49,7 @@ import {
   executeUnlessDryRun,
   previewFeature,
   withFeature,
-} from "../level_raise.ts";
+} from "../requests/level_raise.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<

@@ -5,7 +5,7 @@
  * Topic IDs cannot serve this purpose: a client that learns a new ID continues at its
  * old offset. One that learns a new epoch asks where the old one ended (KIP-320).
  */
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica } from "../replica.ts";

@@ -1,7 +1,7 @@
 /** Lists and describes topics on the leader, with the totals of their partitions. */
-import { countWithheld } from "../../../core/cluster/log_ends.ts";
-import type { LogState } from "../../../core/cluster/logs.ts";
-import type { Topic } from "../../../core/cluster/topics.ts";
+import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";

@@ -1,6 +1,6 @@
 /** The operations that manage topics, and the permissions that they need. */
 import type { Action } from "../../../core/actions.ts";
-import type { RetentionLimits } from "../../../core/cluster/retention.ts";
+import type { RetentionLimits } from "../../../core/cluster/retention/retention.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
@@ -10,7 +10,7 @@ import {
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
-} from "../dispatcher.ts";
+} from "../requests/dispatcher.ts";
 import { authorizeAny, VIEW_ACTIONS } from "../logs/log_access.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";

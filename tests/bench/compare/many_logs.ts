@@ -3,10 +3,10 @@
  * which is several times faster than through the network.
  */
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
 import { Replica } from "../../../core/replica/replica.ts";

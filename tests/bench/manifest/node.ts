@@ -1,21 +1,21 @@
 /** The worker of manifest_bench.ts, which runs and measures one replica. */
 import { randomBytes } from "node:crypto";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   FEATURES,
   SUPPORTED_LEVEL,
-} from "../../../core/cluster/feature_levels.ts";
+} from "../../../core/cluster/features/feature_levels.ts";
 import type { Disk } from "../../../core/env.ts";
 import { type LogId, offset, term } from "../../../core/ids.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import type { ObjectStore } from "../../../core/object_store.ts";
 import { PACK_LIMITS } from "../../../core/pack/limits.ts";
 import { splitManifest } from "../../../core/pack/manifest_splitter.ts";
 import { NameSequence } from "../../../core/pack/names.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
-import { createManifestFiles } from "../../../core/replica/packs/manifest_store.ts";
+import { createManifestFiles } from "../../../core/replica/pack_store/manifest_store.ts";
 import { decodeRepairMessage } from "../../../core/replica/repair/messages.ts";
 import { Replica } from "../../../core/replica/replica.ts";
 import { parseEntries } from "../../../core/replica/stored/entries.ts";

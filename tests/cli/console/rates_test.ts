@@ -1,6 +1,6 @@
 /** Tests the computation of cluster-wide rates and latencies. */
 import assert from "node:assert/strict";
-import { estimateQuantile } from "../../../core/quantile.ts";
+import { estimateQuantile } from "../../../core/collections/quantile.ts";
 import type {
   NodeStatus,
   RateSample,

@@ -7,7 +7,7 @@ import {
   encodeStorageCommand,
   type StorageCommand,
   type StorageSettings,
-} from "../../../core/cluster/storage_state.ts";
+} from "../../../core/cluster/storage/storage_state.ts";
 import {
   type ArchiveRestoreOptions,
   restoreFromArchive,

@@ -1,7 +1,7 @@
 /** Tests the evidence on which a cluster takes its prefix, or deletes from it. */
 import assert from "node:assert/strict";
 import { holdKey } from "../../../core/archive/owner_objects.ts";
-import { createLabelCommand } from "../../../core/cluster/feature_state.ts";
+import { createLabelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { isStoreFull } from "../../../core/object_store.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Catalog } from "../../../core/archive/catalog.ts";
 import { notRestorableError } from "../../../core/archive/restore_errors.ts";
 import { planRestore, RestoreCut } from "../../../core/archive/restore_plan.ts";
-import { CLOCK_SKEW_MAX_MS as SKEW_MS } from "../../../core/log/time_search.ts";
+import { CLOCK_SKEW_MAX_MS as SKEW_MS } from "../../../core/log/read/time_search.ts";
 import { point, tail } from "./listed_objects.ts";
 
 /** A time that is far from 0 and from the present. */

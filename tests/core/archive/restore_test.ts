@@ -1,8 +1,8 @@
 /** Tests restoring from an archive, and verifying it. */
 import assert from "node:assert/strict";
-import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
-import { encodePauseCommand } from "../../../core/cluster/queue_pauses.ts";
-import { QUEUES } from "../../../core/cluster/queues.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
+import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
+import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";

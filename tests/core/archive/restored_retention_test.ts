@@ -1,11 +1,11 @@
 /** Tests the pause of retention after a restore from an archive. */
 import assert from "node:assert/strict";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   createPauseCommand,
   listPausedLogs,
-} from "../../../core/cluster/retention_pause.ts";
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";

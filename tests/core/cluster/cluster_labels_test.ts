@@ -1,7 +1,7 @@
 /** Tests the labels of the default log that hold state of the whole cluster. */
 import assert from "node:assert/strict";
-import { reduceToBackup } from "../../../core/cluster/backup_state.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { reduceToBackup } from "../../../core/cluster/backup/backup_state.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";

@@ -19,19 +19,19 @@ import {
   readGroup,
   UPLOAD,
   writeGroup,
-} from "../../../core/cluster/consumer_group_codec.ts";
+} from "../../../core/cluster/groups/consumer_group_codec.ts";
 import {
   decodeCursorCommand,
   encodeCursorCommand,
-} from "../../../core/cluster/cursor_commands.ts";
+} from "../../../core/cluster/cursors/cursor_commands.ts";
 import {
   decodeLogCommand,
   encodeLogCommand,
-} from "../../../core/cluster/log_commands.ts";
+} from "../../../core/cluster/logs/log_commands.ts";
 import {
   decodeQueueCommand,
   encodeQueueCommand,
-} from "../../../core/cluster/queue_commands.ts";
+} from "../../../core/cluster/queues/queue_commands.ts";
 import {
   decodeRestoreCommand,
   encodeRestoreCommand,
@@ -44,13 +44,13 @@ import { Sections } from "../../../core/cluster/sections.ts";
 import {
   decodeStorageCommand,
   encodeStorageCommand,
-} from "../../../core/cluster/storage_state.ts";
+} from "../../../core/cluster/storage/storage_state.ts";
 import {
   encodeTopicCommand,
   type TopicCommand,
   TOPICS,
   tryDecodeTopicCommand,
-} from "../../../core/cluster/topic_commands.ts";
+} from "../../../core/cluster/topics/topic_commands.ts";
 import { type LogId, logIndex } from "../../../core/ids.ts";
 import { finishSteps } from "../../../core/timing/steps.ts";
 

@@ -3,8 +3,8 @@
  * appended, carried forward and trimmed in random order.
  */
 import assert from "node:assert/strict";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS, Logs } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS, Logs } from "../../../core/cluster/logs/logs.ts";
 import {
   loadSection,
   toSectionBytes,

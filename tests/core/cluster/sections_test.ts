@@ -8,7 +8,7 @@ import type {
   Command,
   CommittedEntry,
 } from "../../../core/cluster/replicated_state.ts";
-import { producerKey } from "../../../core/cluster/producer_table.ts";
+import { producerKey } from "../../../core/cluster/producers/producer_table.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, NO_LOG, term } from "../../../core/ids.ts";

@@ -1,17 +1,17 @@
 /** Tests the capacity that replicas enforce, at the real limits. */
 import assert from "node:assert/strict";
-import { decodeBackupState } from "../../../core/cluster/backup_state.ts";
-import { encodeGroupCommand } from "../../../core/cluster/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../core/cluster/consumer_groups.ts";
-import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors.ts";
-import { getLevelVersion } from "../../../core/cluster/feature_levels.ts";
-import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues.ts";
+import { decodeBackupState } from "../../../core/cluster/backup/backup_state.ts";
+import { encodeGroupCommand } from "../../../core/cluster/groups/consumer_group_codec.ts";
+import { CONSUMER_GROUPS } from "../../../core/cluster/groups/consumer_groups.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
+import { getLevelVersion } from "../../../core/cluster/features/feature_levels.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { type CommandTable, fitsTable } from "../../../core/cluster/tables.ts";
-import { encodeTopicCommand } from "../../../core/cluster/topic_commands.ts";
+import { encodeTopicCommand } from "../../../core/cluster/topics/topic_commands.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 

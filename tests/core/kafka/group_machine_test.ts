@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Generation } from "../../../core/cluster/consumer_group_types.ts";
+import type { Generation } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { GroupMachine } from "../../../core/kafka/group_machine.ts";
 import type {
   Joined,

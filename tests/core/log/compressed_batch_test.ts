@@ -7,9 +7,9 @@ import {
   offset,
 } from "../../../core/ids.ts";
 import { decodeStoredBatch } from "../../../core/log/compressed_batch.ts";
-import { dumpLogFiles } from "../../../core/log/dump.ts";
+import { dumpLogFiles } from "../../../core/log/recovery/dump.ts";
 import type { Log } from "../../../core/log/log.ts";
-import { verifyLogFiles } from "../../../core/log/verify.ts";
+import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
 import {
   CODEC_NAMES,
   type CodecName,

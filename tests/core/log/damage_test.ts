@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, offset } from "../../../core/ids.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import {
   appendEntries,

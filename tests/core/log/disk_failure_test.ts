@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {

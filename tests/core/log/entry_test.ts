@@ -25,7 +25,7 @@ import {
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
-} from "../../../core/log/segment_header.ts";
+} from "../../../core/log/segment/segment_header.ts";
 import { fc } from "../../support/property.ts";
 import { encodeSingleEntry, encodeValues } from "./support/log_fixture.ts";
 

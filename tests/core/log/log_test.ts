@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
-import { verifyLogFiles } from "../../../core/log/verify.ts";
-import { dumpLogFiles } from "../../../core/log/dump.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
+import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
+import { dumpLogFiles } from "../../../core/log/recovery/dump.ts";
 import {
   appendEntries,
   appendNumberedEntries,

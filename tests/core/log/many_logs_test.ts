@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { type LogId, logIndex, offset, term } from "../../../core/ids.ts";
 import { decodeEntries, type EntryHeader } from "../../../core/log/entry.ts";
 import type { Log } from "../../../core/log/log.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
-import type { RecordSpan } from "../../../core/log/size_search.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
+import type { RecordSpan } from "../../../core/log/read/size_search.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fc } from "../../support/property.ts";
 import {

@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes/bytes.ts";
 import { crc32 } from "../../../core/bytes/crc32.ts";
 import { stampLocation } from "../../../core/log/entry.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
-import { verifyLogFiles } from "../../../core/log/verify.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
+import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import {
   appendNumberedEntries,

@@ -6,10 +6,10 @@
 
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, logIndex, offset } from "../../../core/ids.ts";
-import { verifyBody } from "../../../core/log/index_format.ts";
-import { SegmentIndex } from "../../../core/log/segment_index.ts";
+import { verifyBody } from "../../../core/log/index/index_format.ts";
+import { SegmentIndex } from "../../../core/log/index/segment_index.ts";
 import { decodeEntries } from "../../../core/log/entry.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import {
   appendEntries,
   createNextEntry,

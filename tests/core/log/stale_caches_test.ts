@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { ENTRY_HEADER_BYTES } from "../../../core/log/entry.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import {
   createNextEntry,
   encodeValues,

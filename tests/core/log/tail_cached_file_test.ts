@@ -1,7 +1,7 @@
 /** Tests the cache of recently written bytes in the active segment's file. */
 import assert from "node:assert/strict";
 import type { DiskFile } from "../../../core/env.ts";
-import { TailCachedFile } from "../../../core/log/segment.ts";
+import { TailCachedFile } from "../../../core/log/segment/segment.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fc } from "../../support/property.ts";
 

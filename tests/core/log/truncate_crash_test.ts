@@ -8,8 +8,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import { logIndex, offset, term } from "../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES, stampLocation } from "../../../core/log/entry.ts";
 import type { Log } from "../../../core/log/log.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
-import { findIntactEntries } from "../../../core/log/intact_entries.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
+import { findIntactEntries } from "../../../core/log/segment/intact_entries.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {

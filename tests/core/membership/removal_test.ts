@@ -5,7 +5,7 @@ import {
   planRemoval,
   planStop,
 } from "../../../core/membership/removal.ts";
-import { formatRejection } from "../../../core/cluster/plan.ts";
+import { formatRejection } from "../../../core/cluster/retention/plan.ts";
 import type { LeaderView } from "../../../core/cluster/voter_set.ts";
 import { logIndex } from "../../../core/ids.ts";
 import {

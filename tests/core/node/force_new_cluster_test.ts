@@ -3,7 +3,7 @@
  * forcing a new cluster.
  */
 import assert from "node:assert/strict";
-import { createLabelCommand } from "../../../core/cluster/feature_state.ts";
+import { createLabelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { encodeNodeIdentity } from "../../../core/cluster/node_identity.ts";
 import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { isProglogError } from "../../../core/errors.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
-import { dumpLogFiles } from "../../../core/log/dump.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { dumpLogFiles } from "../../../core/log/recovery/dump.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { markTransactions } from "../../../core/node/dump_transactions.ts";
 import { readDiscardedEntries } from "../../../core/node/read_discarded.ts";
 import type { Replica } from "../../../core/replica/replica.ts";

@@ -1,6 +1,6 @@
 /** Tests the fencing of producers by restores, `recover` and forks. */
 import assert from "node:assert/strict";
-import { createLabelCommand } from "../../../core/cluster/feature_state.ts";
+import { createLabelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { encodeNodeIdentity } from "../../../core/cluster/node_identity.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { forceNewCluster } from "../../../core/node/force_new_cluster.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
-import { verifyLogFiles } from "../../../core/log/verify.ts";
+import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
 import { inspectNode } from "../../../core/node/inspect.ts";
 import { upgradeData } from "../../../core/node/upgrade.ts";

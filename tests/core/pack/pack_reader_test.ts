@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { isCold, whenWarm } from "../../../core/cold_read.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { replaceAborted } from "../../../core/pack/abort_marker.ts";
 import {
   decodeManifest,
@@ -15,7 +15,7 @@ import {
 import { planRewrite } from "../../../core/pack/planner.ts";
 import { rewritePacks } from "../../../core/pack/rewrite.ts";
 import { getSourceBytes, NO_PAUSE } from "../../../core/pack/run.ts";
-import { readVisible } from "../../../core/replica/visible_read.ts";
+import { readVisible } from "../../../core/replica/reads/visible_read.ts";
 import { fc } from "../../support/property.ts";
 import { createRun, LIMITS, PackFixture } from "./support/pack_fixture.ts";
 

@@ -3,7 +3,7 @@
  * possible loss is reported until it is dismissed.
  */
 import assert from "node:assert/strict";
-import { createLabelCommand } from "../../../core/cluster/feature_state.ts";
+import { createLabelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import {

@@ -1,7 +1,7 @@
 /** Tests compaction in a cluster: its triggers, erasure, and changes of leader. */
 import assert from "node:assert/strict";
-import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
-import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage/storage_state.ts";
 import { whenWarm } from "../../../core/cold_read.ts";
 import type { Offset } from "../../../core/ids.ts";
 import { encodePairs, toModelRecords } from "../pack/support/compacted_logs.ts";

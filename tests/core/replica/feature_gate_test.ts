@@ -4,8 +4,8 @@
  * released feature has level 3, so these tests define a fictional one.
  */
 import assert from "node:assert/strict";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   encodeRestoreCommand,
   RESTORE,

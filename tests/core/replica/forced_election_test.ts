@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import {
   listDiscardedFiles,
   readDiscardedFile,

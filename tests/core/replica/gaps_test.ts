@@ -6,9 +6,9 @@ import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import {
   decodeGapMarker,
   encodeGapMarker,
-} from "../../../core/log/gap_marker.ts";
+} from "../../../core/log/record/gap_marker.ts";
 import { Log } from "../../../core/log/log.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { createNoopEntry } from "../../../core/replica/stored/entries.ts";
 import { PendingEntries } from "../../../core/replica/stored/pending_entries.ts";
 import { SeededRandom } from "../../sim/world/random.ts";

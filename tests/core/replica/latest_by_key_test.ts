@@ -5,8 +5,8 @@ import { clipRun } from "../../../core/pack/run.ts";
 import {
   findLatestByKey,
   type KeyLookup,
-} from "../../../core/replica/keys/latest_by_key.ts";
-import { UnpackedKeys } from "../../../core/replica/keys/unpacked_keys.ts";
+} from "../../../core/replica/reads/keys/latest_by_key.ts";
+import { UnpackedKeys } from "../../../core/replica/reads/keys/unpacked_keys.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fc } from "../../support/property.ts";

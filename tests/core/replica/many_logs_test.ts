@@ -1,12 +1,12 @@
 /** Tests several logs in one Raft group. */
 import assert from "node:assert/strict";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { BATCH_BYTES_TARGET } from "../../../core/limits.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { EntryQueue } from "../../../core/replica/proposals/entry_queue.ts";
 import { Batch } from "../../../core/replica/proposals/local_entry.ts";
 import type { Replica } from "../../../core/replica/replica.ts";

@@ -4,7 +4,7 @@ import {
   encodeRestoreCommand,
   RESTORE,
 } from "../../../core/cluster/restore_state.ts";
-import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage/storage_state.ts";
 import { whenWarm } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
 import { sleep } from "../../../core/timing/time.ts";

@@ -1,10 +1,10 @@
 /** Tests that a producer has separate sequence numbers in each log. */
 import assert from "node:assert/strict";
 import type { Accepted } from "../../../core/cluster/proposal.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { makeLogService } from "../../support/log_service.ts";
 
 Deno.test("the same producer sequence number in two logs is not a duplicate", async () => {

@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
-import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   encodeRestoreCommand,
   RESTORE,

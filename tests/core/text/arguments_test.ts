@@ -11,7 +11,7 @@ import {
   tryToBytes,
   wholeNumber,
 } from "../../../core/text/arguments.ts";
-import { toNewRecords } from "../../../core/log/record_input.ts";
+import { toNewRecords } from "../../../core/log/record/record_input.ts";
 
 /**
  * Asserts that `call` throws `invalid_argument` with the given message for each

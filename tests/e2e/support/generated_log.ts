@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createCipheriv } from "node:crypto";
 import { crc32 } from "node:zlib";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import {
   decodeConsumeBatch,

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import { DEAD_HEADERS } from "../../../core/log/job_headers.ts";
+import { DEAD_HEADERS } from "../../../core/log/record/job_headers.ts";
 import { Cluster } from "./cluster.ts";
 import { clusterClient } from "./cluster_client.ts";
 import { Workspace } from "./process.ts";

@@ -3,7 +3,7 @@
  * it fails over to other servers.
  */
 import assert from "node:assert/strict";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
 import type { Consistency } from "../../../net/service/types.ts";
 import {

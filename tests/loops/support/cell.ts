@@ -1,6 +1,6 @@
 /** The environment of one cell: a simulated cluster, a loop, and its expected output. */
 import assert from "node:assert/strict";
-import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { proglog } from "../../cli/support/proglog.ts";
 import { ClientMachine } from "../../sim/node/client_machine.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { finishSteps } from "../../../core/timing/steps.ts";
 import { LastKnown } from "../../../net/agent/metrics/last_known.ts";
-import { computeLag } from "../../../net/service/consumers/cursor_lag.ts";
+import { computeLag } from "../../../net/service/cursors/cursor_lag.ts";
 import { selectWorst } from "../../../net/agent/metrics/worst_cases.ts";
 import { OFFSET_COMMIT } from "../../../net/protocol/kafka/messages/offsets.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";

@@ -1,6 +1,6 @@
 /** Tests the periodic sampling of throughput and latency. */
 import assert from "node:assert/strict";
-import { Histogram } from "../../../core/histogram.ts";
+import { Histogram } from "../../../core/collections/histogram.ts";
 import { CoalescingScheduler } from "../../../core/timing/coalescing_scheduler.ts";
 import {
   RateHistory,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
-import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
 import type { ConsumeRange } from "../../../net/client/consumer.ts";
 import { RecordBuilder } from "../../../net/client/records.ts";

@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers";
 import process from "node:process";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import { Log } from "../../../core/log/log.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { LINUX, testWith } from "../../support/requirements.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { whenWarm } from "../../../core/cold_read.ts";
 import { Log } from "../../../core/log/log.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { NoWaitReader } from "../../../net/os/page_cache.ts";
 import { ResidencyProbe } from "../../../net/os/page_residency.ts";

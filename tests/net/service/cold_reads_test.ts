@@ -1,12 +1,12 @@
 /** Tests requests whose reads are cold, and state changes during their waits. */
 import assert from "node:assert/strict";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { deferred } from "../../../core/timing/deferred.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { encodeLetter } from "../../../core/log/dead_letter.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { encodeLetter } from "../../../core/log/record/dead_letter.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import { createConsumerMetrics } from "../../../net/agent/metrics/consumer_metrics.ts";
 import { readOldestAppendTimeMs } from "../../../net/agent/node_status.ts";
@@ -25,7 +25,7 @@ import {
   createTestService,
 } from "../../support/test_service.ts";
 import { settle } from "../../support/virtual_time.ts";
-import { AclGuard } from "../../../net/service/guard.ts";
+import { AclGuard } from "../../../net/service/access/guard.ts";
 
 const LOG = "events";
 const DEAD_LETTER_LOG = `${LOG}.dead`;

@@ -1,6 +1,6 @@
 /** Tests reading a log with gaps, from the client through gRPC to the segments. */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { sliceBatch } from "../../../net/client/records.ts";
 import {
   decodeConsumeBatch,

@@ -1,7 +1,7 @@
 /** Tests reading by key, from the client through gRPC to the agent's filter. */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { filterChunk } from "../../../net/service/records/filter_chunk.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 import { fc } from "../../support/property.ts";

@@ -1,7 +1,7 @@
 /** Tests reads on a follower that lacks the newest records or logs. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
 import {
   decodeConsumeBatch,

@@ -10,7 +10,7 @@ import type {
   Methods,
   ServerCall,
 } from "../../../net/protocol/grpc/types.ts";
-import { LOCAL_LEADER } from "../../../net/service/forward.ts";
+import { LOCAL_LEADER } from "../../../net/service/requests/forward.ts";
 import {
   Consumers,
   SubscribeRequestSchema,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import { createAllowAllGuard } from "../../../net/service/guard.ts";
+import { createAllowAllGuard } from "../../../net/service/access/guard.ts";
 import {
   checkLogId,
   confirmLogId,

@@ -1,6 +1,6 @@
 /** Tests the Prometheus and OpenMetrics exposition formats. */
 import assert from "node:assert/strict";
-import { Histogram } from "../../../core/histogram.ts";
+import { Histogram } from "../../../core/collections/histogram.ts";
 import { finishSteps } from "../../../core/timing/steps.ts";
 import {
   formatMetrics,

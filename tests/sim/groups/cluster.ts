@@ -2,14 +2,14 @@
  * Two nodes with real coordinators over a model of the replicated state. A store
  * takes time, and one that fails or is interrupted may or may not take effect.
  */
-import type { Generation } from "../../../core/cluster/consumer_group_types.ts";
-import { applyGenerationChange } from "../../../core/cluster/generation_changes.ts";
+import type { Generation } from "../../../core/cluster/groups/consumer_group_types.ts";
+import { applyGenerationChange } from "../../../core/cluster/groups/generation_changes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { TopicInfo } from "../../../core/kafka/consumer/types.ts";
 import {
   Coordinator,
   type GenerationStore,
-} from "../../../net/service/consumer_groups/coordinator.ts";
+} from "../../../net/service/kafka/consumer_groups/coordinator.ts";
 import { LeaderTerm } from "../../../net/service/leader_term.ts";
 import { GROUP_ID, HEARTBEAT_INTERVAL_MS, type World } from "./options.ts";
 

@@ -6,7 +6,7 @@ import type {
   MemberClaim,
   Rejected,
 } from "../../../core/kafka/types.ts";
-import type { Coordinator } from "../../../net/service/consumer_groups/coordinator.ts";
+import type { Coordinator } from "../../../net/service/kafka/consumer_groups/coordinator.ts";
 import { assign, type Assignment, decode, encode } from "./assignor.ts";
 import type { Checker, Owner } from "./checker.ts";
 import type { SimCluster } from "./cluster.ts";

@@ -4,8 +4,8 @@ import { type Mutant, mutant } from "./mutant.ts";
 const CHANGES = "tests/net/service/access/changes_test.ts";
 const ESCALATION = "tests/net/service/access/escalation_test.ts";
 const RESTORES = "tests/cli/commands/backup/access_test.ts";
-const AUTHORITY = "net/service/access/authority.ts";
-const WRITER = "net/service/access/writer.ts";
+const AUTHORITY = "net/service/access_admin/authority.ts";
+const WRITER = "net/service/access_admin/writer.ts";
 
 export const ACCESS_CHANGE_MUTANTS: readonly Mutant[] = [
   mutant("access-change-issues-stronger-credential", ESCALATION, {
@@ -49,7 +49,7 @@ export const ACCESS_CHANGE_MUTANTS: readonly Mutant[] = [
     replace: "void guard;",
   }),
   mutant("access-change-recovers-for-forwarded-call", CHANGES, {
-    file: "net/service/access/recovery.ts",
+    file: "net/service/access_admin/recovery.ts",
     find: " && !isForwarded",
     replace: "",
   }),

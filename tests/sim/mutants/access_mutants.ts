@@ -5,7 +5,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: "let_owners_ignore_denials",
     edits: [{
-      file: "net/service/ownership.ts",
+      file: "net/service/access/ownership.ts",
       find: "denial !== undefined",
       replace: "false",
     }],
@@ -18,7 +18,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: "give_a_recreated_user_the_file",
     edits: [{
-      file: "net/service/rules/access_rules.ts",
+      file: "net/service/access/rules/access_rules.ts",
       find: "!user?.isRecreated",
       replace: "true",
     }],
@@ -31,7 +31,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: "read_the_dead_letters_of_a_denied_log",
     edits: [{
-      file: "net/service/rules/access_rules.ts",
+      file: "net/service/access/rules/access_rules.ts",
       find: 'action !== "consume"',
       replace: "true",
     }],
@@ -44,7 +44,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_admin_despite_a_denied_part",
     edits: [{
-      file: "net/service/rules/action_rules.ts",
+      file: "net/service/access/rules/action_rules.ts",
       find: 'wanted === "admin" &&',
       replace: "false &&",
     }],
@@ -57,7 +57,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: "rename_a_log_out_of_a_denial",
     edits: [{
-      file: "net/service/rules/indirect_access.ts",
+      file: "net/service/access/rules/indirect_access.ts",
       find: "lost === undefined",
       replace: "true",
     }],
@@ -81,12 +81,12 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     }],
   },
   killedByRow("delete_records_with_the_permission_produce", "DeleteRecords", {
-    file: "net/service/partitions/partition_offsets.ts",
+    file: "net/service/kafka/partitions/partition_offsets.ts",
     find: '{ action: "delete", names }',
     replace: '{ action: "produce", names }',
   }),
   killedByRow("fetch_offsets_without_a_barrier", "OffsetFetch", {
-    file: "net/service/consumer_groups/group_access.ts",
+    file: "net/service/kafka/consumer_groups/group_access.ts",
     find: "[leaderBarrier(raftGroup, call), ...writes]",
     replace: "writes",
   }),
@@ -104,7 +104,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "commit_to_the_cursor_of_another_subject",
     "Consumers/Commit of another",
     {
-      file: "net/service/consumers/cursor_changes.ts",
+      file: "net/service/cursors/cursor_changes.ts",
       find: 'authorizeCursor(group, call.peer, { cursor, access: "use" });',
       replace: "",
     },
@@ -113,13 +113,13 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "delete_a_group_with_the_grant_consume",
     "DeleteGroups in the foreign",
     {
-      file: "net/service/ownership.ts",
+      file: "net/service/access/ownership.ts",
       find: "isUse && byFile",
       replace: "byFile",
     },
   ),
   killedByOwnershipTest("ignore_reserved_names", "reserved queues", {
-    file: "net/service/ownership.ts",
+    file: "net/service/access/ownership.ts",
     find: "if (!rules.isReserved(resource)) return open;",
     replace: "return open;",
   }),
@@ -136,7 +136,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "race_for_the_creation_of_a_shared_group",
     "concurrent first commits",
     {
-      file: "net/service/consumer_groups/group_store.ts",
+      file: "net/service/kafka/consumer_groups/group_store.ts",
       find: "raftGroup.offsetWriter.pendingOwner(groupId)",
       replace: "undefined",
     },
@@ -145,7 +145,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "deliver_a_forwarded_response_after_a_revocation",
     "withholds a job",
     {
-      file: "net/service/forward.ts",
+      file: "net/service/requests/forward.ts",
       find: "  try {\n    authorize();",
       replace: "  try {",
     },
@@ -154,7 +154,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "keep_an_idle_stream_after_a_revocation",
     "an idle ConsumeStream",
     {
-      file: "net/service/access_watcher.ts",
+      file: "net/service/access/access_watcher.ts",
       find: "watch.onDenied(error);",
       replace: "",
     },
@@ -169,7 +169,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     }],
     killers: [{
       kind: "test",
-      file: "tests/net/service/topic_guard_test.ts",
+      file: "tests/net/service/access/topic_guard_test.ts",
       filter: "outside the topic",
     }],
   },
@@ -199,7 +199,7 @@ function killedByOwnershipTest(
   filter: string,
   edit: Edit,
 ): Mutant {
-  const file = "tests/net/service/ownership_test.ts";
+  const file = "tests/net/service/access/ownership_test.ts";
   return { name, edits: [edit], killers: [{ kind: "test", file, filter }] };
 }
 

@@ -49,18 +49,18 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   mutant("access_model_restart_trusts_rules", STALE_TEST, {
-    file: "net/service/access_age.ts",
+    file: "net/service/access/access_age.ts",
     find: "    this.#options = options;",
     replace:
       "this.#options = options; this.#confirmedAtMs = options.clock.monotonicMs();",
   }),
   mutant("access_model_rules_never_expire", STALE_TEST, {
-    file: "net/service/access_age.ts",
+    file: "net/service/access/access_age.ts",
     find: "this.#ageMs > this.#options.ageMaxMs",
     replace: "this.#ageMs === Infinity",
   }),
   mutant("access_model_unconfirmed_not_named", STALE_TEST, {
-    file: "net/service/access_confirmations.ts",
+    file: "net/service/admin/access_confirmations.ts",
     find: "!response?.isCurrent || response.nodeId !== id",
     replace: "false",
   }),
@@ -74,12 +74,12 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
     },
   ),
   seedMutant("access_seed_credential_checked_once", {
-    file: "net/service/authenticator.ts",
+    file: "net/service/access/authenticator.ts",
     find: "access.generation !== verifiedGeneration",
     replace: "verifiedGeneration === undefined",
   }),
   seedMutant("access_seed_grants_only_ignored", {
-    file: "net/service/ownership.ts",
+    file: "net/service/access/ownership.ts",
     find: "return rules.view.isGrantsOnly &&",
     replace: "return false &&",
   }),

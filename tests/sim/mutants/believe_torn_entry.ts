@@ -9,8 +9,8 @@ import {
   peekEntryLength,
   stampLocation,
 } from "../../../core/log/entry.ts";
-import type { ScanStep } from "../../../core/log/entry_scanner.ts";
-import type { ActiveSegment } from "../../../core/log/segment.ts";
+import type { ScanStep } from "../../../core/log/segment/entry_scanner.ts";
+import type { ActiveSegment } from "../../../core/log/segment/segment.ts";
 
 /**
  * Rewrites a torn entry so that it looks intact, with zeros for the lost bytes

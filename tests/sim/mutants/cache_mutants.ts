@@ -1,14 +1,14 @@
 /** Mutants that keep a cached value across an event that must invalidate it. */
 import { type Mutant, mutant } from "./mutant.ts";
 
-const SESSION = "net/service/partitions/fetch_session.ts";
-const LOGS = "core/cluster/logs.ts";
-const SESSION_TEST = "tests/net/service/partitions/fetch_session_test.ts";
-const LOGS_TEST = "tests/core/cluster/logs_test.ts";
+const SESSION = "net/service/kafka/partitions/fetch_session.ts";
+const LOGS = "core/cluster/logs/logs.ts";
+const SESSION_TEST = "tests/net/service/kafka/partitions/fetch_session_test.ts";
+const LOGS_TEST = "tests/core/cluster/logs/logs_test.ts";
 const ENGINE_TEST = "tests/core/log/stale_caches_test.ts";
-const MATCHES = "net/service/consumer_groups/pattern_matches.ts";
+const MATCHES = "net/service/kafka/consumer_groups/pattern_matches.ts";
 const MATCHES_TEST =
-  "tests/net/service/consumer_groups/pattern_matches_test.ts";
+  "tests/net/service/kafka/consumer_groups/pattern_matches_test.ts";
 const PACKS = "core/replica/packs/local_packs.ts";
 const PACKS_TEST = "tests/core/replica/packs/local_packs_test.ts";
 
@@ -139,28 +139,28 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     replace: "(start));",
   }),
   mutant("keep_terms_after_a_truncation", ENGINE_TEST, {
-    file: "core/log/log_reader.ts",
+    file: "core/log/read/log_reader.ts",
     find: "    this.#terms.clear();\n",
     replace: "",
   }),
   mutant("keep_large_entries_after_a_truncation", ENGINE_TEST, {
-    file: "core/log/record_reader.ts",
+    file: "core/log/read/record_reader.ts",
     find: "    this.#largeEntries.clear();\n",
     replace: "",
   }),
   mutant("keep_log_sizes_after_a_reset", ENGINE_TEST, {
-    file: "core/log/segment_set.ts",
+    file: "core/log/segment/segment_set.ts",
     find: "this.#gaps.clear();\n    this.logSizeCache.clear();",
     replace: "this.#gaps.clear();",
   }),
-  mutant("keep_discarded_blocks", "tests/core/log/cold_read_test.ts", {
+  mutant("keep_discarded_blocks", "tests/core/log/read/cold_read_test.ts", {
     file: "core/log/non_blocking_disk.ts",
     find: "if (blocks) this.#shared.cache.invalidate(blocks, WHOLE_FILE);",
     replace: "",
   }),
   mutant(
     "keep_cached_reads_after_a_truncation",
-    "tests/core/replica/stale_reads_test.ts",
+    "tests/core/replica/reads/stale_reads_test.ts",
     {
       file: "core/replica/loop/ready_worker.ts",
       find: "    view.clearCache();\n",
@@ -169,9 +169,9 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     "keep_failed_loads_after_a_repair",
-    "tests/core/replica/packs/pack_storage_test.ts",
+    "tests/core/replica/pack_store/pack_storage_test.ts",
     {
-      file: "core/replica/packs/pack_storage.ts",
+      file: "core/replica/pack_store/pack_storage.ts",
       find: "    this.reader.cache.clearFailures();\n",
       replace: "",
     },

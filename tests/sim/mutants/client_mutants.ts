@@ -8,8 +8,8 @@ function test(file: string): TestKiller {
   return { kind: "test", file };
 }
 
-const FORWARD = test("tests/net/service/forward_test.ts");
-const LARGE_ENTRY = test("tests/core/log/large_entry_test.ts");
+const FORWARD = test("tests/net/service/requests/forward_test.ts");
+const LARGE_ENTRY = test("tests/core/log/read/large_entry_test.ts");
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
@@ -69,7 +69,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "postpone_leader_loss_on_every_election",
     edits: [{
-      file: "net/service/forward.ts",
+      file: "net/service/requests/forward.ts",
       find: "    if (pending !== undefined && pending.atMs <= atMs) return;\n",
       replace: "",
     }],
@@ -87,7 +87,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "retain_large_entry_for_partial_read",
     edits: [{
-      file: "core/log/large_entry_cache.ts",
+      file: "core/log/read/large_entry_cache.ts",
       find:
         "  if (2 * neededBytes >= records.buffer.byteLength) return result;",
       replace: "  if (neededBytes >= 0) return result;",
@@ -97,7 +97,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "skip_chunk_checksums",
     edits: [{
-      file: "core/log/large_entry.ts",
+      file: "core/log/read/large_entry.ts",
       find:
         "length !== chunkBytes.length || !this.#verifyChunks(chunkBytes, chunk)",
       replace: "length !== chunkBytes.length",

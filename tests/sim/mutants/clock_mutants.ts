@@ -1,10 +1,10 @@
 /** Mutants of the trusted time, the erasure deadline and the eviction of producers. */
 import { type Mutant, mutant } from "./mutant.ts";
 
-const CLOCK = "core/replica/expiry_clock.ts";
-const PRODUCERS = "core/cluster/producer_table.ts";
+const CLOCK = "core/replica/retention/expiry_clock.ts";
+const PRODUCERS = "core/cluster/producers/producer_table.ts";
 const ERASURE = "core/replica/packs/erasure_progress.ts";
-const CLOCK_TEST = "tests/core/replica/expiry_clock_test.ts";
+const CLOCK_TEST = "tests/core/replica/retention/expiry_clock_test.ts";
 const COMPACTION_TEST = "tests/core/replica/packs/compaction_clock_test.ts";
 const ERASURE_TEST = "tests/core/replica/packs/erasure_progress_test.ts";
 const PRODUCER_TEST = "tests/core/replica/proposals/producer_limits_test.ts";
@@ -31,9 +31,9 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
   }),
   mutant(
     "clock_is_missing_from_snapshots",
-    "tests/core/cluster/storage_guards_test.ts",
+    "tests/core/cluster/storage/storage_guards_test.ts",
     {
-      file: "core/cluster/storage_state.ts",
+      file: "core/cluster/storage/storage_state.ts",
       find: "this.#clock = section.guards?.clock;",
       replace: "",
     },

@@ -17,7 +17,7 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
   {
     name: "trim_by_a_limit_that_changed_during_a_cold_read",
     edits: [{
-      file: "core/replica/retention.ts",
+      file: "core/replica/retention/retention.ts",
       find: "      if (!isCurrent(id)) return;\n",
       replace: "",
     }],

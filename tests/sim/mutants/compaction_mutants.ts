@@ -112,32 +112,32 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("return_the_record_of_a_colliding_key", LOOKUP_TEST, {
-    file: "core/replica/keys/latest_by_key.ts",
+    file: "core/replica/reads/keys/latest_by_key.ts",
     find: "if (at < fromOffset) return undefined;",
     replace: "return at < fromOffset ? undefined : at;",
   }),
   mutant("use_the_key_index_of_replaced_entries", LOOKUP_TEST, {
-    file: "core/replica/keys/unpacked_keys.ts",
+    file: "core/replica/reads/keys/unpacked_keys.ts",
     find: "if (await state.findTerm(index) !== term) return;",
     replace: "",
   }),
   mutant("keep_the_hashes_of_erased_keys", LOOKUP_TEST, {
-    file: "core/replica/keys/unpacked_keys.ts",
+    file: "core/replica/reads/keys/unpacked_keys.ts",
     find: "return isErased ||",
     replace: "return false ||",
   }),
   mutant("trust_a_damaged_page_of_the_key_index", LOOKUP_TEST, {
-    file: "core/replica/keys/file_table.ts",
+    file: "core/replica/reads/keys/file_table.ts",
     find: "crc32(bytes) !== this.#checksums[page]",
     replace: "false",
   }),
   mutant("index_keys_only_during_lookups", REPLICA_TEST, {
-    file: "core/replica/keys/key_indexer.ts",
+    file: "core/replica/reads/keys/key_indexer.ts",
     find: "await this.#extend(id, pause);",
     replace: ";",
   }),
   mutant("ignore_compaction_during_a_lookup", LOOKUP_TEST, {
-    file: "core/replica/keys/latest_by_key.ts",
+    file: "core/replica/reads/keys/latest_by_key.ts",
     find: "if (getProgress() !== progress) continue;",
     replace: "",
   }),

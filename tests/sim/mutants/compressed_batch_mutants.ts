@@ -17,17 +17,17 @@ const SEEDS = { kind: "seeds", simulator: "node", seedsMax: 40 } as const;
 
 export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
   killedBy(KAFKA_TEST, "send_trimmed_records_in_a_batch", {
-    file: "core/log/record_run.ts",
+    file: "core/log/read/record_run.ts",
     find: "baseOffset >= limits.offset &&",
     replace: "true &&",
   }),
   killedBy(KAFKA_TEST, "compress_below_the_feature_level", {
-    file: "net/service/partitions/write_partitions.ts",
+    file: "net/service/kafka/partitions/write_partitions.ts",
     find: "compression.tryUse(group)",
     replace: "(compression.tryUse(group) || true)",
   }),
   killedBy(KAFKA_TEST, "compress_records_without_a_required_key", {
-    file: "net/service/partitions/write_partitions.ts",
+    file: "net/service/kafka/partitions/write_partitions.ts",
     find: "hasKeylessRecords && requiresKeys",
     replace: "false && requiresKeys",
   }),
@@ -52,22 +52,22 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
     replace: "if (false)",
   }),
   killedBy(KAFKA_TEST, "count_a_batch_with_its_compressed_size", {
-    file: "core/cluster/logs.ts",
+    file: "core/cluster/logs/logs.ts",
     find: " + (entry.expansionBytes ?? 0)",
     replace: "",
   }),
   killedBy(KAFKA_TEST, "decode_batches_without_a_budget", {
-    file: "core/replica/decode_pacer.ts",
+    file: "core/replica/reads/decode_pacer.ts",
     find: "this.#decodedBytes += sizeBytes;",
     replace: "",
   }),
   killedBy(LOG_TEST, "index_a_batch_with_its_compressed_size", {
-    file: "core/log/segment_index.ts",
+    file: "core/log/index/segment_index.ts",
     find: "getEntrySourceBytes(header)",
     replace: "header.lengthBytes",
   }),
   killedBy(LOG_TEST, "serve_a_truncated_batch_from_the_cache", {
-    file: "core/log/record_reader.ts",
+    file: "core/log/read/record_reader.ts",
     find: "this.#batches.clear();",
     replace: "",
   }),
@@ -91,7 +91,7 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
     replace: "true",
   }),
   killedBy(KAFKA_TEST, "keep_uncompressed_batches_below_the_feature_level", {
-    file: "net/service/partitions/write_partitions.ts",
+    file: "net/service/kafka/partitions/write_partitions.ts",
     find: "FEATURES.packedBatches.level",
     replace: "0",
   }),

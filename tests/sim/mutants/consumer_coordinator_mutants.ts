@@ -49,6 +49,7 @@ export const CONSUMER_COORDINATOR_MUTANTS: readonly Mutant[] = [
 
 /** Returns a mutant that the tests of the coordinator must kill. */
 function tested(name: string, edit: Edit): Mutant {
-  const file = "tests/net/service/consumer_groups/consumer_protocol_test.ts";
+  const file =
+    "tests/net/service/kafka/consumer_groups/consumer_protocol_test.ts";
   return { name, edits: [edit], killers: [{ kind: "test", file }] };
 }

@@ -2,7 +2,7 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
 const MACHINE = "core/kafka/group_machine.ts";
-const COORDINATOR = "net/service/consumer_groups/coordinator.ts";
+const COORDINATOR = "net/service/kafka/consumer_groups/coordinator.ts";
 
 export const CONSUMER_GROUP_MUTANTS: readonly Mutant[] = [
   simulated("deliver_assignments_before_they_are_stored", {
@@ -49,7 +49,7 @@ export const CONSUMER_GROUP_MUTANTS: readonly Mutant[] = [
     }],
     killers: [{
       kind: "test",
-      file: "tests/net/service/consumer_groups/coordinator_test.ts",
+      file: "tests/net/service/kafka/consumer_groups/coordinator_test.ts",
     }],
   },
 ];

@@ -1,16 +1,16 @@
 /** Mutants of consumers, cursors, leases and producer epochs. */
 import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const CURSORS = "core/cluster/cursors.ts";
-const LEASES_FILE = "net/service/consumers/leases.ts";
+const CURSORS = "core/cluster/cursors/cursors.ts";
+const LEASES_FILE = "net/service/cursors/leases.ts";
 
 const HISTORY: TestKiller = {
   kind: "test",
-  file: "tests/core/cluster/cursors_test.ts",
+  file: "tests/core/cluster/cursors/cursors_test.ts",
 };
 const LEASES: TestKiller = {
   kind: "test",
-  file: "tests/net/service/consumers/leases_test.ts",
+  file: "tests/net/service/cursors/leases_test.ts",
 };
 const RECONNECT: TestKiller = {
   kind: "test",
@@ -36,7 +36,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: "accept_stale_producer_epoch",
     edits: [{
-      file: "core/cluster/producer_table.ts",
+      file: "core/cluster/producers/producer_table.ts",
       find:
         "    if (existing !== undefined && options.epoch < existing.epoch) {",
       replace: "    if (existing !== undefined && options.epoch < 0) {",
@@ -46,7 +46,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: "epochs_of_producers_are_not_in_a_checkpoint",
     edits: [{
-      file: "core/cluster/producer_table.ts",
+      file: "core/cluster/producers/producer_table.ts",
       find: "    yield* this.#writeEpochs(writer);\n",
       replace: "",
     }],
@@ -107,13 +107,13 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: "acknowledge_commit_before_write",
     edits: [{
-      file: "net/service/consumers/cursor_changes.ts",
+      file: "net/service/cursors/cursor_changes.ts",
       find: "    await written;\n",
       replace: "",
     }],
     killers: [{
       kind: "test",
-      file: "tests/net/service/consumers/cursor_changes_test.ts",
+      file: "tests/net/service/cursors/cursor_changes_test.ts",
     }],
   },
 ];

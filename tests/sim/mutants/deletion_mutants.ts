@@ -3,8 +3,8 @@
  */
 import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const RETENTION = "core/replica/retention.ts";
-const RECLAIMER = "core/replica/segment_reclaimer.ts";
+const RETENTION = "core/replica/retention/retention.ts";
+const RECLAIMER = "core/replica/retention/segment_reclaimer.ts";
 
 const REPLICA: SeedKiller = {
   kind: "seeds",
@@ -36,12 +36,12 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     if (gap?.log === log.name) return offset(gap.endOffset);
     const limits = effectiveLimits(log, this.#limits);`,
     }],
-    killers: [LOCAL_DELETIONS, test("missing_records")],
+    killers: [LOCAL_DELETIONS, test("health/missing_records")],
   },
   {
     name: "idle_log_ignores_the_end_of_a_hold",
     edits: [{ file: RETENTION, find: "cursors.length > 0 || ", replace: "" }],
-    killers: [test("retention")],
+    killers: [test("retention/retention")],
   },
   {
     name: "idle_log_ignores_the_end_of_a_transaction",
@@ -61,7 +61,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       this.#parts.missing.includes(logId, before)) before = offset(before + 1);
     const applied = this.#proposeTrim(proposals, {`,
     }],
-    killers: [LOCAL_DELETIONS, test("missing_records")],
+    killers: [LOCAL_DELETIONS, test("health/missing_records")],
   },
   {
     name: "full_node_drops_segments_by_the_limits_in_its_own_state",
@@ -82,7 +82,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
   {
     name: "log_starts_where_the_records_on_disk_do",
     edits: [{
-      file: "core/replica/reader.ts",
+      file: "core/replica/reads/reader.ts",
       find:
         "    return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);",
       replace:
@@ -91,7 +91,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       this.#parts.missing.includes(logId, start)) start += 1;
     return offset(start);`,
     }],
-    killers: [REPLICA, test("missing_records")],
+    killers: [REPLICA, test("health/missing_records")],
   },
   {
     name: "retention_trims_after_its_limit_was_removed",
@@ -100,7 +100,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "!changedLogs.has(id) && !changedLogs.has(firstId);",
       replace: "changedLogs.size >= 0;",
     }],
-    killers: [test("retention")],
+    killers: [test("retention/retention")],
   },
   {
     name: "incomplete_leader_treats_missing_entries_as_dead",
@@ -109,7 +109,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "reader.isResetting || missing.includes(logId, start)",
       replace: "reader.isResetting",
     }],
-    killers: [test("missing_records")],
+    killers: [test("health/missing_records")],
   },
   {
     name: "incomplete_leader_sends_its_snapshot",
@@ -118,7 +118,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "return isIncomplete ? undefined : snapshots.current;",
       replace: "return snapshots.current;",
     }],
-    killers: [test("missing_records")],
+    killers: [test("health/missing_records")],
   },
   {
     name: "full_follower_trusts_the_base_of_an_incomplete_leader",
@@ -127,6 +127,6 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
       find: "leader.hasMissingRecords ? 0 : leader.baseIndex + 1;",
       replace: "leader.baseIndex + 1;",
     }],
-    killers: [test("missing_records")],
+    killers: [test("health/missing_records")],
   },
 ];

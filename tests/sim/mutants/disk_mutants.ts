@@ -2,16 +2,24 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 export const DISK_MUTANTS: readonly Mutant[] = [
-  mutant("read_batch_from_older_sample", "tests/core/log/cold_read_test.ts", {
-    file: "core/log/log_reader.ts",
-    find: "(sample?.position ?? 0) < position",
-    replace: "false",
-  }),
-  mutant("ignore_slow_disk_probe", "tests/core/replica/disk_probe_test.ts", {
-    file: "core/replica/disk_probe.ts",
-    find: "raft.proposeNoop(nowMs)",
-    replace: "undefined",
-  }),
+  mutant(
+    "read_batch_from_older_sample",
+    "tests/core/log/read/cold_read_test.ts",
+    {
+      file: "core/log/read/log_reader.ts",
+      find: "(sample?.position ?? 0) < position",
+      replace: "false",
+    },
+  ),
+  mutant(
+    "ignore_slow_disk_probe",
+    "tests/core/replica/health/disk_probe_test.ts",
+    {
+      file: "core/replica/health/disk_probe.ts",
+      find: "raft.proposeNoop(nowMs)",
+      replace: "undefined",
+    },
+  ),
   mutant("keep_trim_on_first_agent", "tests/sim/node/broken_node_test.ts", {
     file: "net/client/client.ts",
     find: "failsOverToLeader: true",
@@ -30,25 +38,25 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     "skip_scrub_of_active_segment",
     "tests/core/replica/repair/active_segment_test.ts",
     {
-      file: "core/log/log_repairer.ts",
+      file: "core/log/recovery/log_repairer.ts",
       find: "if (from > point.index)",
       replace: "if (true)",
     },
   ),
   mutant(
     "skip_damage_of_unsynced_entry",
-    "tests/core/log/log_repairer_test.ts",
+    "tests/core/log/recovery/log_repairer_test.ts",
     {
-      file: "core/log/recovery_scan.ts",
+      file: "core/log/recovery/recovery_scan.ts",
       find: "range.lastIndex > this.#provenIndex",
       replace: "false",
     },
   ),
   mutant(
     "keep_unreadable_segment_header",
-    "tests/core/log/log_repairer_test.ts",
+    "tests/core/log/recovery/log_repairer_test.ts",
     {
-      file: "core/log/torn_tail.ts",
+      file: "core/log/recovery/torn_tail.ts",
       find: "readSegmentHeader(active.file) === undefined",
       replace: "false",
     },
@@ -57,7 +65,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     "execute_abandoned_request",
     "tests/sim/node/abandoned_request_test.ts",
     {
-      file: "net/service/abandoned_calls.ts",
+      file: "net/service/requests/abandoned_calls.ts",
       find: "  await sleep(scheduler, 0);\n",
       replace: "",
     },

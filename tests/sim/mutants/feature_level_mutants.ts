@@ -12,7 +12,7 @@ const INITIAL_LEVEL_TEST: TestKiller = {
 };
 const BACKUP_STATE_TEST: TestKiller = {
   kind: "test",
-  file: "tests/core/cluster/backup_state_test.ts",
+  file: "tests/core/cluster/backup/backup_state_test.ts",
 };
 
 export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
@@ -64,7 +64,7 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: "omit_later_sections_from_the_backup_of_an_older_client",
     edits: [{
-      file: "core/cluster/backup_state.ts",
+      file: "core/cluster/backup/backup_state.ts",
       find: "    known.set(RESTORE, yield* encodeSection(restored));\n",
       replace: "",
     }],

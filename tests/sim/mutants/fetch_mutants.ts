@@ -1,9 +1,9 @@
 /** Mutants of fetch sessions, of follower fetches, and of the work that a fetch does. */
 import type { Edit, Mutant } from "./mutant.ts";
 
-const FETCH = "net/service/partitions/fetch_partitions.ts";
-const REPLICAS = "net/service/partitions/read_replicas.ts";
-const SESSION = "net/service/partitions/fetch_session.ts";
+const FETCH = "net/service/kafka/partitions/fetch_partitions.ts";
+const REPLICAS = "net/service/kafka/partitions/read_replicas.ts";
+const SESSION = "net/service/kafka/partitions/fetch_session.ts";
 const SESSION_TEST = "tests/net/gateway/kafka/fetch_sessions_test.ts";
 const FOLLOWER_TEST = "tests/net/gateway/kafka/follower_fetch_test.ts";
 
@@ -54,7 +54,7 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   killedBy(FOLLOWER_TEST, "delay_a_follower_fetch_until_the_next_heartbeat", {
-    file: "core/replica/reader.ts",
+    file: "core/replica/reads/reader.ts",
     find: " || !this.#watchers.isEmpty",
     replace: "",
   }),
@@ -71,7 +71,7 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
     "tests/net/gateway/kafka/fetch_test.ts",
     "split_an_entry_to_fill_a_response",
     {
-      file: "net/service/partitions/read_pass.ts",
+      file: "net/service/kafka/partitions/read_pass.ts",
       find: "this.#isFull ||= this.#isNearlyFull(cursor);",
       replace: "",
     },

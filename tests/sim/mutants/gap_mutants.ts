@@ -7,12 +7,12 @@ const COPY = "tests/cli/commands/copy/compacted_log_test.ts";
 
 export const GAP_MUTANTS: readonly Mutant[] = [
   mutant("read_missing_entry_as_gap", CORE, {
-    file: "core/log/record_reader.ts",
+    file: "core/log/read/record_reader.ts",
     find: "run.getCoveredOffset(step) > offset",
     replace: "request.gaps === undefined",
   }),
   mutant("span_missing_entry", CORE, {
-    file: "core/log/record_run.ts",
+    file: "core/log/read/record_run.ts",
     find: "this.getCoveredOffset(step) === nextOffset",
     replace: "true",
   }),

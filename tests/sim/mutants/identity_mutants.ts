@@ -92,12 +92,12 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "acknowledge_while_fenced",
     edits: [{
-      file: "core/replica/fence.ts",
+      file: "core/replica/health/fence.ts",
       find: "requests.rejectAll(this.#fencedError, reason.text);",
       replace: `requests.proposals.rejectAll(this.#fencedError);
     requests.barriers.rejectAll(this.#fencedError);`,
     }],
-    killers: [test("tests/core/replica/fence_test.ts")],
+    killers: [test("tests/core/replica/health/fence_test.ts")],
   },
   {
     name: "replace_member_with_foreign_node",
@@ -112,7 +112,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "serve_request_for_another_cluster",
     edits: [{
-      file: "net/service/gate.ts",
+      file: "net/service/requests/gate.ts",
       find: "requestedId === undefined || requestedId === clusterId",
       replace: `requestedId !== ""`,
     }],
@@ -121,10 +121,10 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "serve_bound_client_before_joining",
     edits: [{
-      file: "net/service/gate.ts",
+      file: "net/service/requests/gate.ts",
       find: "NODE_PATHS.has(call.path)",
       replace: "true",
     }],
-    killers: [test("tests/net/service/gate_test.ts")],
+    killers: [test("tests/net/service/requests/gate_test.ts")],
   },
 ];

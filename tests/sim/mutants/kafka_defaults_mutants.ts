@@ -32,7 +32,7 @@ export const KAFKA_DEFAULTS_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   mutant("open_records_include_aborted_ones", TEST, {
-    file: "core/replica/reader.ts",
+    file: "core/replica/reads/reader.ts",
     find: "if (!mayHaveHidden) return",
     replace: "if (!mayHaveHidden || request.includesOpen) return",
   }),

@@ -1,9 +1,9 @@
 /** Mutants of how the Kafka port behaves under pressure and failures. */
 import type { Edit, Mutant } from "./mutant.ts";
 
-const WRITES = "net/service/partitions/write_partitions.ts";
-const BLOCKS = "net/service/partitions/partition_blocks.ts";
-const LANE = "net/service/partitions/write_lane.ts";
+const WRITES = "net/service/kafka/partitions/write_partitions.ts";
+const BLOCKS = "net/service/kafka/partitions/partition_blocks.ts";
+const LANE = "net/service/kafka/partitions/write_lane.ts";
 const PRODUCE = "net/gateway/kafka/produce.ts";
 const CONNECTION = "net/protocol/kafka/connection.ts";
 const ORDER_TEST = "tests/net/gateway/kafka/produce_order_test.ts";
@@ -24,7 +24,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     replace: "isFlowControlled: false",
   }),
   killedBy(ORDER_TEST, "decode_kafka_batches_without_a_limit", {
-    file: "net/service/partitions/write_window.ts",
+    file: "net/service/kafka/partitions/write_window.ts",
     find: "this.#inFlightBytes >= this.#bytesMax",
     replace: "false",
   }),
@@ -87,7 +87,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     "tests/net/gateway/kafka/fetch_by_id_test.ts",
     "fetch_the_successor_of_a_topic_id",
     {
-      file: "net/service/partitions/partition_lookup.ts",
+      file: "net/service/kafka/partition_lookup.ts",
       find: "topic?.logIds[0] !== topicId",
       replace: "topic === undefined",
     },
@@ -132,7 +132,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     replace: "undefined",
   }),
   killedBy(CHARGES_TEST, "apply_the_byte_rate_to_every_operation", {
-    file: "net/service/dispatcher.ts",
+    file: "net/service/requests/dispatcher.ts",
     find: "spec.responseBytes === undefined ? undefined : 0",
     replace: "0",
   }),

@@ -5,7 +5,7 @@ const SERVICE_TEST = "tests/net/service/compacted_logs_test.ts";
 
 export const KEY_MUTANTS: readonly Mutant[] = [
   mutant("apply_default_retention_to_a_compacted_log", SERVICE_TEST, {
-    file: "core/cluster/retention.ts",
+    file: "core/cluster/retention/retention.ts",
     find: "isCompacted(settings) ? NO_LIMITS : defaults",
     replace: "defaults",
   }),
@@ -17,7 +17,7 @@ export const KEY_MUTANTS: readonly Mutant[] = [
   }),
   mutant(
     "check_compaction_rules_only_on_the_leader",
-    "tests/core/cluster/compaction_rules_test.ts",
+    "tests/core/cluster/topics/compaction_rules_test.ts",
     {
       file: "core/cluster/sections.ts",
       find: "? checkCompactionRules(this, command)",

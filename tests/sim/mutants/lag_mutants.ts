@@ -5,7 +5,7 @@ const TEST = "tests/net/agent/lag_metrics_test.ts";
 
 export const LAG_MUTANTS: readonly Mutant[] = [
   mutant("uncommitted_partition_has_no_lag", TEST, {
-    file: "net/service/consumer_groups/uncommitted_lag.ts",
+    file: "net/service/groups/uncommitted_lag.ts",
     find: "offset: log.lowestOffset",
     replace: "offset: log.stableOffset",
   }),

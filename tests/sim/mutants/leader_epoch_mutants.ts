@@ -10,7 +10,7 @@ export const LEADER_EPOCH_MUTANTS: readonly Mutant[] = [
   {
     name: "end_the_epoch_after_lost_history",
     edits: [{
-      file: "net/service/partitions/partition_offsets.ts",
+      file: "net/service/kafka/partitions/partition_offsets.ts",
       find: "!transactions.recoveryFence.mayHaveLostHistory",
       replace: "true",
     }],
@@ -19,7 +19,7 @@ export const LEADER_EPOCH_MUTANTS: readonly Mutant[] = [
   {
     name: "report_an_epoch_beyond_the_end",
     edits: [{
-      file: "net/service/consumer_groups/fetch_offsets.ts",
+      file: "net/service/kafka/consumer_groups/fetch_offsets.ts",
       find: "raftGroup.replica.logById(logId).endOffset",
       replace: "Infinity",
     }],

@@ -18,7 +18,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
   {
     name: "condition_passes_over_withheld_records",
     edits: [{
-      file: "core/cluster/log_ends.ts",
+      file: "core/cluster/logs/log_ends.ts",
       find: "expectedOffset <= stableOffset",
       replace: "true",
     }],
@@ -59,12 +59,12 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   killedBy("a reset", "group_reader_ignores_pending_offsets", {
-    file: "net/service/consumers/subscribe.ts",
+    file: "net/service/cursors/subscribe.ts",
     find: "if (groupId) checkNoPendingOffset(group, ref);",
     replace: "",
   }),
   killedBy("a reset", "reset_ignores_pending_offsets", {
-    file: "net/service/consumer_groups/reset_group.ts",
+    file: "net/service/groups/reset_group.ts",
     find: "if (plan.rejection === HAS_PENDING_OFFSETS)",
     replace: "if (false)",
   }),

@@ -8,24 +8,24 @@ const TRUNCATE_CRASH: TestKiller = {
 
 const PADDING: TestKiller = {
   kind: "test",
-  file: "tests/core/log/padding_test.ts",
+  file: "tests/core/log/segment/padding_test.ts",
 };
 
 const INDEX_FILE: TestKiller = {
   kind: "test",
-  file: "tests/core/log/index_file_test.ts",
+  file: "tests/core/log/index/index_file_test.ts",
 };
 
 const COLD_READ: TestKiller = {
   kind: "test",
-  file: "tests/core/log/cold_read_test.ts",
+  file: "tests/core/log/read/cold_read_test.ts",
 };
 
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "trust_damaged_index_block",
     edits: [{
-      file: "core/log/index_file.ts",
+      file: "core/log/index/index_file.ts",
       find: `checksum !== view.getUint32(length)`,
       replace: `checksum < 0`,
     }],
@@ -34,7 +34,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "trust_index_block_of_earlier_file",
     edits: [{
-      file: "core/log/index_format.ts",
+      file: "core/log/index/index_format.ts",
       find: `(digest ^ blockNumber) >>> 0`,
       replace: `blockNumber`,
     }],
@@ -43,7 +43,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_log_gaps_after_truncation",
     edits: [{
-      file: "core/log/segment_set.ts",
+      file: "core/log/segment/segment_set.ts",
       find: `this.#release(segment);\n    this.#gaps.clear();`,
       replace: `this.#release(segment);`,
     }],
@@ -70,7 +70,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "any_excess_counts_as_padding",
     edits: [{
-      file: "core/log/padding.ts",
+      file: "core/log/segment/padding.ts",
       find: "byte === PADDING_VALUE || byte === 0",
       replace: "byte >= 0",
     }],
@@ -119,18 +119,18 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "trust_torn_tail",
     edits: [
       {
-        file: "core/log/recovery_scan.ts",
-        find: `import { EntryScanner } from "./entry_scanner.ts";`,
-        replace: `import { EntryScanner } from "./entry_scanner.ts";
-import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts";`,
+        file: "core/log/recovery/recovery_scan.ts",
+        find: `import { EntryScanner } from "../segment/entry_scanner.ts";`,
+        replace: `import { EntryScanner } from "../segment/entry_scanner.ts";
+import { believeTornEntry } from "../../../tests/sim/mutants/believe_torn_entry.ts";`,
       },
       {
-        file: "core/log/recovery_scan.ts",
+        file: "core/log/recovery/recovery_scan.ts",
         find: "    const scanner = scanTail(active);",
         replace: "    let scanner = scanTail(active);",
       },
       {
-        file: "core/log/recovery_scan.ts",
+        file: "core/log/recovery/recovery_scan.ts",
         find: `      if (step.kind === "damaged") {\n`,
         replace: `      if (step.kind === "damaged") {
         if (segmentNumber === this.#segments.length - 1 && believeTornEntry(active, step)) {
@@ -154,7 +154,7 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
   {
     name: "search_durability_proof_in_one_segment",
     edits: [{
-      file: "core/log/recovery.ts",
+      file: "core/log/recovery/recovery.ts",
       find: "segments.slice(damage.segmentNumber).map(",
       replace:
         "segments.slice(damage.segmentNumber, damage.segmentNumber + 1).map(",
@@ -164,7 +164,7 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
   {
     name: "search_without_overlap",
     edits: [{
-      file: "core/log/intact_entries.ts",
+      file: "core/log/segment/intact_entries.ts",
       find: "    Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, remaining),",
       replace: "    Math.min(CHUNK_BYTES, remaining),",
     }],

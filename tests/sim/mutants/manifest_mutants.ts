@@ -63,12 +63,12 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "oldKeys.has(key)",
   ]),
   mutant("unlisted_part_file_is_trusted", PARTS, [
-    `${PACKS}/manifest_files.ts`,
+    "core/replica/pack_store/manifest_files.ts",
     "!present.has(name) || !this.#isListed(name)",
     "!present.has(name)",
   ]),
   mutant("parts_of_a_failed_replacement_are_removed", PARTS, [
-    `${PACKS}/manifest_files.ts`,
+    "core/replica/pack_store/manifest_files.ts",
     "    this.#mayList(fileName, names);\n",
     "",
   ]),
@@ -93,7 +93,7 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "willRecur",
   ]),
   mutant("error_of_one_pack_is_taken_for_an_outage", FAILED_JOB, [
-    `${PACKS}/archive_reads.ts`,
+    "core/replica/pack_store/archive_reads.ts",
     `return error.code === "not_found";`,
     "return false;",
   ]),
@@ -138,17 +138,17 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "if (isLost(extent)) return true;",
   ]),
   mutant("lookup_returns_a_value_from_before_a_lost_range", LOSS, [
-    "core/replica/keys/latest_by_key.ts",
+    "core/replica/reads/keys/latest_by_key.ts",
     "throw lostKeyError(extent);",
     "return undefined;",
   ]),
   mutant("compaction_follows_a_jump_ahead", CLOCK, [
-    "core/replica/expiry_clock.ts",
+    "core/replica/retention/expiry_clock.ts",
     "this.nowMs(ageMs)",
     "this.#parts.options.clock.wallMs()",
   ]),
   mutant("tombstone_is_stamped_by_a_clock_that_is_behind", CLOCK, [
-    "core/replica/expiry_clock.ts",
+    "core/replica/retention/expiry_clock.ts",
     "return getLatestTimeMs(this.#read().state);",
     "return this.#wallMs;",
   ]),

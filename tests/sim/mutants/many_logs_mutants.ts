@@ -14,14 +14,14 @@ const START_OFFSETS: TestKiller = {
 
 const RETENTION: TestKiller = {
   kind: "test",
-  file: "tests/core/replica/retention_test.ts",
+  file: "tests/core/replica/retention/retention_test.ts",
 };
 
 export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
   {
     name: "start_offset_is_not_in_the_snapshot",
     edits: [{
-      file: "core/cluster/log_table_codec.ts",
+      file: "core/cluster/logs/log_table_codec.ts",
       find: "    table.startOffset[row] = startOffset;\n",
       replace: "",
     }],
@@ -30,7 +30,7 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
   {
     name: "retention_keeps_less_than_the_limit",
     edits: [{
-      file: "core/log/size_search.ts",
+      file: "core/log/read/size_search.ts",
       find:
         "precedingBytes + getEntrySourceBytes(header) > bytesBeforeEnd - bytes,",
       replace: "precedingBytes > bytesBeforeEnd - bytes,",

@@ -4,7 +4,7 @@ import type { Edit, Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 const INSTALLER = "core/replica/packs/manifest_installer.ts";
 const PACKER = "core/replica/packs/packer.ts";
 const RUNNER = "core/replica/packs/pack_job_runner.ts";
-const READER = "core/replica/reader.ts";
+const READER = "core/replica/reads/reader.ts";
 
 const LOCAL: SeedKiller = {
   kind: "seeds",
@@ -29,7 +29,7 @@ const SKIP_FOLLOWER_CHECK: Edit = {
   replace: "",
 };
 const PUBLISH_IN_ANY_TERM: Edit = {
-  file: "core/cluster/storage_state.ts",
+  file: "core/cluster/storage/storage_state.ts",
   find: "getNameTerm(name) !== entry.term",
   replace: "false",
 };
@@ -98,7 +98,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   {
     name: "older_manifest_is_installed",
     edits: [{
-      file: "core/replica/packs/manifest_store.ts",
+      file: "core/replica/pack_store/manifest_store.ts",
       find: "manifest.name > other.name && manifest.index >= other.index",
       replace: `manifest.name !== other.name && manifest.name !== ""`,
     }],
@@ -116,7 +116,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   {
     name: "segments_are_dropped_before_their_packs_are_synced",
     edits: [{
-      file: "core/replica/packs/pack_files.ts",
+      file: "core/replica/pack_store/pack_files.ts",
       find: "      await file.sync();\n",
       replace: "",
     }],

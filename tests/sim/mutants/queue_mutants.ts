@@ -20,7 +20,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "end_a_pause_when_the_queue_is_reset",
   edits: [{
-    file: "core/cluster/queue_pauses.ts",
+    file: "core/cluster/queues/queue_pauses.ts",
     find: "!this.#parts.hasCursor(ref)",
     replace: "!this.#parts.hasQueue(ref)",
   }],
@@ -31,13 +31,13 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "advance_floor_past_unfinished_job",
   edits: [{
-    file: "core/cluster/offset_runs.ts",
+    file: "core/cluster/queues/offset_runs.ts",
     find: "    if (merged.start === this.#floor) {",
     replace: "    if (merged.start <= this.#floor + 1) {",
   }],
   killers: [
     WORKERS,
-    { kind: "test", file: "tests/core/cluster/queues_test.ts" },
+    { kind: "test", file: "tests/core/cluster/queues/queues_test.ts" },
   ],
 }, {
   name: "reassign_jobs_before_workers_reconnect",
@@ -97,7 +97,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "count_every_worker_loss_as_attempt",
   edits: [{
-    file: "core/cluster/job_dispatcher.ts",
+    file: "core/cluster/queues/job_dispatcher.ts",
     find: "countsAsAttempt: isOnlyRunningJob && job.lossCount > 1",
     replace: "countsAsAttempt: isOnlyRunningJob || job.lossCount > 0",
   }],

@@ -1,7 +1,7 @@
 /** Mutants of the rules that keep transactions whole when history is lost. */
 import { type Edit, type Mutant, mutant, type SeedKiller } from "./mutant.ts";
 
-const FENCE = "net/service/transactions/recovery_fence.ts";
+const FENCE = "net/service/kafka/transactions/recovery_fence.ts";
 const FENCE_TEST = "tests/net/gateway/kafka/recovery_fence_test.ts";
 const CORRECTOR = "core/replica/stored/loss_corrector.ts";
 const SEEDS: SeedKiller = {
@@ -73,7 +73,7 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
     "node_reissues_producer_id",
     "tests/net/gateway/kafka/producer_ids_test.ts",
     {
-      file: "core/cluster/producer_ids.ts",
+      file: "core/cluster/producers/producer_ids.ts",
       find: "this.#issued.add(id);",
       replace: "",
     },

@@ -8,7 +8,7 @@ const REPLICA: Killer = {
 };
 const LOG_REPAIRER: Killer = {
   kind: "test",
-  file: "tests/core/log/log_repairer_test.ts",
+  file: "tests/core/log/recovery/log_repairer_test.ts",
 };
 const LOST_ENDS: Killer = {
   kind: "test",
@@ -28,7 +28,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "failed_repair_leaves_its_copy",
     edits: [{
-      file: "core/log/log_repairer.ts",
+      file: "core/log/recovery/log_repairer.ts",
       find: "if (!isReplaced) removeUnfinishedRepairs(disk, directory);",
       replace: "",
     }],
@@ -56,7 +56,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "repair_with_entry_of_another_term",
     edits: [{
-      file: "core/log/segment_repair.ts",
+      file: "core/log/recovery/segment_repair.ts",
       find:
         "  if (point.term > range.termMax || sizeBytes === 0) return false;",
       replace: "  if (sizeBytes === 0) return false;",
@@ -119,7 +119,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "miss_damage_before_an_entry_without_records",
     edits: [{
-      file: "core/log/record_reader.ts",
+      file: "core/log/read/record_reader.ts",
       find: `if (consumed === "all" && kind === "data" && !header.isCarried) {`,
       replace: `if (consumed === "all" && !header.isCarried) {`,
     }],
@@ -128,7 +128,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "miss_damage_before_the_last_entry_of_a_read",
     edits: [{
-      file: "core/log/record_reader.ts",
+      file: "core/log/read/record_reader.ts",
       find: `if (run.isEmpty && index >= limitIndex) return "segment_end";`,
       replace: ``,
     }],
@@ -137,7 +137,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "assume_offset_order_before_carried_record",
     edits: [{
-      file: "core/log/record_reader.ts",
+      file: "core/log/read/record_reader.ts",
       find: `fromIndex !== undefined && sample.offset <= offset`,
       replace: `sample.offset <= offset`,
     }],
@@ -146,7 +146,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "treat_carried_records_as_newer",
     edits: [{
-      file: "core/log/record_reader.ts",
+      file: "core/log/read/record_reader.ts",
       find: `if (consumed === "all" && kind === "data" && !header.isCarried) {`,
       replace: `if (consumed === "all" && kind === "data") {`,
     }],
@@ -155,7 +155,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "repair_without_sync",
     edits: [{
-      file: "core/log/segment_repair.ts",
+      file: "core/log/recovery/segment_repair.ts",
       find: "      await target.sync();\n",
       replace: "",
     }],

@@ -11,7 +11,7 @@ const REPLICA: SeedKiller = {
 
 const DROPPED_ENTRIES: TestKiller = {
   kind: "test",
-  file: "tests/core/replica/segment_drop_test.ts",
+  file: "tests/core/replica/retention/segment_drop_test.ts",
 };
 
 const CHECKPOINT = test("stored/checkpoint_test");
@@ -86,19 +86,22 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "producers_in_order_of_arrival",
     edits: [{
-      file: "core/cluster/producer_table.ts",
+      file: "core/cluster/producers/producer_table.ts",
       find: "    this.#producers.setLast(",
       replace: "    this.#producers.set(",
     }],
     killers: [
-      { kind: "test", file: "tests/core/cluster/producer_table_test.ts" },
+      {
+        kind: "test",
+        file: "tests/core/cluster/producers/producer_table_test.ts",
+      },
       REPLICA,
     ],
   },
   {
     name: "retention_drops_what_is_not_durable",
     edits: [{
-      file: "core/replica/segment_reclaimer.ts",
+      file: "core/replica/retention/segment_reclaimer.ts",
       find: "      if (!await this.#parts.checkpoints.syncApplied()) return;",
       replace: "",
     }],
@@ -205,7 +208,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "drop_segments_with_live_records_of_another_log",
     edits: [{
-      file: "core/replica/segment_reclaimer.ts",
+      file: "core/replica/retention/segment_reclaimer.ts",
       find:
         "Math.min(\n      firstLiveIndex,\n      this.#firstUnappliedIndex,\n    );",
       replace: "this.#firstUnappliedIndex;",

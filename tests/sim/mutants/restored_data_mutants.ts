@@ -57,7 +57,7 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("retention_ignores_pause", RETENTION, {
-    file: "core/replica/retention.ts",
+    file: "core/replica/retention/retention.ts",
     find: "if (isRetentionPaused(sections.logs, id)) return false;",
     replace: "",
   }),
@@ -77,7 +77,7 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
     replace: "[]",
   }),
   mutant("compaction_ignores_backup_on_follower", DELAY, {
-    file: "core/replica/storage_reports.ts",
+    file: "core/replica/health/storage_reports.ts",
     find: "packs?.isServingBackup",
     replace: "false",
   }),

@@ -5,17 +5,17 @@ const TEST = "tests/net/service/access/revocation_test.ts";
 
 export const REVOCATION_MUTANTS: readonly Mutant[] = [
   mutant("disabled_user_is_accepted", TEST, {
-    file: "net/service/credentials.ts",
+    file: "net/service/access/credentials.ts",
     find: 'state !== "enabled"',
     replace: 'state === "deleted"',
   }),
   mutant("recreated_user_inherits_file_tokens", TEST, {
-    file: "net/service/credentials.ts",
+    file: "net/service/access/credentials.ts",
     find: '"file-token" && !isRecreated',
     replace: '"file-token"',
   }),
   mutant("leader_ignores_forwarded_credential", TEST, {
-    file: "net/service/gate.ts",
+    file: "net/service/requests/gate.ts",
     find: "authenticator?.admit(caller, getRequiredRules(call)) ?? caller",
     replace: "caller",
   }),
@@ -25,12 +25,12 @@ export const REVOCATION_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("expired_access_rules_are_used", TEST, {
-    file: "net/service/authenticator.ts",
+    file: "net/service/access/authenticator.ts",
     find: 'if (rules === "current") age.check();',
     replace: "",
   }),
   mutant("damaged_node_confirms_access", TEST, {
-    file: "net/service/access_age.ts",
+    file: "net/service/access/access_age.ts",
     find: "if (replica.isSkippingCommands) return;",
     replace: "",
   }),

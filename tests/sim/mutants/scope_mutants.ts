@@ -4,7 +4,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 const TOPICS = "tests/net/gateway/kafka/topics_test.ts";
 const EPOCHS = "tests/net/gateway/kafka/epochs_test.ts";
 const STREAMS = "tests/net/gateway/streams/log_streams_test.ts";
-const RETENTION = "tests/core/replica/retention_test.ts";
+const RETENTION = "tests/core/replica/retention/retention_test.ts";
 
 export const SCOPE_MUTANTS: readonly Mutant[] = [
   mutant(
@@ -27,12 +27,12 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     replace: "true ||",
   }),
   mutant("delete_records_of_compacted_topic", TOPICS, {
-    file: "net/service/partitions/partition_offsets.ts",
+    file: "net/service/kafka/partitions/partition_offsets.ts",
     find: "if (found && settings &&",
     replace: "if (false && settings &&",
   }),
   mutant("fetch_continues_in_a_recreated_topic", EPOCHS, {
-    file: "net/service/partitions/fetch_partitions.ts",
+    file: "net/service/kafka/partitions/fetch_partitions.ts",
     find: "isOtherEpoch(partition, read.epoch)",
     replace: "false",
   }),
@@ -47,12 +47,12 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("extension_shortens_a_partition", TOPICS, {
-    file: "net/service/topics/extend_retention.ts",
+    file: "net/service/logs/extend_retention.ts",
     find: "return after > before ||",
     replace: "return after !== before ||",
   }),
   mutant("trim_partition_during_topic_change", RETENTION, {
-    file: "core/replica/retention.ts",
+    file: "core/replica/retention/retention.ts",
     find: " && !changedLogs.has(firstId)",
     replace: "",
   }),
@@ -72,7 +72,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     replace: "[shdwSMHDW]",
   }),
   mutant("time_to_live_accepts_a_clock_jump", RETENTION, {
-    file: "core/cluster/log_lifetime.ts",
+    file: "core/cluster/logs/log_lifetime.ts",
     find: "clock.nowMs(lifetimeMs)",
     replace: "clock.nowMs(Infinity)",
   }),
@@ -87,9 +87,9 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     "groups_expire_after_a_clock_jump",
-    "tests/net/service/consumer_groups/offsets_test.ts",
+    "tests/net/service/kafka/consumer_groups/offsets_test.ts",
     {
-      file: "net/service/consumer_groups/deletions.ts",
+      file: "net/service/kafka/consumer_groups/deletions.ts",
       find: "expiryClock.nowMs(groupExpiryMs)",
       replace: "raftGroup.clock.wallMs()",
     },

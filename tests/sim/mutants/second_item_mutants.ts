@@ -29,22 +29,22 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
   withSeeds(
     "append_times",
     mutant("early_time_after_a_compressed_batch", COMPRESSION_TEST, {
-      file: "net/service/partitions/kept_batches.ts",
+      file: "net/service/kafka/partitions/kept_batches.ts",
       find: "(laterTimes[low - 1] ?? read).appendTimeMs",
       replace: "read.appendTimeMs",
     }),
   ),
   mutant(
     "lag_and_end_from_different_times",
-    "tests/net/service/consumer_groups/group_listing_test.ts",
+    "tests/net/service/groups/group_listing_test.ts",
     {
-      file: "net/service/consumer_groups/group_listing.ts",
+      file: "net/service/groups/group_listing.ts",
       find: "nextOffset: log.stableOffset, lag",
       replace: "lag",
     },
   ),
   mutant("guess_the_append_time_of_a_cold_batch", COMPRESSION_TEST, {
-    file: "net/service/partitions/write_partitions.ts",
+    file: "net/service/kafka/partitions/write_partitions.ts",
     find: "await whenWarm(",
     replace: "((read) => read())(",
   }),
@@ -63,7 +63,7 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
     "transaction_deadline_survives_elections",
     "tests/net/gateway/kafka/transactions_test.ts",
     {
-      file: "net/service/transactions/expiry.ts",
+      file: "net/service/kafka/transactions/expiry.ts",
       find: "term === this.#term ?",
       replace: "this.#term !== undefined ?",
     },

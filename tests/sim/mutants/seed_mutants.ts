@@ -23,15 +23,15 @@ const STORAGE_MUTANTS: readonly Mutant[] = [
     replace: "readCommitHint(file)",
   }, `${REPLICA}/stored/state_file_test.ts`),
   mutant("keep_segments_that_the_base_covers", {
-    file: "core/replica/segment_reclaimer.ts",
+    file: "core/replica/retention/segment_reclaimer.ts",
     find: "    if (log.firstIndex > index) return;\n",
     replace: "    if (log.firstIndex > 0) return;\n",
-  }, `${REPLICA}/segment_drop_test.ts`),
+  }, `${REPLICA}/retention/segment_drop_test.ts`),
   mutant("keep_a_dead_segment_whose_successor_is_not_durable", {
-    file: "core/replica/segment_reclaimer.ts",
+    file: "core/replica/retention/segment_reclaimer.ts",
     find: "successor durable.\n    await log.sync();\n",
     replace: "successor durable.\n",
-  }, `${REPLICA}/segment_drop_test.ts`),
+  }, `${REPLICA}/retention/segment_drop_test.ts`),
   mutant("wait_for_a_truncated_entry_forever", {
     file: "core/replica/stored/pending_entries.ts",
     find: "previousTerm) this.#failSupersededWaiters();",
@@ -80,10 +80,10 @@ const PACK_MUTANTS: readonly Mutant[] = [
     filter: "while it was copied",
   }),
   mutant("report_a_dead_pack_as_lost_while_the_state_is_behind", {
-    file: "core/replica/packs/pack_storage.ts",
+    file: "core/replica/pack_store/pack_storage.ts",
     find: "sections.storage.published.name < manifests.current.name &&",
     replace: "false &&",
-  }, `${REPLICA}/packs/pack_storage_test.ts`),
+  }, `${REPLICA}/pack_store/pack_storage_test.ts`),
   mutant("never_repeat_a_lost_chunk_request", {
     file: "core/replica/packs/chunk_requests.ts",
     find: "isResponsive && request.response === undefined",
@@ -113,17 +113,17 @@ const PACK_MUTANTS: readonly Mutant[] = [
 
 const DAMAGE_MUTANTS: readonly Mutant[] = [
   mutant("locate_records_by_a_state_that_damage_made_stale", {
-    file: "core/replica/reader.ts",
+    file: "core/replica/reads/reader.ts",
     find: "log.records.read(isSuspended ? query : boundedQuery)",
     replace: "log.records.read(boundedQuery)",
   }, `${REPLICA}/repair/hidden_entries_test.ts`),
   mutant("trim_treats_damaged_records_as_dead", {
-    file: "core/replica/retention.ts",
+    file: "core/replica/retention/retention.ts",
     find: "mayBeDamaged && !isReadable(log, query)",
     replace: "false",
   }, `${REPLICA}/repair/hidden_entries_test.ts`),
   mutant("treat_records_after_damage_as_dead", {
-    file: "core/replica/segment_reclaimer.ts",
+    file: "core/replica/retention/segment_reclaimer.ts",
     find: "if (sections.isSuspended) {\n      return this.#isDamageObsolete",
     replace: "if (false) {\n      return this.#isDamageObsolete",
   }, `${REPLICA}/repair/suspended_commands_test.ts`),
@@ -143,7 +143,7 @@ const DAMAGE_MUTANTS: readonly Mutant[] = [
     replace: "if (entries.lastIndex > 0) return false;",
   }, `${REPLICA}/repair/hidden_entries_test.ts`),
   mutant("serve_a_deleted_log_after_damage", {
-    file: "core/cluster/logs.ts",
+    file: "core/cluster/logs/logs.ts",
     find: 'decoded?.kind !== "trim" && decoded?.kind !== "delete"',
     replace: 'decoded?.kind !== "trim"',
   }, `${REPLICA}/repair/suspended_commands_test.ts`),
@@ -346,10 +346,10 @@ const NODE_MUTANTS: readonly Mutant[] = [
     replace: "if (\n",
   }, "tests/core/kafka/group_machine_test.ts"),
   mutant("deposed_leader_rejects_a_commit_beyond_its_log", {
-    file: "net/service/consumers/subscribe.ts",
+    file: "net/service/cursors/subscribe.ts",
     find: "await leaderBarrier(group, call);",
     replace: "",
-  }, "tests/net/service/consumers/subscribe_test.ts"),
+  }, "tests/net/service/cursors/subscribe_test.ts"),
 ];
 
 export const SEED_MUTANTS: readonly Mutant[] = [

@@ -26,7 +26,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     killers: [{ kind: "seeds", simulator: "replica", seedsMax: 100 }],
   },
   mutant("adopt_forgets_an_index", "tests/core/cluster/adopt_test.ts", {
-    file: "core/cluster/cursors.ts",
+    file: "core/cluster/cursors/cursors.ts",
     find: "this.#countsByCreator = source.#countsByCreator;",
     replace: "",
   }),

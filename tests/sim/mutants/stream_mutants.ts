@@ -15,7 +15,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
   {
     name: "trim_stream_without_base",
     edits: [{
-      file: "core/replica/retention.ts",
+      file: "core/replica/retention/retention.ts",
       find: "this.#streamBases.appliesTo(logId)",
       replace: "false",
     }],
@@ -24,7 +24,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
   {
     name: "expire_stream_without_base",
     edits: [{
-      file: "core/replica/retention.ts",
+      file: "core/replica/retention/retention.ts",
       find: "this.#streamBases.appliesTo(id)",
       replace: "false",
     }],
@@ -33,7 +33,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
   {
     name: "expire_stream_after_failed_save",
     edits: [{
-      file: "core/replica/stream_base_writer.ts",
+      file: "core/replica/retention/stream_base_writer.ts",
       find: "isDamageError(error)",
       replace: "true",
     }],

@@ -5,7 +5,10 @@ import type { Mutant } from "./mutant.ts";
 type Subject = readonly [source: string, test: string];
 
 const SCHEDULER: Subject = ["tasks/scheduler.ts", "tasks/scheduler_test.ts"];
-const COMMANDS: Subject = ["tasks/commands.ts", "tasks/commands_test.ts"];
+const COMMANDS: Subject = [
+  "proposals/task_commands.ts",
+  "proposals/task_commands_test.ts",
+];
 const TRANSFERS: Subject = [
   "packs/snapshot_transfers.ts",
   "packs/snapshot_transfers_test.ts",
@@ -78,7 +81,10 @@ export const TASK_MUTANTS: readonly Mutant[] = [
     "if (mayExtend)",
     "if (false)",
   ]),
-  mutant("overdue_command_counts_as_not_done", ["tasks/commands.ts", STALLS], [
+  mutant("overdue_command_counts_as_not_done", [
+    "proposals/task_commands.ts",
+    STALLS,
+  ], [
     '{ outcome: "unknown", details',
     '{ outcome: "not_done", details',
   ]),

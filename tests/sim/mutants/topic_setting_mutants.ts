@@ -35,7 +35,7 @@ export const TOPIC_SETTING_MUTANTS: readonly Mutant[] = [
     },
   ),
   killedBy(
-    "tests/core/cluster/topics_test.ts",
+    "tests/core/cluster/topics/topics_test.ts",
     "apply_long_names_below_their_level",
     {
       file: "core/cluster/sections.ts",

@@ -37,7 +37,7 @@ export const TORN_TAIL_MUTANTS: readonly Mutant[] = [
   {
     name: "truncate_tail_before_doubt_is_durable",
     edits: [{
-      file: "core/log/torn_tail.ts",
+      file: "core/log/recovery/torn_tail.ts",
       find: "  if (tail !== undefined) await beforeTruncate?.(tail);\n",
       replace:
         "  keptFile?.truncate(position);\n  if (tail !== undefined) await beforeTruncate?.(tail);\n",
@@ -47,7 +47,7 @@ export const TORN_TAIL_MUTANTS: readonly Mutant[] = [
   {
     name: "take_short_entry_for_unfinished_write",
     edits: [{
-      file: "core/log/torn_tail.ts",
+      file: "core/log/recovery/torn_tail.ts",
       find: "isUnfinishedWrite(keptFile, position))",
       replace:
         '(isUnfinishedWrite(keptFile, position) || reason === "the entry is truncated"))',
@@ -57,7 +57,7 @@ export const TORN_TAIL_MUTANTS: readonly Mutant[] = [
   {
     name: "doubt_log_after_interrupted_write",
     edits: [{
-      file: "core/log/unfinished_write.ts",
+      file: "core/log/segment/unfinished_write.ts",
       find: "  bytes.set(mark);\n",
       replace: "",
     }],

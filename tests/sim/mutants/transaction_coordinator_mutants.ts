@@ -3,8 +3,8 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const TEST = "tests/net/gateway/kafka/transactions_test.ts";
 const RELAY_TEST = "tests/sim/node/kafka_transfer_test.ts";
-const COORDINATOR = "net/service/transactions/coordinator.ts";
-const SESSION = "net/service/transactions/producer_session.ts";
+const COORDINATOR = "net/service/kafka/transactions/coordinator.ts";
+const SESSION = "net/service/kafka/transactions/producer_session.ts";
 
 /** Returns a mutant of the rules by which a former leader's request is relayed. */
 function relayMutant(
@@ -63,7 +63,7 @@ export const TRANSACTION_COORDINATOR_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("offset_fetch_ignores_pending_offsets", TEST, {
-    file: "net/service/consumer_groups/fetch_offsets.ts",
+    file: "net/service/kafka/consumer_groups/fetch_offsets.ts",
     find: "transactions.hasPendingOffset(groupId, logId)",
     replace: "false",
   }),

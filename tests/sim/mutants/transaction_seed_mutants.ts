@@ -12,7 +12,7 @@ export const TRANSACTION_SEED_MUTANTS: readonly Mutant[] = [
   {
     name: "read_past_the_stable_offset",
     edits: [{
-      file: "core/replica/reader.ts",
+      file: "core/replica/reads/reader.ts",
       find: "firstOpenOffset === Infinity || isSuspended",
       replace: "true",
     }],

@@ -2,9 +2,9 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const SECTION = "core/cluster/transactions/transactions.ts";
-const READER = "core/replica/reader.ts";
+const READER = "core/replica/reads/reader.ts";
 const STATE_TEST = "tests/core/cluster/transactions/transactions_test.ts";
-const READER_TEST = "tests/core/replica/transaction_reads_test.ts";
+const READER_TEST = "tests/core/replica/reads/transaction_reads_test.ts";
 const SERVICE_TEST = "tests/net/service/transactional_logs_test.ts";
 
 /** The mutants of the transactions section and its readers. */
@@ -25,7 +25,7 @@ export const TRANSACTION_STATE_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   mutant("a queue opens on a log with gaps below level 9", STATE_TEST, {
-    file: "core/cluster/compaction_rules.ts",
+    file: "core/cluster/topics/compaction_rules.ts",
     find: "features.level >= FEATURES.queuesWithGaps.level",
     replace: "true",
   }),
@@ -35,7 +35,7 @@ export const TRANSACTION_STATE_MUTANTS: readonly Mutant[] = [
     replace: "true ?",
   }),
   mutant("a read continues into an aborted range", READER_TEST, {
-    file: "core/replica/visible_read.ts",
+    file: "core/replica/reads/visible_read.ts",
     find: "Math.min(visible.end, endOffset)",
     replace: "endOffset",
   }),

@@ -34,7 +34,7 @@ export const TRANSACTION_STORAGE_MUTANTS: readonly Mutant[] = [
     replace: "0",
   }),
   mutant("retention_passes_the_stable_offset", PACK_TEST, {
-    file: "core/replica/retention.ts",
+    file: "core/replica/retention/retention.ts",
     find: "Math.min(limitOffset, stableOffset)",
     replace: "limitOffset",
   }),

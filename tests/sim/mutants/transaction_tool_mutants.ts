@@ -1,7 +1,7 @@
 /** Mutants of the commands and the operator's calls for transactions. */
 import { type Mutant, mutant } from "./mutant.ts";
 
-const ADMIN = "net/service/transactions/admin_operations.ts";
+const ADMIN = "net/service/kafka/transactions/admin_operations.ts";
 const ADMIN_TEST = "tests/cli/commands/transactions/transactions_test.ts";
 
 export const TRANSACTION_TOOL_MUTANTS: readonly Mutant[] = [

@@ -21,17 +21,17 @@ export const TRANSACTIONAL_ID_MUTANTS: readonly Mutant[] = [
     replace: "!transaction",
   }),
   mutant("compact_id_with_batch_in_flight", API_TEST, {
-    file: "net/service/transactions/coordinator.ts",
+    file: "net/service/kafka/transactions/coordinator.ts",
     find: "!hasBatches(id)",
     replace: "true",
   }),
   mutant("evict_id_with_batch_in_flight", API_TEST, {
-    file: "net/service/transactions/coordinator.ts",
+    file: "net/service/kafka/transactions/coordinator.ts",
     find: " || hasBatches(id)",
     replace: "",
   }),
   mutant("pruned_session_admits_old_connection", API_TEST, {
-    file: "net/service/transactions/coordinator.ts",
+    file: "net/service/kafka/transactions/coordinator.ts",
     find: "this.#prunedArrival = this.nextArrival();",
     replace: "",
   }),

@@ -3,7 +3,7 @@
  * copied.
  */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
 import { simulateNodes } from "./node_simulation.ts";

@@ -7,7 +7,7 @@
 import { MODEL_TEMPLATE } from "../../../certs/acl_templates.ts";
 import type { Security } from "../../../net/agent/security_part.ts";
 import { Authorizer } from "../../../net/auth/authorizer.ts";
-import { AclGuard } from "../../../net/service/guard.ts";
+import { AclGuard } from "../../../net/service/access/guard.ts";
 import { fail } from "../world/fail.ts";
 import type { Machine } from "../world/host.ts";
 

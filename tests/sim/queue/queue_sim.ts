@@ -6,15 +6,18 @@
  * The queue, its replicated state and the log are production code.
  */
 import assert from "node:assert/strict";
-import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
-import { encodePauseCommand } from "../../../core/cluster/queue_pauses.ts";
-import { QUEUES } from "../../../core/cluster/queues.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
+import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
+import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
-import { DEAD_HEADERS, withNotBefore } from "../../../core/log/job_headers.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
+import {
+  DEAD_HEADERS,
+  withNotBefore,
+} from "../../../core/log/record/job_headers.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import type { GroupReplica, ServedLog } from "../../../net/service/replica.ts";
 import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
@@ -352,7 +355,7 @@ export class QueueSim {
       .filter((offset) => !ended.has(offset));
     assert.deepEqual(lost, [], "jobs are lost");
     for (const offset of letters) {
-      // A job's first loss uses no attempt (see core/cluster/job_dispatcher.ts).
+      // A job's first loss uses no attempt (see core/cluster/queues/job_dispatcher.ts).
       const countedLosses = Math.max(0, (this.#losses.get(offset) ?? 0) - 1);
       const used = (this.#failures.get(offset) ?? 0) + countedLosses;
       assert.ok(

@@ -6,7 +6,7 @@
 import type { Accepted } from "../../../core/cluster/proposal.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { fail } from "../world/fail.ts";
 import type { EventQueue } from "../world/event_queue.ts";
 import type { SeededRandom } from "../world/random.ts";

@@ -3,10 +3,10 @@
  * leaders change. The drill takes seconds, so none of its records may reach their
  * retention of 30 days. It runs last, because other checks assume small clock errors.
  */
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import { fail } from "../world/fail.ts";

@@ -6,12 +6,15 @@
  * - The newest record of a key is never lost.
  * - A key is absent only if a tombstone may be its newest record, and has expired.
  */
-import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
-import { encodeRecords, TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import {
+  encodeRecords,
+  TOMBSTONE_FLAG,
+} from "../../../core/log/record/record.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { fail } from "../world/fail.ts";
 import { decodeBatch, scanLog, type SimRecord } from "../world/log_reads.ts";

@@ -8,11 +8,11 @@ import {
   encodeLogCommand,
   type LogChange,
   type LogCommand,
-} from "../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs.ts";
+} from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";

@@ -4,7 +4,7 @@
  * repeats this until each is accepted. Their offsets must be in sequence order.
  */
 import { isProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { fail } from "../world/fail.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { ServedCluster } from "./clients.ts";

@@ -12,7 +12,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import {
   FEATURES,
   SUPPORTED_LEVEL,
-} from "../../../core/cluster/feature_levels.ts";
+} from "../../../core/cluster/features/feature_levels.ts";
 import type { PackOptions } from "../../../core/replica/packs/types.ts";
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
 import type { Message, Outgoing } from "../../../core/raft/messages.ts";

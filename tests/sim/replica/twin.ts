@@ -9,9 +9,9 @@
 import {
   encodeStorageCommand,
   type StorageCommand,
-} from "../../../core/cluster/storage_state.ts";
+} from "../../../core/cluster/storage/storage_state.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { encodeRecords } from "../../../core/log/record.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { isArchived, packKey } from "../../../core/pack/names.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";

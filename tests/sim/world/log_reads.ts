@@ -4,9 +4,9 @@
  */
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
-import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
-import { decodeRecords } from "../../../core/log/record_walk.ts";
-import type { ScannedBatch } from "../../../core/replica/keys/unpacked_keys.ts";
+import { TOMBSTONE_FLAG } from "../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../core/log/record/record_walk.ts";
+import type { ScannedBatch } from "../../../core/replica/reads/keys/unpacked_keys.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { withWarmDisk } from "./cold_reads.ts";

@@ -8,7 +8,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import {
   encodeStorageCommand,
   type StorageCommand,
-} from "../../../core/cluster/storage_state.ts";
+} from "../../../core/cluster/storage/storage_state.ts";
 import { createEraseCommand } from "../../../core/replica/packs/erasure_progress.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";

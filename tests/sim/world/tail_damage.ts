@@ -3,7 +3,7 @@
  * synced and acknowledged, but recovery cannot tell them from a torn write.
  */
 import { ENTRY_HEADER_BYTES, ENTRY_MAGIC } from "../../../core/log/entry.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import type { SeededRandom } from "./random.ts";
 

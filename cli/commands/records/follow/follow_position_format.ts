@@ -8,7 +8,7 @@
  */
 import { Buffer } from "node:buffer";
 import { ProglogError } from "../../../../core/errors.ts";
-import { checkRecords } from "../../../../core/log/record_walk.ts";
+import { checkRecords } from "../../../../core/log/record/record_walk.ts";
 import { readText } from "../../../../net/os/files.ts";
 import { INITIAL_ROTATION_STATE, type RotationState } from "./rotating_file.ts";
 

@@ -8,7 +8,7 @@
  * lines the log contains, even if the backup is older than the position file.
  */
 import { statSync } from "node:fs";
-import { formatWithheld } from "../../../../core/cluster/log_ends.ts";
+import { formatWithheld } from "../../../../core/cluster/logs/log_ends.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import {
   type ProglogClient,

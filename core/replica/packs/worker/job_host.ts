@@ -4,8 +4,8 @@
  */
 import { assert } from "../../../assert.ts";
 import { releaseBytes } from "../../../bytes/releasable_bytes.ts";
-import { isCompacted } from "../../../cluster/compaction_settings.ts";
-import { FEATURES } from "../../../cluster/feature_levels.ts";
+import { isCompacted } from "../../../cluster/logs/compaction_settings.ts";
+import { FEATURES } from "../../../cluster/features/feature_levels.ts";
 import type { Sections } from "../../../cluster/sections.ts";
 import type { LogId } from "../../../ids.ts";
 import type { ByteRange } from "../../../object_store.ts";
@@ -19,7 +19,7 @@ import { type Pause, pausePeriodically } from "../../../pack/run.ts";
 import type { LostRange } from "../../../pack/salvage.ts";
 import { stoppingError } from "../../errors.ts";
 import type { EntryChunk } from "../entry_chunk.ts";
-import type { PackStorage } from "../pack_storage.ts";
+import type { PackStorage } from "../../pack_store/pack_storage.ts";
 import type { PackCounters } from "../types.ts";
 import {
   decodeError,

@@ -3,7 +3,7 @@
  * extents that the job may read, so the cost of a job does not depend on the size
  * of the manifest.
  */
-import type { Logs } from "../../../cluster/logs.ts";
+import type { Logs } from "../../../cluster/logs/logs.ts";
 import type { CompactionOptions } from "../../../pack/compaction/compactor.ts";
 import {
   type Extent,

@@ -1,6 +1,6 @@
 /**
  * Transcodes stored records to the uncompressed record batches of a Fetch
- * response, without an object per record. core/log/record.ts describes the
+ * response, without an object per record. core/log/record/record.ts describes the
  * input, and batch_format.ts the output.
  */
 import { assert } from "../../../../core/assert.ts";
@@ -11,9 +11,9 @@ import {
   HEADER_TAG,
   HEADER_VALUE_TAG,
   NO_TIMESTAMP_FLAG,
-} from "../../../../core/log/record.ts";
-import type { AppendTimeChange } from "../../../../core/log/record_run.ts";
-import { RecordCursor } from "../../../../core/log/record_walk.ts";
+} from "../../../../core/log/record/record.ts";
+import type { AppendTimeChange } from "../../../../core/log/read/record_run.ts";
+import { RecordCursor } from "../../../../core/log/record/record_walk.ts";
 import {
   WIRE_BYTES,
   WIRE_FIXED64,

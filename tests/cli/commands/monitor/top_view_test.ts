@@ -11,7 +11,7 @@ import type { LogInfo } from "../../../../net/client/mod.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { computeActivity } from "../../../../cli/commands/monitor/top_sample.ts";
-import { estimateQuantile } from "../../../../core/quantile.ts";
+import { estimateQuantile } from "../../../../core/collections/quantile.ts";
 
 const SECOND_MS = 1_000;
 

@@ -8,7 +8,7 @@ import {
   entryLengthBytes,
   type NewEntry,
 } from "../../../../core/log/entry.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import {
   DISCARDED_HEADER_BYTES,
   encodeHeaderAndNames,

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { execForBatch } from "../../../../cli/commands/records/consume_exec.ts";
 import { Printer } from "../../../../cli/commands/records/record_printer.ts";
 import { offset } from "../../../../core/ids.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 
 const utf8 = new TextEncoder();

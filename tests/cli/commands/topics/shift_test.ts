@@ -1,7 +1,7 @@
 // Tests of relative resets: `groups reset --by` and `cursors reset --by`.
 
 import assert from "node:assert/strict";
-import { resolveShift } from "../../../../net/service/consumers/destination.ts";
+import { resolveShift } from "../../../../net/service/cursors/destination.ts";
 import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TestCluster } from "../../support/cluster.ts";

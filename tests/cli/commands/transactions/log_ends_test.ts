@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { copyLog } from "../../../../cli/commands/copy/copy_log.ts";
 import { hashValue } from "../../../../cli/commands/records/follow/follow_position.ts";
 import { recoverPosition } from "../../../../cli/commands/records/follow/follow_recovery.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { LIST_OFFSETS } from "../../../../net/protocol/kafka/messages/records.ts";

@@ -14,14 +14,14 @@ import type {
 import {
   decodeBackupState,
   encodeStateForClient,
-} from "../../../../core/cluster/backup_state.ts";
+} from "../../../../core/cluster/backup/backup_state.ts";
 import {
   loadSection,
   splitSections,
   toSectionBytes,
 } from "../../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import {

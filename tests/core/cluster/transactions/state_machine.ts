@@ -1,8 +1,8 @@
 /** Applies transaction commands and batches directly to the replicated state. */
 import assert from "node:assert/strict";
-import { getLevelVersion } from "../../../../core/cluster/feature_levels.ts";
-import { encodeLogCommand } from "../../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs.ts";
+import { getLevelVersion } from "../../../../core/cluster/features/feature_levels.ts";
+import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import {
   decodeTransactionResult,

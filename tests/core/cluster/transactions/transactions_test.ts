@@ -1,12 +1,12 @@
 /** Tests the commands of the transactions section, and its ties to other sections. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { encodeGroupCommand } from "../../../../core/cluster/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../../core/cluster/consumer_groups.ts";
-import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { encodeGroupCommand } from "../../../../core/cluster/groups/consumer_group_codec.ts";
+import { CONSUMER_GROUPS } from "../../../../core/cluster/groups/consumer_groups.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { toSectionBytes } from "../../../../core/cluster/section_codec.ts";
-import { encodeTopicCommand } from "../../../../core/cluster/topic_commands.ts";
+import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import {
   encodeTransactionCommand,
   TRANSACTIONS,

@@ -16,8 +16,8 @@ import {
   type NewEntry,
 } from "../../../../core/log/entry.ts";
 import { Log, type LogOptions } from "../../../../core/log/log.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 

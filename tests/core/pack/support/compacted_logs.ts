@@ -1,9 +1,9 @@
 /** Compacted logs in memory, with a list of every record that was appended. */
-import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import { PackBlockCache } from "../../../../core/pack/block_cache.ts";
 import { compactLogs } from "../../../../core/pack/compaction/compactor.ts";
 import { checkCoverage } from "../../../../core/pack/coverage.ts";

@@ -1,7 +1,7 @@
 /** Writes packs to memory and reads them back, for the tests of core/pack. */
 import { ProglogError } from "../../../../core/errors.ts";
 import { type LogId, logIndex, term } from "../../../../core/ids.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { PackBlockCache } from "../../../../core/pack/block_cache.ts";
 import type { PackLimits } from "../../../../core/pack/limits.ts";
 import { type Extent, Manifest } from "../../../../core/pack/manifest.ts";

@@ -1,7 +1,7 @@
 /** Tests that an operator can accept the loss of records, and of no others. */
 import assert from "node:assert/strict";
 import { ReferenceIndex } from "../../../../core/archive/manifests.ts";
-import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
 import { findLostRange } from "../../../../core/pack/lost_records.ts";

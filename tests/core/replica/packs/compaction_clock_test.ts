@@ -1,6 +1,6 @@
 /** Tests that no jump of the clock makes compaction delete a record early. */
 import assert from "node:assert/strict";
-import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";

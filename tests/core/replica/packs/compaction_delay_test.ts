@@ -1,6 +1,6 @@
 /** Tests that a backup on any node delays compaction, within a bound. */
 import assert from "node:assert/strict";
-import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
 import { encodePairs } from "../../pack/support/compacted_logs.ts";
 import { createLog } from "../support/replica_world.ts";
 import { createCluster, requestErasure } from "./pack_world.ts";

@@ -1,6 +1,6 @@
 /** Tests the throttle on appends with a producer that is faster than packing. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { AppendThrottle } from "../../../../core/replica/proposals/append_throttle.ts";
 import { ArchiveWorld } from "../../archive/archive_world.ts";
 import {

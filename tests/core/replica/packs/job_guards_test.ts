@@ -1,6 +1,6 @@
 /** Tests what pack jobs refuse to trust or to do twice. */
 import assert from "node:assert/strict";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { needsSeal } from "../../../../core/replica/packs/erasure.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import { ArchiveWorld, CLUSTER } from "../../archive/archive_world.ts";

@@ -3,11 +3,11 @@
  * that it can tell a lost pack from one that is no longer needed.
  */
 import assert from "node:assert/strict";
-import { Logs } from "../../../../core/cluster/logs.ts";
+import { Logs } from "../../../../core/cluster/logs/logs.ts";
 import {
   encodeStorageCommand,
   StorageState,
-} from "../../../../core/cluster/storage_state.ts";
+} from "../../../../core/cluster/storage/storage_state.ts";
 import { logIndex, offset, term } from "../../../../core/ids.ts";
 import { decodeEntries } from "../../../../core/log/entry.ts";
 import { Log } from "../../../../core/log/log.ts";
@@ -15,7 +15,7 @@ import { Sections } from "../../../../core/cluster/sections.ts";
 import { Manifest } from "../../../../core/pack/manifest.ts";
 import { encodeManifest } from "../../../../core/pack/manifest_codec.ts";
 import { NO_PAUSE } from "../../../../core/pack/run.ts";
-import { ManifestStore } from "../../../../core/replica/packs/manifest_store.ts";
+import { ManifestStore } from "../../../../core/replica/pack_store/manifest_store.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { ArchiveWorld } from "../../archive/archive_world.ts";
 import { NameSequence } from "../../../../core/pack/names.ts";

@@ -1,5 +1,5 @@
 /** Helpers for the tests of packs in a cluster that has an archive. */
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import type { PackLimits } from "../../../../core/pack/limits.ts";
 import { packKey } from "../../../../core/pack/names.ts";

@@ -1,6 +1,6 @@
 /** Tests that records which retention will soon delete are not packed or merged. */
 import assert from "node:assert/strict";
-import type { LogChange } from "../../../../core/cluster/log_commands.ts";
+import type { LogChange } from "../../../../core/cluster/logs/log_commands.ts";
 import type { PackJobReason } from "../../../../core/replica/packs/types.ts";
 import { ArchiveWorld } from "../../archive/archive_world.ts";
 import {

@@ -15,9 +15,9 @@ import { DEFAULT_LOG_ID, type LogId } from "../../../../core/ids.ts";
 import {
   offsetAfter,
   recordOffset,
-} from "../../../../core/log/batch_offsets.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+} from "../../../../core/log/record/batch_offsets.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import { forceNewCluster } from "../../../../core/node/force_new_cluster.ts";
 import { inspectNode } from "../../../../core/node/inspect.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";

@@ -3,12 +3,12 @@ import {
   decodeAtomicResult,
   PUBLISHER_ID,
 } from "../../../../core/cluster/atomic_writes/commands.ts";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   encodeRestoreCommand,
   RESTORE,
 } from "../../../../core/cluster/restore_state.ts";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { readWholeFile } from "../../../../core/disk/directories.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../../core/ids.ts";

@@ -9,7 +9,7 @@ import {
   decodeMarks,
   encodeMarks,
   ProducerTable,
-} from "../../../../core/cluster/producer_table.ts";
+} from "../../../../core/cluster/producers/producer_table.ts";
 import type { Accepted } from "../../../../core/cluster/proposal.ts";
 import {
   loadSection,
@@ -19,7 +19,7 @@ import { DEFAULT_LOG_ID, logIndex, term } from "../../../../core/ids.ts";
 import {
   type MarkedEntry,
   Producers,
-} from "../../../../core/replica/proposals/producers.ts";
+} from "../../../../core/replica/stored/producers.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 
 const ID = 9n;

@@ -1,9 +1,9 @@
 /** Tests deduplication and fencing while the producer table is at its limits. */
 import assert from "node:assert/strict";
-import { getLevelVersion } from "../../../../core/cluster/feature_levels.ts";
+import { getLevelVersion } from "../../../../core/cluster/features/feature_levels.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
-import { Producers } from "../../../../core/replica/proposals/producers.ts";
+import { Producers } from "../../../../core/replica/stored/producers.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { fc } from "../../../support/property.ts";

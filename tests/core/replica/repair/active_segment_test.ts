@@ -1,6 +1,6 @@
 /** Tests damage in the active segment, and bad sectors in the files that a start reads. */
 import assert from "node:assert/strict";
-import { verifyLogFiles } from "../../../../core/log/verify.ts";
+import { verifyLogFiles } from "../../../../core/log/recovery/verify.ts";
 import { StateFile } from "../../../../core/replica/stored/state_file.ts";
 import { flipEntry, locateEntries, LOG_DIRECTORY } from "../support/damage.ts";
 import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";

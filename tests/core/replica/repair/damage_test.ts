@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, offset } from "../../../../core/ids.ts";
-import { verifyLogFiles } from "../../../../core/log/verify.ts";
+import { verifyLogFiles } from "../../../../core/log/recovery/verify.ts";
 import {
   flipEntry,
   locateEntries,

@@ -3,7 +3,7 @@
  * never be assigned again.
  */
 import assert from "node:assert/strict";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { flipEntry, readableOffsets } from "../support/damage.ts";

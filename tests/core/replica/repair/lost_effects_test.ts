@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { decodeAtomicResult } from "../../../../core/cluster/atomic_writes/commands.ts";
-import { encodeCursorCommand } from "../../../../core/cluster/cursor_commands.ts";
-import { CURSORS } from "../../../../core/cluster/cursors.ts";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
-import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues.ts";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../../core/cluster/cursors/cursors.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { offset } from "../../../../core/ids.ts";
 import {
   batchOf,

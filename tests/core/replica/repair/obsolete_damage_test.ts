@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { offset } from "../../../../core/ids.ts";
-import { verifyLogFiles } from "../../../../core/log/verify.ts";
+import { verifyLogFiles } from "../../../../core/log/recovery/verify.ts";
 import {
   REGISTER,
   Register,

@@ -4,7 +4,7 @@ import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
 import { BLOCKS_PER_READ_MAX } from "../../../../core/limits.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment/segment_header.ts";
 import { createInternalEntry } from "../../../../core/replica/stored/entries.ts";
 import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";

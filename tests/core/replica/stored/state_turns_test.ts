@@ -5,7 +5,7 @@ import { encodeState } from "../../../../core/cluster/applied_state.ts";
 import {
   encodeStateForClient,
   markOpenLogs,
-} from "../../../../core/cluster/backup_state.ts";
+} from "../../../../core/cluster/backup/backup_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import * as limits from "../../../../core/limits.ts";

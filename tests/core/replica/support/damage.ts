@@ -5,7 +5,7 @@
 import { isProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES } from "../../../../core/log/entry.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment/segment_header.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../../support/memory_disk.ts";
 

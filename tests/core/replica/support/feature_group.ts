@@ -1,8 +1,8 @@
 /** A group of replicas with different feature levels, and commands that need them. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
-import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import {
   encodeRestoreCommand,
   RESTORE,

@@ -9,12 +9,12 @@ import {
   encodeLogCommand,
   type LogChange,
   type LogCommand,
-} from "../../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs.ts";
+} from "../../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { type LogId, offset } from "../../../../core/ids.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
-import type { TornTail } from "../../../../core/log/torn_tail.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
+import type { TornTail } from "../../../../core/log/recovery/torn_tail.ts";
 import {
   type Attachment,
   decodeMessage,
@@ -30,7 +30,7 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../../core/replica/types.ts";
-import { SUPPORTED_LEVEL } from "../../../../core/cluster/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
 import { isCold } from "../../../../core/cold_read.ts";
 import type { PackOptions } from "../../../../core/replica/packs/types.ts";
 import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";

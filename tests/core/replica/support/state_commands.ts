@@ -4,13 +4,13 @@ import {
   ATOMIC_WRITES,
   encodeAtomicCommand,
 } from "../../../../core/cluster/atomic_writes/commands.ts";
-import { encodeGroupCommand } from "../../../../core/cluster/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../../core/cluster/consumer_groups.ts";
-import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { encodeGroupCommand } from "../../../../core/cluster/groups/consumer_group_codec.ts";
+import { CONSUMER_GROUPS } from "../../../../core/cluster/groups/consumer_groups.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../../core/cluster/replicated_state.ts";
 import type { Sections } from "../../../../core/cluster/sections.ts";
-import { encodeTopicCommand } from "../../../../core/cluster/topic_commands.ts";
+import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import { encodeTransactionCommand } from "../../../../core/cluster/transactions/commands.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
 import { grant, put, user } from "../../cluster/access/entries.ts";

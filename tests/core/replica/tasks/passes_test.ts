@@ -1,6 +1,6 @@
 /** Tests that scrubs continue after a restart, and report their last complete pass. */
 import assert from "node:assert/strict";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { readWholeFile } from "../../../../core/disk/directories.ts";
 import { flipEntry } from "../support/damage.ts";
 import { PACK_OPTIONS, ReplicaWorld } from "../support/replica_world.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { FenceManager } from "../../../../net/agent/cluster/fence_manager.ts";
-import type { FenceReason } from "../../../../core/replica/fence.ts";
+import type { FenceReason } from "../../../../core/replica/health/fence.ts";
 import { simLogger } from "../../../sim/node/sim_logger.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 

@@ -1,5 +1,5 @@
 /** An agent in the test process whose tables are filled to a share of their limits. */
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import { assembleAgent } from "../../../../net/agent/assemble_agent.ts";
 import { startParts, stopParts } from "../../../../net/agent/parts.ts";

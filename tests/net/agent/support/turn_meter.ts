@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { ByteReader, ByteWriter } from "../../../../core/bytes/byte_codec.ts";
-import { LogTable } from "../../../../core/cluster/log_table.ts";
+import { LogTable } from "../../../../core/cluster/logs/log_table.ts";
 import type { Steps } from "../../../../core/timing/steps.ts";
 import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { MessageWriter } from "../../../../net/protocol/kafka/message_writer.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import {
   asProglogError,
   tryToStatusError,

@@ -8,7 +8,7 @@ import {
   type StatusName,
   statusName,
 } from "../../../../net/protocol/grpc/status.ts";
-import { writeField } from "../../../../core/log/record.ts";
+import { writeField } from "../../../../core/log/record/record.ts";
 import { HealthService } from "../../../../net/gateway/grpc/health_service.ts";
 import { reflectionMethods } from "../../../../net/gateway/grpc/reflection.ts";
 import { makeGrpcPair } from "../../../support/grpc_pair.ts";

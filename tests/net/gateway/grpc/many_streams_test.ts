@@ -1,6 +1,6 @@
 /** Tests unary calls on a connection that has thousands of open streams. */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import {
   decodeConsumeBatch,
   encodeConsumeRequest,

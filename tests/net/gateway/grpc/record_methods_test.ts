@@ -7,8 +7,8 @@ import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { ProglogError } from "../../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../../core/limits.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import { CHECK_INTERVAL_MS } from "../../../../net/protocol/grpc/connection_host.ts";
 import { StatusError } from "../../../../net/protocol/grpc/status.ts";
 import {

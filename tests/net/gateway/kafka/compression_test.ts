@@ -5,12 +5,12 @@ import { gzipSync } from "node:zlib";
 import {
   type Feature,
   FEATURES,
-} from "../../../../core/cluster/feature_levels.ts";
-import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues.ts";
+} from "../../../../core/cluster/features/feature_levels.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { isCold, whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import {
   DELETE_RECORDS,
@@ -35,7 +35,7 @@ import {
 import { Fixture as QueueFixture } from "../../service/queues/queue_fixture.ts";
 import { batchOf, valuesOf } from "./support/partition_world.ts";
 import { NODE_IDS, TOPIC, TopicWorld } from "./support/topic_world.ts";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 
 const VALUES = paddedValues(10);
 /** The values of a batch that is large enough to stay unchanged in a pack. */

@@ -7,7 +7,7 @@ import {
   OFFSET_COMMIT,
   OFFSET_FETCH,
 } from "../../../../net/protocol/kafka/messages/offsets.ts";
-import { expireGroups } from "../../../../net/service/consumer_groups/deletions.ts";
+import { expireGroups } from "../../../../net/service/kafka/consumer_groups/deletions.ts";
 import { TestCluster } from "../../../cli/support/cluster.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import type { AccessCluster } from "../../service/access/cluster.ts";

@@ -1,6 +1,6 @@
 /** Tests that leader epochs tell a topic from earlier topics of the same name. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";

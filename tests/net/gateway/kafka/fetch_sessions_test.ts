@@ -13,7 +13,7 @@ import {
 import {
   estimateTopicBytes,
   REFRESH_INTERVAL_MS,
-} from "../../../../net/service/partitions/fetch_session.ts";
+} from "../../../../net/service/kafka/partitions/fetch_session.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {
   batchOf,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
-import { REDIRECT_INTERVAL_MS } from "../../../../net/service/partitions/read_replicas.ts";
+import { REDIRECT_INTERVAL_MS } from "../../../../net/service/kafka/partitions/read_replicas.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {
   batchOf,

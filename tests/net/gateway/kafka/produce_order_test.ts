@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
-import { BLOCK_MAX_MS } from "../../../../net/service/partitions/partition_blocks.ts";
+import { BLOCK_MAX_MS } from "../../../../net/service/kafka/partitions/partition_blocks.ts";
 import { compressBatch } from "../../../support/kafka_compression.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
-import { BLOCK_MAX_MS } from "../../../../net/service/partitions/partition_blocks.ts";
+import { BLOCK_MAX_MS } from "../../../../net/service/kafka/partitions/partition_blocks.ts";
 import { batchOf, testBroker } from "./support/partition_world.ts";
 import { readValues, stallDisk, testSingle } from "./support/single_broker.ts";
 

@@ -1,12 +1,12 @@
 /** Tests Produce and InitProducerId, including idempotence. */
 import assert from "node:assert/strict";
-import { ProducerTable } from "../../../../core/cluster/producer_table.ts";
+import { ProducerTable } from "../../../../core/cluster/producers/producer_table.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import {
   INIT_PRODUCER_ID,
   PRODUCE,
 } from "../../../../net/protocol/kafka/messages/records.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { encodeBatch } from "../../../../net/protocol/kafka/records/encode_batch.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {

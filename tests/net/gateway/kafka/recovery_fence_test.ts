@@ -1,11 +1,11 @@
 /** Tests that every transactional producer is fenced when history may have been lost. */
 import assert from "node:assert/strict";
-import { createLabelCommand } from "../../../../core/cluster/feature_state.ts";
+import { createLabelCommand } from "../../../../core/cluster/features/feature_state.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { LOG_LABELS_MAX } from "../../../../core/limits.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
-import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
+import { TransactionExpiry } from "../../../../net/service/kafka/transactions/expiry.ts";
 import { blackOut } from "../../../core/replica/support/last_entry.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { TestBroker, testBroker } from "./support/partition_world.ts";

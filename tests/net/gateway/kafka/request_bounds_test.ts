@@ -1,6 +1,6 @@
 /** Tests Kafka requests at the boundaries of what is valid, on virtual time. */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { TopicIds } from "../../../../net/gateway/kafka/topic_ids.ts";
 import { OFFSET_COMMIT } from "../../../../net/protocol/kafka/messages/offsets.ts";
 import { PRODUCE } from "../../../../net/protocol/kafka/messages/records.ts";

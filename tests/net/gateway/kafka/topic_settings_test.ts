@@ -1,12 +1,12 @@
 /** Tests that each topic setting has an effect, or that the manual says it has none. */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import {
   DELETE_RECORDS,
   LIST_OFFSETS,
 } from "../../../../net/protocol/kafka/messages/records.ts";
-import { explainIgnoredConfig } from "../../../../core/cluster/ignored_configs.ts";
+import { explainIgnoredConfig } from "../../../../core/cluster/logs/ignored_configs.ts";
 import { toLogChange } from "../../../../net/service/topics/config_mapping.ts";
 import { CONFIG_KEYS } from "../../../../net/service/topics/config_keys.ts";
 import { createTestCall } from "../../../support/test_service.ts";

@@ -1,7 +1,7 @@
 /** Tests transactional IDs after a timeout, after their compaction and at their limits. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
-import { producerKey } from "../../../../core/cluster/producer_table.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { producerKey } from "../../../../core/cluster/producers/producer_table.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { COMPACT_ID_BYTES_MAX } from "../../../../core/limits.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
@@ -15,7 +15,7 @@ import {
   INIT_PRODUCER_ID,
   PRODUCE,
 } from "../../../../net/protocol/kafka/messages/records.ts";
-import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
+import { TransactionExpiry } from "../../../../net/service/kafka/transactions/expiry.ts";
 import { type TestBroker, testBroker } from "./support/partition_world.ts";
 import {
   delayBatches,

@@ -1,7 +1,7 @@
 /** Tests Kafka transactions on real replicas, on virtual time. */
 import assert from "node:assert/strict";
 import { TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS } from "../../../../core/limits.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { JOIN_GROUP } from "../../../../net/protocol/kafka/messages/groups.ts";
 import { OFFSET_FETCH } from "../../../../net/protocol/kafka/messages/offsets.ts";
@@ -19,7 +19,7 @@ import {
 } from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { TableGate } from "../../../../net/service/limits/table_gate.ts";
 import { append } from "../../../../net/service/records/produce.ts";
-import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
+import { TransactionExpiry } from "../../../../net/service/kafka/transactions/expiry.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { compressBatch } from "../../../support/kafka_compression.ts";
 import { batchOf, TestBroker, testBroker } from "./support/partition_world.ts";

@@ -1,7 +1,7 @@
 /** Tests what the live readers of a stream receive, and the work that they share. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { createRandom } from "../../../../net/os/random.ts";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRouter } from "../../../../net/gateway/streams/service_router.ts";

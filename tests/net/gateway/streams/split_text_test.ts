@@ -3,7 +3,7 @@
  * it.
  */
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
 import { CLIENT } from "../../../support/memory_cluster.ts";

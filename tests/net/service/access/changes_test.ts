@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";
-import { listRecoveryChanges } from "../../../../net/service/access/recovery.ts";
-import { resolveChanges } from "../../../../net/service/access/resolve.ts";
+import { listRecoveryChanges } from "../../../../net/service/access_admin/recovery.ts";
+import { resolveChanges } from "../../../../net/service/access_admin/resolve.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {
   callAs,

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { NodeBudget } from "../../../../core/node_budget.ts";
-import { NO_EFFECT } from "../../../../core/cluster/plan.ts";
+import { NO_EFFECT } from "../../../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import {
   removeNode,
@@ -16,7 +16,7 @@ import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { ReplicaStorage } from "../../../../net/agent/node_storage.ts";
 import { connectRouter } from "../../../../net/gateway/connect/connect_router.ts";
 import { RequestStats } from "../../../../net/gateway/kafka/request_stats.ts";
-import { Histogram } from "../../../../core/histogram.ts";
+import { Histogram } from "../../../../core/collections/histogram.ts";
 import { kafkaRoutes } from "../../../../net/gateway/kafka/routes.ts";
 import { Session } from "../../../../net/gateway/kafka/session.ts";
 import { routeKeyLookup } from "../../../../net/gateway/keys/key_router.ts";
@@ -28,8 +28,8 @@ import { getStatusName } from "../../../../net/rpc/error_status.ts";
 import { GrpcTransport } from "../../../../net/gateway/grpc/grpc_transport.ts";
 import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
 import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
-import { LOCAL_LEADER } from "../../../../net/service/forward.ts";
-import { AclGuard } from "../../../../net/service/guard.ts";
+import { LOCAL_LEADER } from "../../../../net/service/requests/forward.ts";
+import { AclGuard } from "../../../../net/service/access/guard.ts";
 import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts";
 import {
   ReplicaWorld,
@@ -43,8 +43,8 @@ import {
   createTestService,
 } from "../../../support/test_service.ts";
 import { FULL_ACCESS, type Policy } from "./permissions.ts";
-import { AccessAge } from "../../../../net/service/access_age.ts";
-import { Authenticator } from "../../../../net/service/authenticator.ts";
+import { AccessAge } from "../../../../net/service/access/access_age.ts";
+import { Authenticator } from "../../../../net/service/access/authenticator.ts";
 import { hashToken } from "../../../../net/token_hash.ts";
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";
 import { formatGrant } from "../../../../core/cluster/access/notation.ts";
-import { deadLetterLogName } from "../../../../core/cluster/dead_letter_log.ts";
+import { deadLetterLogName } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import {
   loadSection,
   toSectionBytes,
@@ -11,11 +11,11 @@ import {
 import { SHORT_NAME_BYTES_MAX } from "../../../../core/names.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
 import { convertPolicy } from "../../../../net/auth/policy_import.ts";
-import { AclGuard } from "../../../../net/service/guard.ts";
-import { decideAccess } from "../../../../net/service/ownership.ts";
-import { explain } from "../../../../net/service/rules/explain.ts";
-import { holds } from "../../../../net/service/rules/holds.ts";
-import { TopicGuard } from "../../../../net/service/topic_guard.ts";
+import { AclGuard } from "../../../../net/service/access/guard.ts";
+import { decideAccess } from "../../../../net/service/access/ownership.ts";
+import { explain } from "../../../../net/service/access_admin/explain.ts";
+import { holds } from "../../../../net/service/access/rules/holds.ts";
+import { TopicGuard } from "../../../../net/service/access/topic_guard.ts";
 import { fakeGroup } from "../../../support/fake_cluster.ts";
 import { parseRule, toPuts } from "./grants.ts";
 

@@ -4,9 +4,9 @@ import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
-import { checkAuthority } from "../../../../net/service/access/authority.ts";
-import { planChanges } from "../../../../net/service/access/plan.ts";
-import { resolveChanges } from "../../../../net/service/access/resolve.ts";
+import { checkAuthority } from "../../../../net/service/access_admin/authority.ts";
+import { planChanges } from "../../../../net/service/access_admin/plan.ts";
+import { resolveChanges } from "../../../../net/service/access_admin/resolve.ts";
 import { fc } from "../../../support/property.ts";
 import {
   create,

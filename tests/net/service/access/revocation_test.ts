@@ -21,12 +21,12 @@ import { createPolicy } from "./permissions.ts";
 import { rpc } from "./requests.ts";
 import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
 import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import { AccessWatcher } from "../../../../net/service/access_watcher.ts";
+import { AccessWatcher } from "../../../../net/service/access/access_watcher.ts";
 import { executeCommand } from "../../../../net/service/replica.ts";
 import { hashToken } from "../../../../net/token_hash.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
-import { findUnconfirmedMembers } from "../../../../net/service/access_confirmations.ts";
+import { findUnconfirmedMembers } from "../../../../net/service/admin/access_confirmations.ts";
 
 const log = "orders";
 const record = { value: btoa(SECRET) };

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
-import { AclGuard } from "../../../../net/service/guard.ts";
-import { TopicGuard } from "../../../../net/service/topic_guard.ts";
+import { AclGuard } from "../../../../net/service/access/guard.ts";
+import { TopicGuard } from "../../../../net/service/access/topic_guard.ts";
 import { fakeGroup } from "../../../support/fake_cluster.ts";
 import { parseRule, toPuts } from "./grants.ts";
 

@@ -3,7 +3,7 @@
  * follower.
  */
 import assert from "node:assert/strict";
-import { NO_EFFECT } from "../../../../core/cluster/plan.ts";
+import { NO_EFFECT } from "../../../../core/cluster/retention/plan.ts";
 import type { RemovalPlan } from "../../../../core/membership/removal.ts";
 import type { VoterSet } from "../../../../core/cluster/voter_set.ts";
 import { ProglogError } from "../../../../core/errors.ts";

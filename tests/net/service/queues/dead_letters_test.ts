@@ -3,10 +3,10 @@
  * and how they are resolved.
  */
 import assert from "node:assert/strict";
-import { deadLetterLogName } from "../../../../core/cluster/dead_letter_log.ts";
-import { encodeLogCommand } from "../../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { deadLetterLogName } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/logs/logs.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { Logs, type ProglogClient } from "../../../../net/client/mod.ts";
 import { callUnary } from "../../../../net/rpc/protobuf.ts";

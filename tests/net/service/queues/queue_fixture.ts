@@ -1,10 +1,10 @@
 /** A work queue on its leader, in virtual time. */
 import assert from "node:assert/strict";
-import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
 import { computeQueueStats } from "../../../../net/service/queues/queue_stats.ts";

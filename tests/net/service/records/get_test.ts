@@ -1,10 +1,10 @@
 /** Tests the checks that a lookup by key repeats after it has waited. */
 import assert from "node:assert/strict";
-import { encodeLogCommand } from "../../../../core/cluster/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs.ts";
+import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { getRecord } from "../../../../net/service/records/get.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
 

@@ -1,8 +1,8 @@
 // Tests the splitting of a batch by size and by append time.
 
 import assert from "node:assert/strict";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import type { RecordBatch } from "../../../../net/service/types.ts";
 import { splitBatch } from "../../../../net/service/records/record_batch.ts";
 

@@ -1,9 +1,9 @@
 /** Tests the search by record timestamp against a list of records. */
 import assert from "node:assert/strict";
-import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
-import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import {

@@ -1,9 +1,9 @@
 /** Tests that a stream which stores deltas remembers its producers. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeBaseCommand } from "../../../../core/cluster/streams/stream_bases.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { ReplicaReader } from "../../../../core/replica/reader.ts";
+import { ReplicaReader } from "../../../../core/replica/reads/reader.ts";
 import {
   createLog,
   encodeValues,

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import {
   STREAM_QUEUE_APPENDS_MAX,
 } from "../../../../net/service/streams/stream_appender.ts";

@@ -12,7 +12,7 @@ import { getCodec } from "../../../../net/gateway/grpc/codecs.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
-import { LOCAL_LEADER } from "../../../../net/service/forward.ts";
+import { LOCAL_LEADER } from "../../../../net/service/requests/forward.ts";
 import {
   encodeValues,
   readValues,

@@ -1,7 +1,7 @@
 /** The invariants of the consumer protocol. Ownership is what the processes believe. */
 import assert from "node:assert/strict";
-import type { Generation } from "../../../../core/cluster/consumer_group_types.ts";
-import { isConsumerGeneration } from "../../../../core/cluster/generation_changes.ts";
+import type { Generation } from "../../../../core/cluster/groups/consumer_group_types.ts";
+import { isConsumerGeneration } from "../../../../core/cluster/groups/generation_changes.ts";
 import { findSubscribedTopics } from "../../../../core/kafka/consumer_protocol.ts";
 import { GENERATION_BYTES_MAX } from "../../../../core/limits.ts";
 import type { MemberClaim } from "../../../../core/kafka/types.ts";

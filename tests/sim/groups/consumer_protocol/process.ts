@@ -1,6 +1,6 @@
 /** The life cycle and the network of a simulated consumer, in either protocol. */
 import type { MemberClaim, Rejected } from "../../../../core/kafka/types.ts";
-import type { Coordinator } from "../../../../net/service/consumer_groups/coordinator.ts";
+import type { Coordinator } from "../../../../net/service/kafka/consumer_groups/coordinator.ts";
 import type { SimCluster } from "../cluster.ts";
 import type { World } from "../options.ts";
 import type { ProtocolSimOptions } from "./options.ts";

@@ -4,8 +4,8 @@
  * the log's tail. All results go to the history checker.
  */
 import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
-import { encodeRecords } from "../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
 import type { Producer } from "../../../../net/client/producer.ts";
 import type { ConsumeBatch } from "../../../../net/rpc/log_messages.ts";
 import { fail } from "../../world/fail.ts";

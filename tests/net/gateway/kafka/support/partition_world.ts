@@ -4,8 +4,8 @@
  */
 import { concatBytes } from "../../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../../core/errors.ts";
-import { encodeRecords } from "../../../../../core/log/record.ts";
-import { decodeRecords } from "../../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../../core/log/record/record.ts";
+import { decodeRecords } from "../../../../../core/log/record/record_walk.ts";
 import { NodeBudget } from "../../../../../core/node_budget.ts";
 import { toGroupReplica } from "../../../../../net/agent/group_part.ts";
 import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";

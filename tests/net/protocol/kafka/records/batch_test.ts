@@ -1,8 +1,8 @@
 /** Tests the transcoding between Kafka's record batches and stored records. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { encodeRecords } from "../../../../../core/log/record.ts";
-import { checkRecords } from "../../../../../core/log/record_walk.ts";
+import { encodeRecords } from "../../../../../core/log/record/record.ts";
+import { checkRecords } from "../../../../../core/log/record/record_walk.ts";
 import {
   decodeBatches,
   type DecodedBatch,

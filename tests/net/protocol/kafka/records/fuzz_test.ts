@@ -1,6 +1,6 @@
 /** Fuzzes the batch decoder and the decompressors with mutations of valid input. */
 import assert from "node:assert/strict";
-import { checkRecords } from "../../../../../core/log/record_walk.ts";
+import { checkRecords } from "../../../../../core/log/record/record_walk.ts";
 import { BatchError } from "../../../../../core/log/kafka/batch_format.ts";
 import { decodeBatches } from "../../../../../net/protocol/kafka/records/decode_batch.ts";
 import { decompress } from "../../../../../core/log/kafka/decompress.ts";

@@ -2,7 +2,7 @@
  * A Kafka application with a transactional ID. It commits the offsets of two consumer
  * groups together with its output, and it aborts, stalls and restarts at random.
  */
-import { FEATURES } from "../../../../../core/cluster/feature_levels.ts";
+import { FEATURES } from "../../../../../core/cluster/features/feature_levels.ts";
 import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
 import { OFFSET_FETCH } from "../../../../../net/protocol/kafka/messages/offsets.ts";
 import { fail } from "../../../world/fail.ts";

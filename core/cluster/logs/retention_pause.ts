@@ -1,0 +1,101 @@
+/**
+ * Defines the pause of retention that protects restored records. While a log is
+ * paused, neither its limits nor its expiry delete anything.
+ *
+ *   unchecked   A restore sets this. When the restore is complete, the leader removes
+ *               the pause unless retention would delete records at once.
+ *   confirmed   The leader has found such records. Only an operator removes the pause.
+ *
+ * The state is a label, so it needs no feature level. The restore of a whole cluster
+ * sets one label on the default log, which the leader replaces with a label on each
+ * log that needs one. The values are permanent.
+ */
+import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
+import { collectInSteps, type Steps } from "../../timing/steps.ts";
+import { MINUTE_MS } from "../../timing/time.ts";
+import { encodeLogCommand } from "./log_commands.ts";
+import { checkLabelChange, type LabelTable } from "./log_settings.ts";
+import { LOGS, type Logs } from "./logs.ts";
+import type { Command } from "../replicated_state.ts";
+import { LOG_SETTINGS } from "./setting_table.ts";
+
+/** The label that pauses the retention of its log. */
+export const PAUSE_LABEL: string = LOG_SETTINGS.retentionPause.label;
+/** The label of the default log that pauses the retention of all logs. */
+export const PAUSE_ALL_LABEL: string = LOG_SETTINGS.retentionPauseAll.label;
+
+/** The value of a pause that the leader has yet to check. */
+export const UNCHECKED = "unchecked";
+/** The value of a pause that only an operator removes. */
+export const CONFIRMED = "confirmed";
+
+/** The time without an append after which an incomplete restore counts as abandoned. */
+const ABANDONED_AFTER_MS = 10 * MINUTE_MS;
+
+/** Returns the value of the pause of all logs, if there is one. */
+export function getClusterPause(
+  logs: Pick<Logs, "settings">,
+): string | undefined {
+  return logs.settings(DEFAULT_LOG_ID)?.labels.get(PAUSE_ALL_LABEL);
+}
+
+/** Reports whether the retention and the expiry of a log are paused. */
+export function isRetentionPaused(
+  logs: Pick<Logs, "settings">,
+  id: LogId,
+): boolean {
+  return getClusterPause(logs) !== undefined ||
+    logs.settings(id)?.labels.has(PAUSE_LABEL) === true;
+}
+
+/** Reports whether a log's pause is confirmed, or belongs to an abandoned restore. */
+export function awaitsRelease(
+  { pause, createdMs = 0, appendedMs = 0 }: {
+    readonly pause: string | undefined;
+    readonly createdMs: number | undefined;
+    readonly appendedMs: number | undefined;
+  },
+  nowMs: number,
+): boolean {
+  return pause === UNCHECKED
+    ? nowMs - Math.max(createdMs, appendedMs) > ABANDONED_AFTER_MS
+    : pause !== undefined;
+}
+
+/** Returns the names of the logs whose pause only an operator will remove. */
+export function* listPausedLogs(
+  logs: Pick<Logs, "names" | "findBySettings"> & LabelTable,
+  nowMs: number,
+): Steps<string[]> {
+  const pause = getClusterPause(logs);
+  // The leader cannot confirm a pause that exceeds the label limit of the default log.
+  const isLasting = pause === UNCHECKED
+    ? checkLabelChange(logs, { id: DEFAULT_LOG_ID, change: {} }) !== undefined
+    : pause !== undefined;
+  if (isLasting) return [...logs.names()];
+  const paused = yield* logs.findBySettings(({ labels }) =>
+    labels.has(PAUSE_LABEL)
+  );
+  return yield* collectInSteps(
+    paused,
+    ({ name, labels, createdMs, appendedMs }) => {
+      const log = { pause: labels.get(PAUSE_LABEL), createdMs, appendedMs };
+      return awaitsRelease(log, nowMs) ? name : undefined;
+    },
+  );
+}
+
+/** Returns the command that sets the pause of one log or of all. An empty value removes it. */
+export function createPauseCommand(
+  target: LogId | "all",
+  value: typeof UNCHECKED | typeof CONFIRMED | "",
+): Command {
+  const [id, label] = target === "all"
+    ? [DEFAULT_LOG_ID, PAUSE_ALL_LABEL]
+    : [target, PAUSE_LABEL];
+  const change = { labels: new Map([[label, value]]) };
+  return {
+    section: LOGS,
+    bytes: encodeLogCommand({ kind: "alter", id, change }),
+  };
+}

@@ -1,0 +1,63 @@
+/**
+ * Defines the name of a log's dead-letter log, which stores the jobs that
+ * failed permanently (dead letters). It also names the cursor and the internal
+ * queue that track which dead letters an operator has resolved. The names are
+ * stored and must never change.
+ */
+import { crc32 } from "../../bytes/crc32.ts";
+import { isShortName, SHORT_NAME_BYTES_MAX } from "../../names.ts";
+import type { CursorRef } from "../cursors/cursor_commands.ts";
+import type { Logs, LogState } from "../logs/logs.ts";
+
+/** The suffix that turns a log's name into the name of its dead-letter log. */
+export const DEAD_LETTER_LOG_SUFFIX = ".dead";
+
+/**
+ * The name of the cursor that tracks the progress of `proglog work --requeue`.
+ * All dead letters below its offset have been requeued.
+ */
+export const REQUEUE_CURSOR = "requeue";
+
+/**
+ * The name of the internal queue that records which dead letters were retried
+ * or discarded individually. It has no workers and is omitted from listings and
+ * metrics.
+ */
+export const RESOLVED_QUEUE = "proglog.resolved";
+
+/** Reports whether a cursor or queue is internal. */
+export function isInternalCursor({ name }: Pick<CursorRef, "name">): boolean {
+  return name === RESOLVED_QUEUE;
+}
+
+/**
+ * Returns the name of a log's dead-letter log: "NAME.dead". If that is too
+ * long, the end of NAME is replaced with a checksum of the whole name.
+ */
+export function deadLetterLogName(logName: string): string {
+  const name = `${logName}${DEAD_LETTER_LOG_SUFFIX}`;
+  if (name.length <= SHORT_NAME_BYTES_MAX) return name;
+  const checksum = crc32(logName).toString(16).padStart(8, "0");
+  const suffix = `-${checksum}${DEAD_LETTER_LOG_SUFFIX}`;
+  return `${logName.slice(0, SHORT_NAME_BYTES_MAX - suffix.length)}${suffix}`;
+}
+
+/**
+ * Reports whether a name has the form "NAME.dead" and is too long only because
+ * of its suffix. Version 0.2.0 could create such logs at feature level 2.
+ */
+export function isOverlongDeadLetterLogName(name: string): boolean {
+  return name.length > SHORT_NAME_BYTES_MAX &&
+    name.endsWith(DEAD_LETTER_LOG_SUFFIX) &&
+    isShortName(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
+}
+
+/** Returns the dead-letter log of a log, if it exists. */
+export function findDeadLetterLog(
+  logs: Pick<Logs, "findId" | "get">,
+  logName: string,
+): LogState | undefined {
+  const id = logs.findId(deadLetterLogName(logName)) ??
+    logs.findId(`${logName}${DEAD_LETTER_LOG_SUFFIX}`);
+  return id === undefined ? undefined : logs.get(id);
+}

@@ -1,0 +1,462 @@
+/**
+ * Assigns the jobs of a work queue to workers. The state exists only in the
+ * leader's memory, and this module does no I/O and reads no clock. Each
+ * operation on a job takes O(log n) time.
+ *
+ * 1. A job is held by at most one worker at a time.
+ * 2. Jobs with the same key run sequentially. A job becomes ready only after
+ *    its predecessor has finished, including all retries. A delayed job does
+ *    not block other jobs.
+ * 3. Workers are served round-robin, each up to its capacity.
+ * 4. A job is "lost" if its worker disconnects while running it. It then
+ *    becomes a "suspect", because it may have crashed the worker. A worker runs
+ *    one suspect at a time, and a job that was lost twice runs alone. A loss
+ *    counts as a failed attempt only if a suspect was running alone.
+ */
+import { assert } from "../../assert.ts";
+import { Heap, type HeapItem } from "../../collections/heap.ts";
+import { KeyedLists, type ListItem } from "./keyed_lists.ts";
+
+/** An unfinished job, as described by the log and the replicated state. */
+export interface UnfinishedJob {
+  readonly offset: number;
+  /** The ordering key. A job without a key never waits for another job. */
+  readonly key: string | undefined;
+  /** Number of failed attempts. */
+  readonly attempts: number;
+  /**
+   * Earliest start time in milliseconds since the Unix epoch, or 0 to start
+   * immediately.
+   */
+  readonly dueMs: number;
+}
+
+/**
+ * The state of an unfinished job. A "delayed" or "retrying" job waits for its
+ * due time, a "blocked" job for an earlier job with the same key, a "ready" job
+ * for a worker, and a "settling" job for its outcome to be committed.
+ */
+export type JobState =
+  | "delayed"
+  | "retrying"
+  | "blocked"
+  | "ready"
+  | "running"
+  | "settling";
+
+/** The current status of a job. */
+export interface JobStatus extends Omit<UnfinishedJob, "key"> {
+  readonly state: JobState;
+  /** The worker that holds the job, if any. */
+  readonly worker: string | undefined;
+  /** The worker that holds or most recently held the job. */
+  readonly lastWorker: string | undefined;
+  /** The attempt number that was sent to `lastWorker`, starting at 1. */
+  readonly attempt: number;
+  /** Number of consecutive times that a worker lost the job (rule 4). */
+  readonly lossCount: number;
+}
+
+/** A job whose worker disconnected or stopped reporting it. */
+export interface LostJob {
+  readonly job: JobStatus;
+  /** Whether the loss counts as a failed attempt (rule 4). */
+  readonly countsAsAttempt: boolean;
+}
+
+type Mutable<T> = { -readonly [K in keyof T]: T[K] };
+
+interface Job extends Mutable<JobStatus>, HeapItem, ListItem<Job> {
+  readonly key: string | undefined;
+}
+
+interface Worker {
+  readonly name: string;
+  capacity: number;
+  /**
+   * Number of additional jobs that the worker accepts regardless of its
+   * capacity.
+   */
+  credit: number;
+  readonly running: Set<Job>;
+  /** The running job that is a suspect, if any. */
+  suspect: Job | undefined;
+}
+
+/** Number of losses after which a job runs alone. */
+const ISOLATION_LOSS_THRESHOLD = 2;
+
+/** Dispatches the jobs of one work queue to its workers. */
+export class JobDispatcher {
+  /** The unfinished jobs by offset. */
+  readonly #jobs = new Map<number, Job>();
+  readonly #workers = new Map<string, Worker>();
+  /** The workers that can accept a job, in round-robin order. */
+  readonly #availableWorkers = new Set<Worker>();
+  /** The ready jobs that have not been lost. */
+  readonly #ready = new Heap<Job>(hasLowerOffset);
+  /** The ready jobs that were lost once. */
+  readonly #suspects = new Heap<Job>(hasLowerOffset);
+  /** The ready jobs that were lost repeatedly and must run alone. */
+  readonly #isolated = new Heap<Job>(hasLowerOffset);
+  readonly #delayed = new Heap<Job>(isDueEarlier);
+  readonly #retrying = new Heap<Job>(isDueEarlier);
+  /**
+   * The keyed jobs that have become due. All but the first of each key are
+   * blocked.
+   */
+  readonly #jobsByKey = new KeyedLists<Job>();
+  #runningCount = 0;
+
+  /** Number of jobs that were added and are not finished. */
+  get unfinishedCount(): number {
+    return this.#jobs.size;
+  }
+
+  /** Number of jobs that workers hold. */
+  get runningCount(): number {
+    return this.#runningCount;
+  }
+
+  /** Number of jobs whose first attempt is not due yet. */
+  get delayedCount(): number {
+    return this.#delayed.size;
+  }
+
+  /**
+   * Whether a job that is not a suspect is ready, so that any available worker
+   * could take it.
+   */
+  get hasReadyJob(): boolean {
+    return this.#ready.size > 0;
+  }
+
+  /**
+   * The time at which the next delayed or retrying job is due, or Infinity if
+   * there is none.
+   */
+  get nextDueMs(): number {
+    return Math.min(
+      this.#delayed.first?.dueMs ?? Infinity,
+      this.#retrying.first?.dueMs ?? Infinity,
+    );
+  }
+
+  /** The ready job with the lowest offset. */
+  get firstReady(): JobStatus | undefined {
+    return [this.#ready, this.#suspects, this.#isolated]
+      .flatMap(({ first }) => first ?? [])
+      .sort((a, b) => a.offset - b.offset)[0];
+  }
+
+  /**
+   * Returns the status of an unfinished job, or undefined if the job is
+   * unknown.
+   */
+  get(offset: number): JobStatus | undefined {
+    return this.#jobs.get(offset);
+  }
+
+  /** Returns the offsets of the unfinished jobs below `end`, in no particular order. */
+  listOffsetsBelow(end: number): number[] {
+    const offsets: number[] = [];
+    for (const offset of this.#jobs.keys()) {
+      if (offset < end) offsets.push(offset);
+    }
+    return offsets;
+  }
+
+  /** Returns the jobs that a worker holds. */
+  jobsHeldBy(name: string): JobStatus[] {
+    return [...this.#workers.get(name)?.running ?? []];
+  }
+
+  /** Adds a worker, or changes how many jobs it may run concurrently. */
+  join(name: string, capacity: number): void {
+    const worker = this.#workers.get(name) ??
+      { name, capacity, credit: 0, running: new Set(), suspect: undefined };
+    worker.capacity = capacity;
+    worker.credit = 0;
+    this.#workers.set(name, worker);
+    this.#updateAvailability(worker);
+  }
+
+  /**
+   * Allows a worker to take exactly `count` more jobs. This replaces its
+   * capacity until the next call to `join`.
+   */
+  grant(name: string, count: number): void {
+    const worker = this.#workers.get(name);
+    assert(worker !== undefined, `Worker ${name} has not joined`);
+    worker.capacity = 0;
+    worker.credit = count;
+    this.#updateAvailability(worker);
+  }
+
+  /** Removes a worker, which must not hold any jobs. */
+  leave(name: string): void {
+    const worker = this.#workers.get(name);
+    if (worker === undefined) return;
+    assert(worker.running.size === 0, `Worker ${name} still holds jobs`);
+    this.#workers.delete(name);
+    this.#availableWorkers.delete(worker);
+  }
+
+  /** Adds an unfinished job. Each must be added once, and the due ones in offset order. */
+  add({ offset, key, attempts, dueMs }: UnfinishedJob, nowMs: number): void {
+    const job: Job = {
+      offset,
+      key,
+      attempts,
+      dueMs,
+      state: "settling",
+      worker: undefined,
+      lastWorker: undefined,
+      attempt: 0,
+      lossCount: 0,
+      heapIndex: 0,
+      list: undefined,
+      previous: undefined,
+      next: undefined,
+    };
+    this.#jobs.set(offset, job);
+    if (dueMs <= nowMs) return this.#markDue(job);
+    // A failed job keeps its position ahead of later jobs with the same key.
+    if (attempts > 0) this.#enqueueByKey(job);
+    this.#setState(job, attempts > 0 ? "retrying" : "delayed");
+  }
+
+  /** Activates up to `countMax` delayed or retrying jobs that are due. */
+  activateDueJobs(nowMs: number, countMax: number): void {
+    let remaining = countMax;
+    for (const heap of [this.#retrying, this.#delayed]) {
+      for (
+        ;
+        remaining > 0 && heap.first && heap.first.dueMs <= nowMs;
+        remaining--
+      ) {
+        this.#markDue(heap.first);
+      }
+    }
+  }
+
+  /** Returns the job that `assignNext` would assign, without assigning it. */
+  peek(): JobStatus | undefined {
+    return this.#findAssignment()?.job;
+  }
+
+  /** Returns the name of the worker that would get the result of `peek`. */
+  peekWorker(): string | undefined {
+    return this.#findAssignment()?.worker.name;
+  }
+
+  /**
+   * Assigns the next job to a worker and returns it. Returns undefined if no
+   * job can start now.
+   */
+  assignNext(): JobStatus | undefined {
+    const assignment = this.#findAssignment();
+    return assignment && this.#assign(assignment.job, assignment.worker);
+  }
+
+  #findAssignment(): { job: Job; worker: Worker } | undefined {
+    const isolated = this.#isolated.first;
+    // Drain the least busy worker so that it can run the isolated job alone.
+    const drainingWorker = isolated && this.#findLeastBusyWorker();
+    if (isolated && drainingWorker?.running.size === 0) {
+      return { job: isolated, worker: drainingWorker };
+    }
+    for (const worker of this.#availableWorkers) {
+      if (worker === drainingWorker) continue;
+      const suspect = worker.suspect ? undefined : this.#suspects.first;
+      const job = suspect ?? this.#ready.first;
+      if (job !== undefined) return { job, worker };
+      if (this.#suspects.size === 0) break;
+    }
+    return undefined;
+  }
+
+  /**
+   * Reassigns a job to a worker that reports it is still running the job.
+   * Returns false if the job is unknown or settling, or if it or another job
+   * with the same key has started elsewhere.
+   */
+  claim(
+    name: string,
+    { offset, attempt }: Pick<JobStatus, "offset" | "attempt">,
+  ): boolean {
+    const job = this.#jobs.get(offset);
+    const worker = this.#workers.get(name);
+    assert(worker !== undefined, `Worker ${name} has not joined`);
+    if (job === undefined || job.state === "settling") return false;
+    if (job.state === "running") return job.worker === name;
+    const first = job.key === undefined ? job : this.#jobsByKey.first(job.key);
+    if (job.key !== undefined && first !== job) {
+      if (first !== undefined && first.state !== "ready") return false;
+      if (first !== undefined) this.#setState(first, "blocked");
+      this.#jobsByKey.remove(job);
+      this.#jobsByKey.prepend(job.key, job);
+    }
+    this.#setState(job, "settling");
+    job.lossCount = 0;
+    this.#startJob(job, worker);
+    job.attempt = attempt;
+    return true;
+  }
+
+  /** Withholds a job from workers while its outcome is being committed. */
+  settle(offset: number): void {
+    const job = this.#jobs.get(offset);
+    if (job === undefined) return;
+    this.#setState(job, "settling");
+    job.lossCount = 0;
+  }
+
+  /**
+   * Marks jobs as lost because their worker has disconnected or no longer
+   * reports them. The jobs become "settling"; the caller must `release` or
+   * `retry` each one.
+   */
+  markLost(name: string, offsets: readonly number[]): LostJob[] {
+    const isOnlyRunningJob = this.#workers.get(name)?.running.size === 1;
+    return offsets.flatMap((offset) => {
+      const job = this.#jobs.get(offset);
+      if (job?.worker !== name) return [];
+      this.#setState(job, "settling");
+      job.lossCount += 1;
+      return [{ job, countsAsAttempt: isOnlyRunningJob && job.lossCount > 1 }];
+    });
+  }
+
+  /** Returns a settling job to the queue without counting a failed attempt. */
+  release(offset: number): void {
+    const job = this.#jobs.get(offset);
+    if (job?.state === "settling") this.#markDue(job);
+  }
+
+  /** Schedules the next attempt of a settling job. */
+  retry(
+    offset: number,
+    { attempts, dueMs }: Pick<UnfinishedJob, "attempts" | "dueMs">,
+  ): void {
+    const job = this.#jobs.get(offset);
+    if (job?.state !== "settling") return;
+    job.attempts = attempts;
+    job.dueMs = dueMs;
+    this.#setState(job, "retrying");
+  }
+
+  /** Removes a finished job and unblocks the next job with the same key. */
+  finish(offset: number): void {
+    const job = this.#jobs.get(offset);
+    if (job === undefined) return;
+    this.#setState(job, "settling");
+    this.#jobs.delete(offset);
+    const successor = job.list?.first === job ? job.next : undefined;
+    this.#jobsByKey.remove(job);
+    if (successor?.state === "blocked") this.#setState(successor, "ready");
+  }
+
+  /**
+   * Marks a due job as ready, or as blocked if an earlier job has the same key.
+   */
+  #markDue(job: Job): void {
+    this.#enqueueByKey(job);
+    this.#setState(job, job.previous === undefined ? "ready" : "blocked");
+  }
+
+  #enqueueByKey(job: Job): void {
+    if (job.key === undefined || job.list !== undefined) return;
+    this.#jobsByKey.append(job.key, job);
+  }
+
+  #assign(job: Job, worker: Worker): Job {
+    if (worker.credit > 0) worker.credit -= 1;
+    this.#startJob(job, worker);
+    return job;
+  }
+
+  #startJob(job: Job, worker: Worker): void {
+    this.#setState(job, "running");
+    job.worker = job.lastWorker = worker.name;
+    job.attempt = job.attempts + 1;
+    worker.running.add(job);
+    if (job.lossCount > 0) worker.suspect = job;
+    this.#runningCount += 1;
+    // Move the worker to the end of the round-robin order.
+    this.#availableWorkers.delete(worker);
+    this.#updateAvailability(worker);
+  }
+
+  /**
+   * Changes the state of a job, and updates the heaps and its worker
+   * accordingly.
+   */
+  #setState(job: Job, state: JobState): void {
+    this.#selectHeap(job)?.remove(job);
+    if (job.worker !== undefined) this.#takeFromWorker(job, job.worker);
+    job.state = state;
+    this.#selectHeap(job)?.add(job);
+  }
+
+  #takeFromWorker(job: Job, name: string): void {
+    const worker = this.#workers.get(name);
+    assert(worker !== undefined, "A job is held by an unknown worker");
+    job.worker = undefined;
+    worker.running.delete(job);
+    if (worker.suspect === job) worker.suspect = undefined;
+    this.#runningCount -= 1;
+    this.#updateAvailability(worker);
+  }
+
+  /** Returns the heap that holds jobs in this job's state, if any. */
+  #selectHeap({ state, lossCount }: Job): Heap<Job> | undefined {
+    if (state === "delayed") return this.#delayed;
+    if (state === "retrying") return this.#retrying;
+    if (state !== "ready") return undefined;
+    if (lossCount === 0) return this.#ready;
+    return lossCount < ISOLATION_LOSS_THRESHOLD
+      ? this.#suspects
+      : this.#isolated;
+  }
+
+  #updateAvailability(worker: Worker): void {
+    const hasCapacity = worker.running.size < worker.capacity ||
+      worker.credit > 0;
+    if (hasCapacity && !isRunningIsolatedJob(worker)) {
+      this.#availableWorkers.add(worker);
+    } else this.#availableWorkers.delete(worker);
+  }
+
+  /**
+   * Returns the worker with the fewest running jobs among those that accept
+   * work.
+   */
+  #findLeastBusyWorker(): Worker | undefined {
+    let leastBusy: Worker | undefined;
+    for (const worker of this.#workers.values()) {
+      if (
+        worker.capacity + worker.credit === 0 || isRunningIsolatedJob(worker)
+      ) {
+        continue;
+      }
+      if (worker.running.size < (leastBusy?.running.size ?? Infinity)) {
+        leastBusy = worker;
+      }
+    }
+    return leastBusy;
+  }
+}
+
+/** Reports whether a worker is running a job that must run alone. */
+function isRunningIsolatedJob({ suspect }: Worker): boolean {
+  return (suspect?.lossCount ?? 0) >= ISOLATION_LOSS_THRESHOLD;
+}
+
+function hasLowerOffset(a: Job, b: Job): boolean {
+  return a.offset < b.offset;
+}
+
+function isDueEarlier(a: Job, b: Job): boolean {
+  return a.dueMs === b.dueMs ? a.offset < b.offset : a.dueMs < b.dueMs;
+}

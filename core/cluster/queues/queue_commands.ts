@@ -1,0 +1,170 @@
+/**
+ * The commands that change work queues. Commands are stored in log entries, so
+ * the layouts are permanent.
+ */
+import {
+  convert,
+  decode,
+  encode,
+  type Layout,
+  listToEnd,
+  optionalVarint,
+  text,
+  u8,
+  union,
+  type ValueOf,
+  variant,
+  varint,
+} from "../../bytes/layout.ts";
+import type { LogId } from "../../ids.ts";
+import { CURSOR_FIELDS } from "../cursors/cursor_commands.ts";
+
+/** The retry and ordering settings of a queue. */
+export interface QueueSettings {
+  /** Number of failed attempts after which a job becomes a dead letter. */
+  readonly attemptsMax: number;
+  /** Delay before the second attempt. Each further delay doubles. */
+  readonly retryMs: number;
+  /** Whether jobs with the same key run sequentially in offset order. */
+  readonly isByKey: boolean;
+}
+
+/**
+ * The outcome of one job, or of `count` consecutive jobs. "dead" means that the
+ * job has failed permanently. A "settle" command stores outcomes in the
+ * replicated state.
+ */
+export type Outcome =
+  | {
+    /**
+     * "deleted" means that the records were removed from the log before the
+     * jobs were done.
+     */
+    readonly kind: "done" | "deleted";
+    readonly offset: number;
+    readonly count: number;
+  }
+  | {
+    readonly kind: "retry";
+    readonly offset: number;
+    /** Number of failed attempts so far. */
+    readonly attempts: number;
+    readonly dueMs: number;
+    /** The failure reason, at most 255 bytes. May be empty. */
+    readonly reason: string;
+  }
+  | {
+    readonly kind: "dead";
+    readonly offset: number;
+    readonly attempts: number;
+    /** The failure reason, at most 255 bytes. */
+    readonly reason: string;
+  };
+
+/** A command for the queues section. */
+export type QueueCommand = ValueOf<typeof COMMAND>;
+
+const RANGE_FIELDS = { offset: varint, count: varint } as const;
+const RETRY_FIELDS = {
+  offset: varint,
+  attempts: varint,
+  dueMs: varint,
+} as const;
+
+/** The stored form of an `Outcome`. Codes 4 and 5 require feature level 3. */
+const STORED_OUTCOME = union({
+  done: variant(1, RANGE_FIELDS),
+  retry_without_reason: variant(2, RETRY_FIELDS),
+  dead: variant(3, { offset: varint, attempts: varint, reason: text }),
+  retry: variant(4, { ...RETRY_FIELDS, reason: text }),
+  deleted: variant(5, RANGE_FIELDS),
+}, "an outcome has an unknown kind");
+
+const OUTCOME = convert<Outcome, ValueOf<typeof STORED_OUTCOME>>(
+  STORED_OUTCOME,
+  {
+    toStored: (outcome) =>
+      outcome.kind === "retry" && outcome.reason === ""
+        ? { ...outcome, kind: "retry_without_reason" }
+        : outcome,
+    fromStored: (stored) =>
+      stored.kind === "retry_without_reason"
+        ? { ...stored, kind: "retry", reason: "" }
+        : stored,
+  },
+);
+
+/** A byte that is 0 for undefined, 1 for false and 2 for true. */
+const OPTIONAL_BOOLEAN: Layout<boolean | undefined> = convert(u8, {
+  toStored: (value) => value === undefined ? 0 : value ? 2 : 1,
+  fromStored: (code) => code === 0 ? undefined : code === 2,
+});
+
+/** A queue and its epoch. A command with a stale epoch is rejected. */
+const QUEUE_FIELDS = { ...CURSOR_FIELDS, epoch: varint } as const;
+
+const OPEN_CODE = 1;
+
+const COMMAND = union({
+  /**
+   * Turns a cursor into a queue, or changes the `QueueSettings` of an existing
+   * queue. A setting that is undefined is left unchanged.
+   */
+  open: variant(OPEN_CODE, {
+    ...CURSOR_FIELDS,
+    /** The initial offset, used if the cursor does not exist. */
+    offset: varint,
+    attemptsMax: optionalVarint,
+    retryMs: optionalVarint,
+    isByKey: OPTIONAL_BOOLEAN,
+    createdBy: text,
+  }),
+  settle: variant(2, { ...QUEUE_FIELDS, outcomes: listToEnd(OUTCOME) }),
+  /**
+   * Confirms that the queue's dead letters (permanently failed jobs) up to
+   * sequence number `letterNumber` have been appended to the dead-letter log.
+   */
+  buried: variant(3, { ...QUEUE_FIELDS, letterNumber: varint }),
+  join: variant(4, { ...QUEUE_FIELDS, worker: text, leaseMs: varint }),
+  leave: variant(5, { ...QUEUE_FIELDS, worker: text }),
+});
+
+/** Encodes a queue command. */
+export function encodeQueueCommand(command: QueueCommand): Uint8Array {
+  return encode(COMMAND, command);
+}
+
+/** Returns an upper bound on the encoded size of an outcome. */
+export function outcomeBytesMax(outcome: Outcome): number {
+  return 24 + ("reason" in outcome ? 3 * outcome.reason.length : 0);
+}
+
+/**
+ * Reports whether an outcome requires the job history feature (feature level
+ * 3).
+ */
+export function requiresJobHistory(outcome: Outcome): boolean {
+  return outcome.kind === "deleted" ||
+    (outcome.kind === "retry" && outcome.reason !== "");
+}
+
+/**
+ * Returns the closest equivalent of an outcome that version 0.2.0 can apply.
+ */
+export function withoutJobHistory(outcome: Outcome): Outcome {
+  if (outcome.kind === "deleted") return { ...outcome, kind: "done" };
+  return outcome.kind === "retry" ? { ...outcome, reason: "" } : outcome;
+}
+
+/** Decodes a queue command. Throws `corrupt` if it is malformed. */
+export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
+  return decode(COMMAND, bytes, "a queue command");
+}
+
+/**
+ * Returns the log ID of an `open` command, or undefined for any other command.
+ * Throws `corrupt` if an `open` command is malformed.
+ */
+export function findOpenedQueueLogId(bytes: Uint8Array): LogId | undefined {
+  return bytes[0] === OPEN_CODE ? decodeQueueCommand(bytes).logId : undefined;
+}

@@ -1,0 +1,553 @@
+/**
+ * The work queue section of the replicated state. A queue extends a cursor: all
+ * jobs below the cursor's offset are finished, and this section stores the
+ * finished jobs above it, the failed jobs awaiting a retry, the dead letters
+ * not yet written to the dead-letter log, and the workers. Only the leader
+ * knows which worker holds which job.
+ *
+ * Invariants:
+ * 1. A queue exists only while its cursor keeps the epoch that it was given
+ *    when the queue was created. After the cursor is reset, the leader
+ *    recreates the queue.
+ * 2. A finished job never becomes unfinished.
+ * 3. Dead letters are numbered in order of failure and written in that order.
+ */
+import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
+import { isProglogError } from "../../errors.ts";
+import type { LogId } from "../../ids.ts";
+import { QUEUE_REASONS_MAX, QUEUE_WORKERS_MAX } from "../../limits.ts";
+import type { Steps } from "../../timing/steps.ts";
+import type { CursorRef } from "../cursors/cursor_commands.ts";
+import type { Cursors } from "../cursors/cursors.ts";
+import { OffsetRuns } from "./offset_runs.ts";
+import {
+  decodeQueueCommand,
+  type Outcome,
+  type QueueCommand,
+  type QueueSettings,
+} from "./queue_commands.ts";
+import { QueuePauses, type QueuePausesParts } from "./queue_pauses.ts";
+import type {
+  CommandResult,
+  CommittedEntry,
+  TableSection,
+} from "../replicated_state.ts";
+import { type Holdings, SubjectCounts } from "../subject_counts.ts";
+
+/** The tag of this section. It is permanent. */
+export const QUEUES = 5;
+
+/** The settings of a new queue. */
+export const QUEUE_DEFAULTS: QueueSettings = {
+  attemptsMax: 5,
+  retryMs: 1_000,
+  isByKey: false,
+};
+
+/** A failed job that is waiting for its next attempt. */
+export interface FailedJob {
+  /** Number of failed attempts so far. */
+  readonly attempts: number;
+  /** Time of the next attempt in milliseconds since the Unix epoch. */
+  readonly dueMs: number;
+  /** The reason for the last failure, or empty if it was not stored. */
+  readonly reason: string;
+}
+
+/** A job that has failed permanently and is not yet in the dead-letter log. */
+export interface DeadJob {
+  /** The dead letter's sequence number within the queue, starting at 1. */
+  readonly letterNumber: number;
+  readonly offset: number;
+  readonly attempts: number;
+  readonly reason: string;
+}
+
+/** The replicated state of one work queue. */
+export interface QueueState extends CursorRef, QueueSettings {
+  /** The epoch that the cursor was given when the queue was created. */
+  readonly epoch: number;
+  /** The offsets of the finished jobs. */
+  readonly finished: OffsetRuns;
+  /** The jobs awaiting a retry, by offset. */
+  readonly failed: ReadonlyMap<number, FailedJob>;
+  /** The dead letters that have yet to be written, in order. */
+  readonly dead: readonly DeadJob[];
+  /** The offsets of the jobs in `dead`. */
+  readonly deadOffsets: ReadonlySet<number>;
+  /** Number of jobs that were deleted from the log before they were done. */
+  readonly deletedCount: number;
+  /** Total number of dead letters since the queue was created. */
+  readonly deadLetterCount: number;
+  /** The lease duration of each worker in milliseconds, by name. */
+  readonly workers: ReadonlyMap<string, number>;
+}
+
+/** The mutable form of `QueueState`. */
+interface Queue extends QueueState {
+  attemptsMax: number;
+  retryMs: number;
+  isByKey: boolean;
+  readonly failed: Map<number, FailedJob>;
+  /** Number of jobs in `failed` whose failure reason is stored. */
+  storedReasonCount: number;
+  readonly dead: DeadJob[];
+  readonly deadOffsets: Set<number>;
+  deletedCount: number;
+  deadLetterCount: number;
+  readonly workers: Map<string, number>;
+}
+
+/** The work queues of a Raft group. */
+export class Queues implements TableSection {
+  /** The paused queues. They are stored in a separate section. */
+  readonly pauses: QueuePauses;
+  readonly #cursors: Cursors;
+  /** The queues, in creation order. */
+  #queues = new Map<string, Queue>();
+  readonly #getCapacity: () => number;
+  #isUsed = false;
+
+  /**
+   * Creates an empty section. `cursors` must reflect the same applied entry.
+   * `getCapacity` returns the maximum number of queues.
+   */
+  constructor(
+    cursors: Cursors,
+    getCapacity: () => number,
+    listPartitions: QueuePausesParts["listPartitions"],
+  ) {
+    this.pauses = new QueuePauses({
+      hasQueue: (ref) => this.get(ref) !== undefined,
+      hasCursor: (ref) => cursors.get(ref) !== undefined,
+      listPartitions,
+    });
+    this.#cursors = cursors;
+    this.#getCapacity = getCapacity;
+  }
+
+  /** The number of queues by the creator of their cursor. */
+  get holdings(): Holdings {
+    const counts = new SubjectCounts();
+    for (const queue of this.#queues.values()) {
+      counts.add(this.#cursors.get(queue)?.createdBy ?? "", 1);
+    }
+    return counts;
+  }
+
+  /** The number of queues. */
+  get size(): number {
+    return this.#queues.size;
+  }
+
+  /**
+   * Whether the section has ever received a command. Version 0.1.0 cannot apply
+   * these commands.
+   */
+  get isUsed(): boolean {
+    return this.#isUsed;
+  }
+
+  /** Marks the section as used, as if it had received a command. */
+  markUsed(): void {
+    this.#isUsed = true;
+  }
+
+  /** Returns a queue, or undefined if it does not exist. */
+  get(ref: CursorRef): QueueState | undefined {
+    return this.#queues.get(queueKey(ref));
+  }
+
+  /** Returns all queues in creation order. */
+  values(): Iterable<QueueState> {
+    return this.#queues.values();
+  }
+
+  /** Returns the queues of one log. */
+  listByLog(logId: LogId): QueueState[] {
+    // Retention calls this for every log, so it must not copy the table.
+    const found: QueueState[] = [];
+    for (const queue of this.#queues.values()) {
+      if (queue.logId === logId) found.push(queue);
+    }
+    return found;
+  }
+
+  /**
+   * Executes a queue command. The response is the epoch as a varint for "open",
+   * and empty otherwise.
+   */
+  execute(bytes: Uint8Array, entry: CommittedEntry): CommandResult {
+    this.#isUsed = true;
+    try {
+      const command = decodeQueueCommand(bytes);
+      if (command.kind === "open") return this.#open(command, entry);
+      const queue = this.#queues.get(queueKey(command));
+      if (queue === undefined) return notFoundResult(command);
+      if (queue.epoch !== command.epoch) return fencedResult(command);
+      return this.#modify(queue, command, entry);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      return { ok: false, reason: error.code, message: error.message };
+    }
+  }
+
+  #open(
+    command: Extract<QueueCommand, { kind: "open" }>,
+    entry: CommittedEntry,
+  ): CommandResult {
+    const existing = this.#queues.get(queueKey(command));
+    const capacity = this.#getCapacity();
+    if (existing === undefined && this.size >= capacity) {
+      const message =
+        `Cannot create queue ${command.name}: the limit of ${capacity} queues has been reached`;
+      return { ok: false, reason: "too_large", message };
+    }
+    const queue = existing ?? this.#create(command, entry);
+    if ("ok" in queue) return queue;
+    queue.attemptsMax = command.attemptsMax ?? queue.attemptsMax;
+    queue.retryMs = command.retryMs ?? queue.retryMs;
+    queue.isByKey = command.isByKey ?? queue.isByKey;
+    const response = new ByteWriter();
+    response.varint(queue.epoch);
+    return { ok: true, response: response.finish().slice() };
+  }
+
+  #create(
+    command: Extract<QueueCommand, { kind: "open" }>,
+    entry: CommittedEntry,
+  ): Queue | Extract<CommandResult, { ok: false }> {
+    const isNewCursor = this.#cursors.get(command) === undefined;
+    const cursor = this.#cursors.assignToQueue(command, entry);
+    if ("ok" in cursor) return cursor;
+    const { logId, name } = command;
+    if (isNewCursor) this.pauses.inherit({ logId, name });
+    const queue: Queue = {
+      ...{ logId, name, ...QUEUE_DEFAULTS, epoch: cursor.epoch },
+      finished: new OffsetRuns(cursor.offset),
+      failed: new Map(),
+      storedReasonCount: 0,
+      dead: [],
+      deadOffsets: new Set(),
+      deletedCount: 0,
+      deadLetterCount: 0,
+      workers: new Map(),
+    };
+    this.#queues.set(queueKey(command), queue);
+    return queue;
+  }
+
+  #modify(
+    queue: Queue,
+    command: Exclude<QueueCommand, { kind: "open" }>,
+    { appendTimeMs }: CommittedEntry,
+  ): CommandResult {
+    switch (command.kind) {
+      case "settle":
+        for (const outcome of command.outcomes) applyOutcome(queue, outcome);
+        break;
+      case "buried":
+        finishDeadJobs(queue, command.letterNumber);
+        break;
+      case "join":
+        if (
+          queue.workers.size >= QUEUE_WORKERS_MAX &&
+          !queue.workers.has(command.worker)
+        ) return tooManyWorkersResult(queue);
+        queue.workers.set(command.worker, command.leaseMs);
+        break;
+      case "leave":
+        queue.workers.delete(command.worker);
+        break;
+    }
+    const { floor } = queue.finished;
+    this.#cursors.advanceQueue(queue, {
+      offset: floor,
+      advancedAtMs: appendTimeMs,
+    });
+    return SUCCESS;
+  }
+
+  /** Marks a job of an existing queue as done, for an atomic write. */
+  completeJob(
+    job: CursorRef & { readonly epoch: number; readonly offset: number },
+    entry: CommittedEntry,
+  ): void {
+    const outcomes = [{ kind: "done", offset: job.offset, count: 1 }] as const;
+    const queue = this.#queues.get(queueKey(job))!;
+    this.#modify(queue, { ...job, kind: "settle", outcomes }, entry);
+  }
+
+  /** Removes the queues whose cursor was reset or deleted. */
+  removeOrphaned(): void {
+    for (const [key, queue] of this.#queues) {
+      const { epoch } = this.#cursors.get(queue) ?? {};
+      if (epoch !== queue.epoch) this.#queues.delete(key);
+    }
+    this.pauses.removeOrphaned();
+  }
+
+  /**
+   * Prepares the section for a backup by removing all workers and the queues
+   * without a cursor. Call it after `Cursors.retainLogs`.
+   */
+  prepareBackup(): void {
+    this.removeOrphaned();
+    this.#isUsed = this.size > 0;
+    for (const { workers } of this.#queues.values()) workers.clear();
+  }
+
+  /**
+   * Encodes the section:
+   * ```
+   * count | count x { log | name | epoch | attempts | retry in ms | by key u8 |
+   *   finished (offset_runs.ts) | letters |
+   *   count | count x { offset | attempts | due in ms } |            failed
+   *   count | count x { letter | offset | attempts | reason } |      dead
+   *   count | count x { worker | lease in ms } } |
+   * count x { deleted jobs | a reason for each failed job }           history
+   * ```
+   * Numbers are varints. The section is empty until it is first used, so that
+   * 0.1.0 can read the rest of the state. The history is omitted while it is
+   * empty, so that 0.2.0 can read the section. The layout is permanent.
+   */
+  *write(writer: ByteWriter): Steps {
+    if (!this.#isUsed) return;
+    writer.varint(this.size);
+    let hasHistory = false;
+    for (const queue of this.#queues.values()) {
+      yield* writeQueue(writer, queue);
+      hasHistory ||= queue.deletedCount + queue.storedReasonCount > 0;
+      yield;
+    }
+    if (!hasHistory) return;
+    for (const queue of this.#queues.values()) {
+      yield* writeHistory(writer, queue);
+    }
+  }
+
+  *read(bytes: Uint8Array): Steps {
+    this.#isUsed = true;
+    const reader = new ByteReader(bytes, "the queues of a group");
+    for (let remaining = reader.varint(); remaining > 0; remaining--) {
+      const queue = yield* readQueue(reader);
+      this.#queues.set(queueKey(queue), queue);
+      yield;
+    }
+    if (!reader.isAtEnd) {
+      for (const queue of this.#queues.values()) {
+        yield* readHistory(reader, queue);
+      }
+    }
+    reader.end();
+  }
+
+  adopt(source: Queues): void {
+    this.#queues = source.#queues;
+    this.#isUsed = source.#isUsed;
+  }
+}
+
+const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
+
+/** Applies the outcome of a job, or of a range of jobs, to a queue. */
+function applyOutcome(queue: Queue, outcome: Outcome): void {
+  const { offset } = outcome;
+  if ("count" in outcome) {
+    if (outcome.kind === "deleted") recordDeletedJobs(queue, outcome);
+    return finishJobs(queue, offset, outcome.count);
+  }
+  if (queue.finished.has(offset) || queue.deadOffsets.has(offset)) return;
+  const { attempts, reason } = outcome;
+  if (outcome.kind === "retry") {
+    return setFailed(queue, offset, { attempts, dueMs: outcome.dueMs, reason });
+  }
+  deleteFailed(queue, offset);
+  queue.deadLetterCount += 1;
+  queue.dead.push({
+    letterNumber: queue.deadLetterCount,
+    offset,
+    attempts,
+    reason,
+  });
+  queue.deadOffsets.add(offset);
+}
+
+/**
+ * Adds the unfinished jobs of a range to `deletedCount`, except for pending
+ * dead letters.
+ */
+function recordDeletedJobs(
+  queue: Queue,
+  { offset, count }: { readonly offset: number; readonly count: number },
+): void {
+  const { finished, deadOffsets } = queue;
+  const end = offset + count;
+  const deadCount = [...deadOffsets]
+    .filter((jobOffset) =>
+      jobOffset >= offset && jobOffset < end && !finished.has(jobOffset)
+    ).length;
+  queue.deletedCount += finished.countOpenBelow(end) -
+    finished.countOpenBelow(offset) - deadCount;
+}
+
+/**
+ * Finishes the jobs whose dead letters, up to number `lastLetterNumber`, have
+ * been written.
+ */
+function finishDeadJobs(queue: Queue, lastLetterNumber: number): void {
+  const { dead, deadOffsets } = queue;
+  for (
+    let job = dead[0];
+    job && job.letterNumber <= lastLetterNumber;
+    job = dead[0]
+  ) {
+    dead.shift();
+    deadOffsets.delete(job.offset);
+    finishJobs(queue, job.offset, 1);
+  }
+}
+
+/** Marks a range of jobs as finished and discards their pending retries. */
+function finishJobs(queue: Queue, offset: number, count: number): void {
+  const end = offset + count;
+  queue.finished.add({ start: offset, end });
+  if (count <= queue.failed.size) {
+    for (let jobOffset = offset; jobOffset < end; jobOffset++) {
+      deleteFailed(queue, jobOffset);
+    }
+    return;
+  }
+  for (const jobOffset of queue.failed.keys()) {
+    if (jobOffset >= offset && jobOffset < end) deleteFailed(queue, jobOffset);
+  }
+}
+
+function setFailed(queue: Queue, offset: number, job: FailedJob): void {
+  if (queue.failed.get(offset)?.reason) queue.storedReasonCount -= 1;
+  const reason = queue.storedReasonCount < QUEUE_REASONS_MAX ? job.reason : "";
+  if (reason !== "") queue.storedReasonCount += 1;
+  queue.failed.set(offset, { ...job, reason });
+}
+
+function deleteFailed(queue: Queue, offset: number): void {
+  if (queue.failed.get(offset)?.reason) queue.storedReasonCount -= 1;
+  queue.failed.delete(offset);
+}
+
+function* writeHistory(writer: ByteWriter, queue: Queue): Steps {
+  writer.varint(queue.deletedCount);
+  for (const { reason } of queue.failed.values()) {
+    // Most reasons in a large queue are empty, and writing the length byte
+    // directly is faster.
+    if (reason === "") writer.u8(0);
+    else writer.text(reason);
+    yield;
+  }
+}
+
+function* readHistory(reader: ByteReader, queue: Queue): Steps {
+  queue.deletedCount = reader.varint();
+  for (const [offset, job] of queue.failed) {
+    const reason = reader.text();
+    if (reason !== "") setFailed(queue, offset, { ...job, reason });
+    yield;
+  }
+}
+
+function* writeQueue(writer: ByteWriter, queue: Queue): Steps {
+  writer.varint(queue.logId);
+  writer.text(queue.name);
+  writer.varint(queue.epoch);
+  writer.varint(queue.attemptsMax);
+  writer.varint(queue.retryMs);
+  writer.u8(Number(queue.isByKey));
+  yield* queue.finished.write(writer);
+  writer.varint(queue.deadLetterCount);
+  writer.varint(queue.failed.size);
+  for (const [offset, { attempts, dueMs }] of queue.failed) {
+    writer.varint(offset);
+    writer.varint(attempts);
+    writer.varint(dueMs);
+    yield;
+  }
+  writer.varint(queue.dead.length);
+  for (const { letterNumber, offset, attempts, reason } of queue.dead) {
+    writer.varint(letterNumber);
+    writer.varint(offset);
+    writer.varint(attempts);
+    writer.text(reason);
+    yield;
+  }
+  writer.varint(queue.workers.size);
+  for (const [worker, leaseMs] of queue.workers) {
+    writer.text(worker);
+    writer.varint(leaseMs);
+    yield;
+  }
+}
+
+function* readQueue(reader: ByteReader): Steps<Queue> {
+  const logId = reader.varint() as LogId;
+  const name = reader.text();
+  const epoch = reader.varint();
+  const attemptsMax = reader.varint();
+  const retryMs = reader.varint();
+  const isByKey = reader.u8() === 1;
+  const finished = yield* OffsetRuns.read(reader);
+  const deadLetterCount = reader.varint();
+  const failed = new Map<number, FailedJob>();
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    const offset = reader.varint();
+    const attempts = reader.varint();
+    failed.set(offset, { attempts, dueMs: reader.varint(), reason: "" });
+    yield;
+  }
+  const dead: DeadJob[] = [];
+  const deadOffsets = new Set<number>();
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    const letterNumber = reader.varint();
+    const offset = reader.varint();
+    const attempts = reader.varint();
+    dead.push({ letterNumber, offset, attempts, reason: reader.text() });
+    deadOffsets.add(offset);
+    yield;
+  }
+  const workers = new Map<string, number>();
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    const worker = reader.text();
+    workers.set(worker, reader.varint());
+    yield;
+  }
+  const settings = { attemptsMax, retryMs, isByKey };
+  const jobs = {
+    finished,
+    deadLetterCount,
+    failed,
+    dead,
+    deadOffsets,
+  };
+  const history = { storedReasonCount: 0, deletedCount: 0 };
+  return { logId, name, epoch, ...settings, ...jobs, ...history, workers };
+}
+
+/** Returns the map key of a queue. */
+function queueKey({ logId, name }: CursorRef): string {
+  return `${logId} ${name}`;
+}
+
+function notFoundResult({ name }: CursorRef): CommandResult {
+  const message = `There is no queue "${name}"`;
+  return { ok: false, reason: "not_found", message };
+}
+
+function fencedResult({ name }: CursorRef): CommandResult {
+  const message = `Queue "${name}" was reset`;
+  return { ok: false, reason: "fenced", message };
+}
+
+function tooManyWorkersResult({ name }: CursorRef): CommandResult {
+  const message =
+    `Queue "${name}" has reached the limit of ${QUEUE_WORKERS_MAX} workers`;
+  return { ok: false, reason: "too_large", message };
+}

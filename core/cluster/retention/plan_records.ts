@@ -1,0 +1,244 @@
+/**
+ * Computes the plans for trimming a log, deleting a log, and moving or deleting
+ * a cursor. A plan describes the effect of a destructive change before it is
+ * made. Sizes are estimated from the average record size.
+ */
+import type { CursorState } from "../cursors/cursors.ts";
+import { averageRecordBytes } from "./retention.ts";
+import type { LogState } from "../logs/logs.ts";
+import { ProglogError } from "../../errors.ts";
+import { DEFAULT_LOG_ID } from "../../ids.ts";
+import {
+  type AffectedCursor,
+  NO_EFFECT,
+  type Plan,
+  type PlanRejection,
+} from "./plan.ts";
+import type { QueueState } from "../queues/queues.ts";
+
+/**
+ * Maximum number of cursors listed in a plan. Further cursors are only counted.
+ */
+const LISTED_CURSORS_MAX = 100;
+
+/** A log together with its cursors. */
+export interface LogWithCursors {
+  readonly log: LogState;
+  readonly cursors: readonly CursorState[];
+  /** The work queues among the cursors. */
+  readonly queues?: readonly QueueState[];
+}
+
+/**
+ * Throws `offset_out_of_range` if a trim is beyond the end of a log. Such a
+ * trim would delete every record, and a number that large is usually a
+ * timestamp passed by mistake. Trimming at exactly the next offset is allowed
+ * and empties the log.
+ */
+export function checkTrim(
+  { name, startOffset, nextOffset }: Pick<
+    LogState,
+    "name" | "startOffset" | "nextOffset"
+  >,
+  trimOffset: number,
+): void {
+  if (trimOffset <= nextOffset) return;
+  throw new ProglogError(
+    "offset_out_of_range",
+    `Cannot trim log "${name}" before offset ${trimOffset}: its next offset is ${nextOffset}`,
+    {
+      details: {
+        offset: trimOffset,
+        lowest_offset: startOffset,
+        highest_offset: nextOffset - 1,
+      },
+    },
+  );
+}
+
+/**
+ * Returns the plan for advancing a log's start to `startOffset`, through a trim
+ * or a change of retention.
+ */
+export function planTrim(
+  { log, cursors, queues = [] }: LogWithCursors,
+  { change, startOffset }: {
+    readonly change: string;
+    readonly startOffset: number;
+  },
+): Plan {
+  const { nextOffset } = log;
+  const start = Math.min(Math.max(startOffset, log.startOffset), nextOffset);
+  const cursorsBeforeStart = cursors.filter(({ offset }) => offset < start);
+  const movedCursors = start > log.startOffset ? cursorsBeforeStart : [];
+  const records = start - log.startOffset;
+  const remarks = records === 0
+    ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
+    : start === nextOffset
+    ? [`no record is left in ${log.name}`]
+    : [];
+  const jobs = queues.reduce(
+    (sum, { finished }) =>
+      sum + finished.countOpenBelow(start) -
+      finished.countOpenBelow(log.startOffset),
+    0,
+  );
+  return {
+    change,
+    ...summarizeDeletedRecords(log, records),
+    ...(jobs > 0 && { jobs }),
+    ...summarizeAffectedCursors(
+      movedCursors.map((cursor) => describeMove(log, cursor, start)),
+    ),
+    remarks,
+  };
+}
+
+/** Returns the plan for deleting a log with its records and cursors. */
+export function planDeletion({ log, cursors }: LogWithCursors): Plan {
+  const { name, nextOffset, startOffset } = log;
+  return {
+    change: `delete log ${name}`,
+    ...summarizeDeletedRecords(log, nextOffset - startOffset),
+    ...summarizeAffectedCursors(
+      cursors.map((cursor) => describeMove(log, cursor, nextOffset)),
+    ),
+    remarks: [],
+    rejection: log.id === DEFAULT_LOG_ID ? DEFAULT_LOG_REJECTION : undefined,
+  };
+}
+
+/** Returns the plan for deleting all partitions of a topic. */
+export function planTopicDeletion(
+  name: string,
+  partitions: readonly LogWithCursors[],
+): Plan {
+  const plans = partitions.map(planDeletion);
+  return {
+    change: `delete topic ${name}`,
+    ...sumPlans(plans),
+    remarks: plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
+    rejection: plans[0]?.rejection,
+  };
+}
+
+/** Returns the plan for advancing the start of each partition of a topic. */
+export function planTopicTrim(
+  partitions: readonly LogWithCursors[],
+  { change, startOffsets }: {
+    readonly change: string;
+    readonly startOffsets: readonly number[];
+  },
+): Plan {
+  const totals = sumPlans(
+    partitions.map((partition, index) =>
+      planTrim(partition, { change, startOffset: startOffsets[index]! })
+    ),
+  );
+  const isEmptied = partitions.every(({ log }, index) =>
+    startOffsets[index]! >= log.nextOffset
+  );
+  const remarks = totals.records === 0
+    ? ["no records are deleted"]
+    : isEmptied
+    ? ["no record is left in the topic"]
+    : [];
+  return { change, ...totals, remarks };
+}
+
+/** Returns the combined effect of the plans for several logs. */
+export function sumPlans(
+  plans: readonly Plan[],
+): Pick<Plan, "records" | "bytes" | "jobs" | "cursors" | "cursorCount"> {
+  const sum = (field: "records" | "bytes" | "jobs" | "cursorCount") =>
+    plans.reduce((total, plan) => total + (plan[field] ?? 0), 0);
+  const jobs = sum("jobs");
+  return {
+    records: sum("records"),
+    bytes: sum("bytes"),
+    ...(jobs > 0 && { jobs }),
+    cursors: plans.flatMap(({ cursors }) => cursors).slice(
+      0,
+      LISTED_CURSORS_MAX,
+    ),
+    cursorCount: sum("cursorCount"),
+  };
+}
+
+const DEFAULT_LOG_REJECTION: PlanRejection = {
+  reason: "is_default",
+  explanation: "it serves requests that do not name a log",
+  remedy: "trim it to delete its records",
+};
+
+/** Returns the plan for moving a cursor to `toOffset`. */
+export function planCursorMove(
+  log: LogState,
+  cursor: CursorState,
+  toOffset: number,
+): Plan {
+  return planCursorMoves(
+    `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
+    [describeMove(log, cursor, toOffset)],
+  );
+}
+
+/** Returns the plan of a change that only moves cursors. */
+export function planCursorMoves(
+  change: string,
+  moves: readonly AffectedCursor[],
+): Plan {
+  return { ...NO_EFFECT, change, ...summarizeAffectedCursors(moves) };
+}
+
+/**
+ * Returns the plan for deleting a cursor. Its unread records count as skipped.
+ */
+export function planCursorDeletion(log: LogState, cursor: CursorState): Plan {
+  return {
+    ...NO_EFFECT,
+    change: `delete cursor ${cursor.name} of ${log.name}`,
+    ...summarizeAffectedCursors([describeMove(log, cursor, log.nextOffset)]),
+  };
+}
+
+function summarizeDeletedRecords(log: LogState, records: number) {
+  return { records, bytes: Math.round(records * averageRecordBytes(log)) };
+}
+
+/** Counts the cursors, and lists by name those that skip the most records. */
+function summarizeAffectedCursors(moves: readonly AffectedCursor[]) {
+  const byName = moves.toSorted((a, b) =>
+    Number(a.name > b.name) - Number(a.name < b.name)
+  );
+  const worst = new Set(
+    byName.toSorted((a, b) => b.skipped - a.skipped)
+      .slice(0, LISTED_CURSORS_MAX),
+  );
+  const cursors = byName.filter((cursor) => worst.has(cursor));
+  return { cursors, cursorCount: moves.length };
+}
+
+/**
+ * Describes a cursor's move. Records that were already deleted do not count as
+ * skipped.
+ */
+export function describeMove(
+  log: LogState,
+  { name, holder, offset: fromOffset }: Pick<
+    CursorState,
+    "name" | "holder" | "offset"
+  >,
+  toOffset: number,
+): AffectedCursor {
+  const firstReadableOffset = Math.max(fromOffset, log.startOffset);
+  return {
+    log: log.name,
+    name,
+    holder,
+    fromOffset,
+    toOffset,
+    skipped: Math.max(0, toOffset - firstReadableOffset),
+    repeated: Math.max(0, Math.min(fromOffset, log.nextOffset) - toOffset),
+  };
+}

@@ -1,0 +1,177 @@
+/**
+ * The record headers that work queues read and write. Their names and formats
+ * are permanent.
+ */
+import { parseIsoTime } from "../../text/iso_time.ts";
+import { quoteName } from "../../names.ts";
+import type { RecordHeader } from "./record.ts";
+
+/**
+ * The header with the earliest time at which a job may run: milliseconds since
+ * the epoch, or an ISO 8601 time.
+ */
+export const NOT_BEFORE_HEADER = "proglog-not-before";
+
+/**
+ * The headers added to a failed job when it is moved to the dead-letter log.
+ */
+export const DEAD_HEADERS = {
+  log: "proglog-dead-log",
+  queue: "proglog-dead-queue",
+  offset: "proglog-dead-offset",
+  attempts: "proglog-dead-attempts",
+  reason: "proglog-dead-reason",
+} as const;
+
+/** The end of the year 9999. Later times are capped to it. */
+const TIME_MS_MAX = 253_402_300_799_999;
+/**
+ * The earliest plausible time, in September 2001. A smaller value is probably a
+ * duration.
+ */
+const PLAUSIBLE_MS_MIN = 1e12;
+/** The number of digits of a time in milliseconds from 2001 to 2286. */
+const EPOCH_MS_DIGIT_COUNT = 13;
+/** Maximum size of a header value that is parsed. */
+const VALUE_BYTES_MAX = 256;
+const ASCII_ZERO = 0x30;
+
+/**
+ * Other units of Unix time, each with the range of its values for the years
+ * 2001 to 2286. The ranges are unambiguous: read as milliseconds, they would
+ * fall in 1970 or after the year 30000.
+ */
+const OTHER_UNITS = [
+  { name: "seconds", from: 1e9, end: 1e10, toMs: (n: number) => n * 1e3 },
+  { name: "microseconds", from: 1e15, end: 1e16, toMs: (n: number) => n / 1e3 },
+  { name: "nanoseconds", from: 1e18, end: 1e19, toMs: (n: number) => n / 1e6 },
+] as const;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** A probable mistake in a `proglog-not-before` header. */
+export interface NotBeforeWarning {
+  /** Identifies the mistake, so that callers can report each kind once. */
+  readonly kind: "unit" | "no_zone" | "past" | "invalid";
+  readonly message: string;
+}
+
+/**
+ * Returns the earliest time at which a job may run, in whole milliseconds since
+ * the epoch, or 0 if it has no valid `proglog-not-before` header. If there are
+ * several such headers, the latest time is returned.
+ */
+export function parseNotBefore(headers: readonly RecordHeader[]): number {
+  let latestMs = 0;
+  for (const { name, value } of headers) {
+    if (name !== NOT_BEFORE_HEADER) continue;
+    latestMs = Math.max(
+      latestMs,
+      parseEpochMsDigits(value) ?? parseTime(value).timeMs,
+    );
+  }
+  return latestMs;
+}
+
+/**
+ * Returns a warning if a `proglog-not-before` header is invalid or ambiguous.
+ */
+export function checkNotBefore(
+  headers: readonly RecordHeader[],
+): NotBeforeWarning | undefined {
+  for (const { name, value } of headers) {
+    if (name !== NOT_BEFORE_HEADER) continue;
+    if (parseEpochMsDigits(value) !== undefined) continue;
+    const { kind, problem } = parseTime(value);
+    if (kind === undefined) continue;
+    const quoted = quoteName(
+      decoder.decode(value.subarray(0, VALUE_BYTES_MAX)),
+    );
+    return { kind, message: `the header ${name}=${quoted} ${problem}` };
+  }
+  return undefined;
+}
+
+/**
+ * Returns `headers` with `timeMs` in place of any `proglog-not-before` header.
+ */
+export function withNotBefore(
+  headers: readonly RecordHeader[],
+  timeMs: number,
+): RecordHeader[] {
+  const value = encoder.encode(`${toWholeMs(timeMs)}`);
+  return [
+    ...headers.filter(({ name }) => name !== NOT_BEFORE_HEADER),
+    { name: NOT_BEFORE_HEADER, value },
+  ];
+}
+
+/** Parses the usual form, 13 digits, without allocating. */
+function parseEpochMsDigits(value: Uint8Array): number | undefined {
+  if (value.length !== EPOCH_MS_DIGIT_COUNT) return undefined;
+  let timeMs = 0;
+  for (let at = 0; at < EPOCH_MS_DIGIT_COUNT; at++) {
+    const digit = value[at]! - ASCII_ZERO;
+    if (digit < 0 || digit > 9) return undefined;
+    timeMs = timeMs * 10 + digit;
+  }
+  return timeMs >= PLAUSIBLE_MS_MIN ? timeMs : undefined;
+}
+
+/** The time in a header, and the reason for a warning if there is one. */
+interface ParsedTime {
+  readonly timeMs: number;
+  readonly kind?: NotBeforeWarning["kind"];
+  readonly problem?: string;
+}
+
+const INVALID_TIME: ParsedTime = {
+  timeMs: 0,
+  kind: "invalid",
+  problem:
+    "is neither milliseconds since the epoch nor an ISO 8601 time, so it does not delay the job",
+};
+
+function parseTime(value: Uint8Array): ParsedTime {
+  if (value.length > VALUE_BYTES_MAX) return INVALID_TIME;
+  const text = decoder.decode(value).trim();
+  const number = Number(text);
+  if (text !== "" && Number.isFinite(number)) return parseNumericTime(number);
+  const time = parseIsoTime(text);
+  if (time === undefined) return INVALID_TIME;
+  const timeMs = toWholeMs(time.timeMs);
+  return time.hasZone ? { timeMs } : {
+    timeMs,
+    kind: "no_zone",
+    problem: "has no time zone and is read as UTC",
+  };
+}
+
+function parseNumericTime(number: number): ParsedTime {
+  const unit = OTHER_UNITS.find(({ from, end }) =>
+    number >= from && number < end
+  );
+  if (unit !== undefined) {
+    return {
+      timeMs: toWholeMs(unit.toMs(number)),
+      kind: "unit",
+      problem: `is read as ${unit.name} since the epoch; use milliseconds`,
+    };
+  }
+  const timeMs = toWholeMs(number);
+  return number === 0 || number >= PLAUSIBLE_MS_MIN ? { timeMs } : {
+    timeMs,
+    kind: "past",
+    problem:
+      "is a time before 2002, so it does not delay the job; it must be milliseconds since the epoch, not a duration",
+  };
+}
+
+/**
+ * Rounds a time up, so that a job never runs early, and clamps it to the valid
+ * range.
+ */
+function toWholeMs(timeMs: number): number {
+  return Math.min(Math.max(Math.ceil(timeMs), 0), TIME_MS_MAX);
+}

@@ -1,0 +1,375 @@
+/**
+ * Translates the JSON forms of a record, as `consume --json` and `kcat -J` print them,
+ * to the fields of the client's form, and reports the fields that have no effect.
+ * record_input.ts validates the result.
+ */
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
+import { isProglogError } from "../../errors.ts";
+import { quoteName } from "../../names.ts";
+import {
+  describeType,
+  flag,
+  invalidArgumentError,
+  wholeNumber,
+} from "../../text/arguments.ts";
+import { GUARANTEE_HINTS, isTypo } from "../../text/unknown_options.ts";
+import { FLAG_FIELDS, TIMESTAMP_MIN_MS } from "./record.ts";
+
+/** The unchecked fields of a record or a header. */
+export type Fields = Record<string, unknown>;
+
+/** A field of a record or a header that has no effect. */
+export interface IgnoredField {
+  readonly name: string;
+  /**
+   * A "mistake" was meant to be a part of the record. A "misplaced" field belongs
+   * elsewhere. An "unrelated" one is presumably the caller's own, such as a row's ID.
+   */
+  readonly kind: "mistake" | "misplaced" | "unrelated";
+  /** The problem with the field, or a suggested correction. */
+  readonly reason: string;
+}
+
+/** The options of the reader of records. */
+export interface RecordReadOptions {
+  /** Whether the strings in "key" and "value" are base64. */
+  readonly isBase64?: boolean;
+  /** Called for each ignored field. It may throw to refuse the record. */
+  readonly onIgnored?: (field: IgnoredField, prefix: string) => void;
+}
+
+/** A function that converts a field and stores it in `target`. Throws `invalid_argument`. */
+type Translation = (target: Fields, value: unknown, name: string) => void;
+
+/** The fields that a record or a header can have. */
+interface Form {
+  /** The fields that need no translation. */
+  readonly plain: ReadonlySet<string>;
+  readonly translations: ReadonlyMap<string, Translation>;
+  /** The fields that errors list, and whose misspellings are recognized. */
+  readonly main: readonly string[];
+  /** A cache of the main fields that each unknown name may misspell. */
+  readonly misspellings: Map<string, readonly string[]>;
+}
+
+/** The maximum number of names in `Form.misspellings`. */
+const MISSPELLINGS_MAX = 256;
+
+const RECORD_FORM: Form = {
+  plain: new Set([
+    "value",
+    "json",
+    "key",
+    "headers",
+    "timestampMs",
+    "type",
+    "flags",
+    "tombstone",
+    // The position of a consumed record is not stored.
+    "offset",
+    "partition",
+    "appendTimeMs",
+    "append_time_ms",
+  ]),
+  translations: inBothCases([
+    ["value_base64", storeAs("value", decodeBase64)],
+    ["key_base64", storeAs("key", decodeBase64)],
+    ["timestamp_ms", storeAs("timestampMs", toTimestamp)],
+    ...Object.entries(FLAG_FIELDS).map(([name, bit]) =>
+      [name, storeFlag(bit)] as const
+    ),
+  ]),
+  misspellings: new Map(),
+  main: [
+    "value",
+    "value_base64",
+    "json",
+    "key",
+    "key_base64",
+    "headers",
+    "timestamp_ms",
+    "tombstone",
+  ],
+};
+
+const HEADER_FORM: Form = {
+  plain: new Set(["name", "value", "isNull"]),
+  translations: inBothCases([
+    ["value_base64", storeAs("value", decodeBase64)],
+    ["is_null", storeAs("isNull", flag)],
+  ]),
+  misspellings: new Map(),
+  main: ["name", "value", "value_base64", "is_null"],
+};
+
+const APPEND_OPTION = "it is an option of the whole append";
+const MISPLACED_FIELDS: ReadonlyMap<string, string> = new Map([
+  ...GUARANTEE_HINTS,
+  ["log", APPEND_OPTION],
+  ["topic", APPEND_OPTION],
+  ["expectNextOffset", APPEND_OPTION],
+  ["delayMs", APPEND_OPTION],
+  ["delay", '"delayMs" is an option of the whole append'],
+  ["timestamp", 'did you mean "timestamp_ms"?'],
+]);
+
+const KCAT_FIELDS = [
+  "topic",
+  "partition",
+  "offset",
+  "tstype",
+  "ts",
+  "broker",
+  "headers",
+  "key",
+  "payload",
+];
+
+/** Returns the fields of a record in the client's form. It does not change `input`. */
+export function translateRecord(
+  input: Fields,
+  prefix: string,
+  options: RecordReadOptions,
+): Fields {
+  const isKcat = "payload" in input &&
+    Object.keys(input).every((name) => KCAT_FIELDS.includes(name));
+  const fields = translate(
+    isKcat ? fromKcat(input) : input,
+    RECORD_FORM,
+    prefix,
+    options,
+  );
+  const ignored = findIgnoredField(fields);
+  if (ignored !== undefined) options.onIgnored?.(ignored, prefix);
+  return fields;
+}
+
+/** Returns the fields of a header in the client's form. It does not change `input`. */
+export function translateHeader(
+  input: Fields,
+  prefix: string,
+  options: RecordReadOptions,
+): Fields {
+  return translate(input, HEADER_FORM, prefix, options);
+}
+
+/** Returns `input` itself if it needs no translation, which is the common case. */
+function translate(
+  input: Fields,
+  form: Form,
+  prefix: string,
+  { isBase64, onIgnored }: RecordReadOptions,
+): Fields {
+  let fields = input;
+  if (isBase64) {
+    for (const name of ["key", "value"]) {
+      if (typeof input[name] !== "string") continue;
+      fields = { ...fields, [name]: decodeBase64(input[name], prefix + name) };
+    }
+  }
+  for (const name in input) {
+    if (form.plain.has(name)) continue;
+    const translation = form.translations.get(name);
+    if (translation === undefined) {
+      onIgnored?.(describeUnknownField(input, name, form), prefix);
+    } else if (isPresent(input[name])) {
+      if (fields === input) fields = copyFields(input, form.plain);
+      try {
+        translation(fields, input[name], name);
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        const reason = error.message.replace(`Invalid ${name}: `, "");
+        onIgnored?.({ name, kind: "mistake", reason }, prefix);
+      }
+    }
+  }
+  return fields;
+}
+
+/** Copies the named fields. Unlike a spread, it includes the getters of a class. */
+function copyFields(input: Fields, names: Iterable<string>): Fields {
+  const copy: Fields = {};
+  for (const name of names) if (name in input) copy[name] = input[name];
+  return copy;
+}
+
+/** Returns a known field that has no effect, given its type or the other fields. */
+function findIgnoredField(fields: Fields): IgnoredField | undefined {
+  const { value, json, tombstone, flags, partition, offset } = fields;
+  if (isPresent(json) && isPresent(value)) {
+    return {
+      name: "json",
+      kind: "mistake",
+      reason: 'the record also has "value"',
+    };
+  }
+  if (isPresent(tombstone) && typeof tombstone !== "boolean") {
+    return {
+      name: "tombstone",
+      kind: "mistake",
+      reason: "expected true or false",
+    };
+  }
+  if (isPresent(flags) && !isBitSet(flags)) {
+    return {
+      name: "flags",
+      kind: "misplaced",
+      reason: "expected the flags of a consumed record",
+    };
+  }
+  if (isPresent(partition) && offset === undefined) {
+    return {
+      name: "partition",
+      kind: "misplaced",
+      reason: "a record cannot select its partition",
+    };
+  }
+  return undefined;
+}
+
+/** Converts a timestamp, which is negative before 1970. Throws `invalid_argument`. */
+export function toTimestamp(value: unknown, name: string): number {
+  const isNumeric = typeof value === "number" || typeof value === "bigint" ||
+    (typeof value === "string" && /^-\d+$/.test(value));
+  const timeMs = isNumeric ? Number(value) : NaN;
+  if (!(timeMs < 0)) return wholeNumber(value, name);
+  // Kafka clients would read -1 as the absence of a timestamp.
+  if (Number.isInteger(timeMs) && timeMs >= TIMESTAMP_MIN_MS && timeMs !== -1) {
+    return timeMs;
+  }
+  throw invalidArgumentError(name, {
+    actual: `${value}`,
+    expected: `a whole number of at least ${TIMESTAMP_MIN_MS}, other than -1`,
+  });
+}
+
+/** Reports whether a value is an unsigned 32-bit integer. */
+export function isBitSet(value: unknown): value is number {
+  return typeof value === "number" && value >>> 0 === value;
+}
+
+function describeUnknownField(
+  input: Fields,
+  name: string,
+  { main, misspellings }: Form,
+): IgnoredField {
+  const reason = MISPLACED_FIELDS.get(name);
+  if (reason !== undefined) return { name, kind: "misplaced", reason };
+  let similar = misspellings.get(name);
+  if (similar === undefined) {
+    similar = main.filter((field) => isTypo(name, field));
+    if (misspellings.size >= MISSPELLINGS_MAX) misspellings.clear();
+    misspellings.set(name, similar);
+  }
+  const intended = similar.find((field) => !isPresent(input[field]));
+  return intended === undefined
+    ? { name, kind: "unrelated", reason: "it is unknown" }
+    : { name, kind: "mistake", reason: `did you mean "${intended}"?` };
+}
+
+/** Describes an ignored field, as in `the field "kye" of a record: did you mean "key"?`. */
+export function formatIgnoredField(
+  { name, kind, reason }: IgnoredField,
+  prefix: string,
+): string {
+  const { main } = prefix.includes("headers") ? HEADER_FORM : RECORD_FORM;
+  return `the field ${quoteName(name)} of ${
+    prefix.slice(0, -1) || "a record"
+  }: ${kind === "unrelated" ? `expected ${main.join(", ")}` : reason}`;
+}
+
+/** Converts a line of `kcat -J`, in which null and empty differ as they do in Kafka. */
+function fromKcat(
+  { payload, key, ts, tstype, headers, offset }: Fields,
+): Fields {
+  const hasNoTimestamp = ts === -1 || tstype === "unknown";
+  return {
+    value: payload,
+    key,
+    headers: Array.isArray(headers) ? pairHeaders(headers) : headers,
+    timestampMs: hasNoTimestamp ? 0 : ts,
+    // Without the rest of kcat's fields, null may be a failed lookup of jq.
+    tombstone: payload === null && isPresent(offset),
+    empty_key: key === "",
+    zero_timestamp: ts === 0 && !hasNoTimestamp,
+    no_timestamp: hasNoTimestamp,
+  };
+}
+
+/** Converts a list in which the names and values of headers alternate. */
+function pairHeaders(items: readonly unknown[]): Fields[] {
+  return items.flatMap((name, n) =>
+    n % 2 === 0
+      ? [{ name, value: items[n + 1], isNull: items[n + 1] === null }]
+      : []
+  );
+}
+
+/** Returns a map that has each translation under its snake_case and camelCase names. */
+function inBothCases(
+  entries: readonly (readonly [string, Translation])[],
+): Map<string, Translation> {
+  return new Map(entries.flatMap(([name, translation]) => [
+    [name, translation],
+    [
+      name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
+      translation,
+    ],
+  ]));
+}
+
+function storeAs(
+  field: string,
+  convert: (value: unknown, name: string) => unknown,
+): Translation {
+  return (target, value, name) => {
+    if (isPresent(target[field])) {
+      throw invalidArgumentError(name, {
+        actual: "both",
+        expected: `"${field}" or "${name}"`,
+      });
+    }
+    target[field] = convert(value, name);
+  };
+}
+
+function storeFlag(bit: number): Translation {
+  return (target, value, name) => {
+    const { flags } = target;
+    if (flag(value, name)) {
+      target["flags"] = ((isBitSet(flags) ? flags : 0) | bit) >>> 0;
+    }
+  };
+}
+
+/** Decodes base64. Node 20 lacks `Uint8Array.fromBase64`, and uses the slower `atob`. */
+function decodeBase64(value: unknown, name: string): Uint8Array {
+  if (typeof value !== "string") {
+    throw invalidArgumentError(name, {
+      actual: describeType(value),
+      expected: "base64",
+    });
+  }
+  try {
+    const native = Uint8Array as { fromBase64?(text: string): Uint8Array };
+    return native.fromBase64?.(value) ?? encodeLatin1(atob(value));
+  } catch {
+    throw invalidArgumentError(name, {
+      actual: "other text",
+      expected: "base64",
+    });
+  }
+}
+
+/** Returns the bytes of a string that has one character for each byte. */
+export function encodeLatin1(text: string): Uint8Array {
+  if (text === "") return EMPTY_BYTES;
+  const bytes = new Uint8Array(text.length);
+  for (let n = 0; n < text.length; n++) bytes[n] = text.charCodeAt(n);
+  return bytes;
+}
+
+/** Reports whether a field is neither undefined nor null. */
+export function isPresent(value: unknown): boolean {
+  return value !== undefined && value !== null;
+}

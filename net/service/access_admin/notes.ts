@@ -1,0 +1,440 @@
+/**
+ * The warnings about a change of access, and about the whole state. They come from the
+ * code that decides requests, so they include roles, the leader's file and ownership.
+ */
+import { getUseAction } from "../../../core/actions.ts";
+import {
+  formatGrant,
+  formatResource,
+} from "../../../core/cluster/access/notation.ts";
+import { toGrant } from "../../../core/cluster/access/policy_rules.ts";
+import {
+  type AccessChange,
+  type AccessEntry,
+  type AccessPreview,
+  type Grant,
+  type GrantQuery,
+  GRANTS_ONLY,
+  type NamePattern,
+  type ResourceSelector,
+} from "../../../core/cluster/access/types.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { AccessRules } from "../access/rules/access_rules.ts";
+import { allowsAction, deniesAction } from "../access/rules/action_rules.ts";
+import { decide } from "./explain.ts";
+import { holds } from "../access/rules/holds.ts";
+import { mayBackUp } from "../access/rules/indirect_access.ts";
+import {
+  ANY_SUBJECT,
+  explainActions,
+  type KnownResource,
+  listActions,
+  listSubjects,
+  omitImplied,
+  runSearch,
+  scanOwned,
+  type Search,
+  selects,
+} from "./survey.ts";
+import { type ChangeContext, isAdministrator } from "./authority.ts";
+import { toTokenId } from "./entries.ts";
+import { isRemoved } from "./plan.ts";
+import { EVERYONE } from "./recovery.ts";
+
+const CHANGE_NOTES_MAX = 1_000;
+const STATE_NOTES_MAX = 20;
+/** Maximum number of line numbers or credentials in one note. */
+const NAMED_ITEMS_MAX = 10;
+/** The kinds of resources that have owners, each with the actions of an owner. */
+const OWNER_ACTIONS = [
+  ["group", ["consume", "delete"]],
+  ["transaction", ["produce"]],
+  ["cursor", ["consume", "admin"]],
+  ["queue", ["consume", "admin"]],
+] as const;
+/** The line that `certs init` writes. It remains useful after an import. */
+const ROOT_LINE = "p, root, *, *";
+
+/** Changes of access, with the state before and after them. */
+export interface CheckedChange {
+  readonly context: ChangeContext;
+  readonly changes: readonly AccessChange[];
+  readonly plan: AccessPreview;
+}
+
+/** Returns the warnings about the effect of a change. */
+export function listChangeNotes(
+  group: RaftGroup,
+  change: CheckedChange,
+): Promise<string[]> {
+  return collectNotes(
+    group,
+    new Impact(group, change).scan(),
+    CHANGE_NOTES_MAX,
+  );
+}
+
+/** Returns the warnings about the current state. */
+export async function listStateNotes(group: RaftGroup): Promise<string[]> {
+  const { rules } = group.guard;
+  if (rules === undefined) return [];
+  const snapshot = rules.over(rules.view.preview([]).view);
+  return await collectNotes(group, scanState(group, snapshot), STATE_NOTES_MAX);
+}
+
+async function collectNotes(
+  group: RaftGroup,
+  search: Search<string>,
+  countMax: number,
+): Promise<string[]> {
+  const { items, isTruncated } = await runSearch(group, search, countMax);
+  if (!isTruncated) return items;
+  return [
+    ...items,
+    "the check of access stopped at its limit; `proglog access explain RESOURCE` lists who has access",
+  ];
+}
+
+function* scanState(group: RaftGroup, rules: AccessRules): Search<string> {
+  const imported: number[] = [];
+  const claims: Grant[] = [];
+  const { lines, roles } = rules.policy.resources.source;
+  for (const line of lines) {
+    const { number, text, kind, subject, object } = line;
+    const entry = kind === "p"
+      ? toGrant(line, roles)
+      : { kind: "membership", subject, role: object } as const;
+    if (text !== ROOT_LINE && rules.view.find(entry)) imported.push(number);
+    if (isClaim(entry)) claims.push(entry);
+    yield;
+  }
+  if (imported.length > 0) {
+    yield `policy.csv on node ${group.guard.nodeName} repeats rules of the cluster's state, and would still allow them after a revocation. On every node, remove ${
+      imported.length === 1 ? "line" : "lines"
+    } ${formatList(imported)}`;
+  }
+  for (const [grant] of rules.view.scan("grant")) {
+    if (isClaim(grant)) claims.push(grant);
+    yield;
+  }
+  yield* scanForeignOwners(group, rules, claims);
+}
+
+/** Reports whether an entry grants the use of specific names that can have owners. */
+function isClaim(entry: AccessEntry): entry is Grant {
+  if (entry.kind !== "grant" || entry.effect !== "allow") return false;
+  const { kind, name, log } = entry.resource;
+  return kind !== "log" && Boolean(name || log?.name) &&
+    (allowsAction(entry, getUseAction(kind)) || allowsAction(entry, "create"));
+}
+
+/** Names the owners that have no grant for a name that is granted to another subject. */
+function* scanForeignOwners(
+  group: RaftGroup,
+  rules: AccessRules,
+  claims: readonly Grant[],
+): Search<string> {
+  if (rules.view.isGrantsOnly || claims.length === 0) return;
+  const strict = rules.over(
+    rules.view.preview([{ operation: "put", entry: GRANTS_ONLY }]).view,
+  );
+  for (
+    const [kind, grants] of Map.groupBy(claims, ({ resource }) => resource.kind)
+  ) {
+    const byName = Map.groupBy(grants, ({ resource }) => resource.name);
+    const lengths = [...new Set(byName.keys().map(({ length }) => length))];
+    for (const resource of scanOwned(group, kind)) {
+      yield;
+      if (!resource?.createdBy) continue;
+      const { name, createdBy: subject } = resource;
+      const claim = lengths.flatMap((length) =>
+        byName.get(name.slice(0, length)) ?? []
+      )
+        .find(({ principal, resource: selector }) =>
+          selects(selector, resource) &&
+          (principal.kind !== "user" || principal.name !== subject)
+        );
+      const question = { subject, resource, action: getUseAction(kind) };
+      if (
+        claim !== undefined &&
+        decide(group, rules, question).source === "ownership" &&
+        !decide(group, strict, question).isAllowed
+      ) {
+        yield `${subject} owns ${
+          formatQuery(resource)
+        } without a grant, although "${
+          formatGrant(claim)
+        }" covers it. To end ownership, run \`proglog access grants-only on\``;
+      }
+    }
+  }
+}
+
+/** Finds the consequences of one request. */
+class Impact {
+  readonly #group: RaftGroup;
+  readonly #change: CheckedChange;
+  readonly #before: AccessRules;
+  readonly #after: AccessRules;
+
+  constructor(group: RaftGroup, change: CheckedChange) {
+    this.#group = group;
+    this.#change = change;
+    this.#before = change.context.rules;
+    this.#after = change.context.rules.over(change.plan.view);
+  }
+
+  *scan(): Search<string> {
+    const { changes, plan: { effects } } = this.#change;
+    // A rule that only the file contains has no effect to report, so removals use the request.
+    for (const { operation, entry } of changes) {
+      if (operation === "remove" || isRemoved(entry)) {
+        yield* this.#scanRemoval(entry);
+      }
+    }
+    const added = effects.flatMap(({ before, after }) =>
+      before ? [] : after ?? []
+    );
+    for (const entry of added) {
+      if (entry.kind === "setting") yield* this.#scanOwnerLosses();
+      yield* this.#scanGrants(entry, "deny");
+    }
+    const claims: Grant[] = [];
+    for (const { operation, entry } of changes) {
+      if (operation === "remove" || !isClaim(entry)) continue;
+      if (this.#mayReport(entry)) claims.push(entry);
+      yield;
+    }
+    yield* scanForeignOwners(this.#group, this.#after, claims);
+  }
+
+  *#scanRemoval(entry: AccessEntry): Search<string> {
+    switch (entry.kind) {
+      case "user":
+        return yield this.#describeInheritance(entry.subject);
+      case "token":
+      case "password":
+      case "certificate":
+        return yield this.#describeCredentials(entry.subject);
+      default:
+        return yield* this.#scanGrants(entry, "allow");
+    }
+  }
+
+  /** Checks the grants that a removed entry has allowed, or that an added one denies. */
+  *#scanGrants(entry: AccessEntry, effect: Grant["effect"]): Search<string> {
+    const rules = effect === "allow" ? this.#before : this.#after;
+    const role = entry.kind === "membership"
+      ? entry.role
+      : entry.kind === "role" && entry.name;
+    const grants = role
+      ? rules.view.listGrants({ kind: "role", name: role })
+      : [entry];
+    for (const grant of grants) {
+      yield;
+      if (grant.kind !== "grant" || grant.effect !== effect) continue;
+      if (!this.#mayReport(grant)) continue;
+      const subjects = entry.kind === "membership"
+        ? [entry.subject]
+        : yield* listSubjects(rules, grant.principal);
+      if (effect === "allow") yield* this.#scanRemaining(grant, subjects);
+      else yield* this.#scanLosses(grant, subjects);
+    }
+  }
+
+  /** Reports whether the caller may learn the names of the resources that a grant selects. */
+  #mayReport({ resource, action }: Grant): boolean {
+    const { subject } = this.#change.context;
+    return isAdministrator(this.#before, subject) ||
+      holds(this.#before, subject, resource, action);
+  }
+
+  /** Names, for each subject, a resource on which it keeps the actions of a removed grant. */
+  *#scanRemaining(
+    { resource, action }: Grant,
+    subjects: readonly string[],
+  ): Search<string> {
+    const actions = action === "all" ? listActions(resource.kind) : [action];
+    yield* this.#scanSamples(
+      resource,
+      subjects,
+      (subject, sample) =>
+        explainActions(this.#group, this.#after, {
+          subject,
+          resource: sample,
+          actions,
+        })
+          .filter(({ isAllowed }) => isAllowed)
+          .map(({ actions, reason }) =>
+            `${formatSubject(subject)} still has ${
+              formatActions(actions, sample)
+            }: ${reason}`
+          ),
+    );
+  }
+
+  /** Names the subjects whose backups or other access a new denial stops. */
+  *#scanLosses(denial: Grant, subjects: readonly string[]): Search<string> {
+    for (const subject of subjects) {
+      const losesBackup = mayBackUp(this.#before, subject) &&
+        !mayBackUp(this.#after, subject);
+      yield losesBackup
+        ? `${formatSubject(subject)} can no longer back up the cluster`
+        : undefined;
+    }
+    const actions = listActions(denial.resource.kind)
+      .filter((action) => action !== "all" && deniesAction(denial, action));
+    yield* this.#scanSamples(
+      denial.resource,
+      subjects,
+      (subject, sample) => this.#describeLoss(subject, sample, actions),
+    );
+  }
+
+  /** Names the access that the setting "grants-only" ends. */
+  *#scanOwnerLosses(): Search<string> {
+    const everyone = yield* listSubjects(this.#before, EVERYONE);
+    if (this.#group.replica.cursors.size > 0) {
+      yield "a reader of a log also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs";
+    }
+    for (const [kind, actions] of OWNER_ACTIONS) {
+      for (const resource of scanOwned(this.#group, kind)) {
+        yield;
+        if (resource === undefined) continue;
+        const { createdBy: owner = "" } = resource;
+        const others = kind === "queue" || owner === "" ? everyone : [];
+        for (const subject of new Set(owner ? [owner, ...others] : others)) {
+          yield this.#describeLoss(subject, resource, actions)[0];
+        }
+      }
+    }
+  }
+
+  #describeLoss(
+    subject: string,
+    resource: GrantQuery,
+    actions: readonly Grant["action"][],
+  ): string[] {
+    const lost = actions.filter((action) =>
+      decide(this.#group, this.#before, { subject, resource, action })
+        .isAllowed &&
+      !decide(this.#group, this.#after, { subject, resource, action }).isAllowed
+    );
+    return lost.length === 0
+      ? []
+      : [`${formatSubject(subject)} loses ${formatActions(lost, resource)}`];
+  }
+
+  /**
+   * Yields the notes of each subject for the first selected resource that has any. It
+   * tries the existing resources, and then a name that stands for future ones.
+   */
+  *#scanSamples(
+    selector: ResourceSelector,
+    subjects: readonly string[],
+    describe: (subject: string, resource: GrantQuery) => string[],
+  ): Search<string> {
+    const pending = new Set(subjects);
+    for (const sample of scanSelected(this.#group, selector)) {
+      if (pending.size === 0) return;
+      yield;
+      if (sample === undefined) continue;
+      for (const subject of pending) {
+        const notes = describe(subject, sample);
+        if (notes.length > 0) pending.delete(subject);
+        yield* notes.length > 0 ? notes : [undefined];
+      }
+    }
+  }
+
+  /** Warns if a later user with the name of a deleted one would own resources. */
+  #describeInheritance(subject: string): string | undefined {
+    const { view } = this.#after;
+    if (view.isGrantsOnly || !this.#change.context.isOwner(subject)) {
+      return undefined;
+    }
+    return `the name ${subject} still owns cursors, queues, groups or transactional IDs, which a new user with this name would inherit`;
+  }
+
+  /** Names the credentials with which a subject can still authenticate. */
+  #describeCredentials(subject: string): string | undefined {
+    const { view } = this.#after;
+    const { fileTokens, nowMs } = this.#change.context;
+    if (this.#after.getSubject(subject).isRejected) return undefined;
+    const inFile = this.#after.getSubject(subject).usesFile
+      ? fileTokens.values().filter((token) =>
+        token.subject === subject && !view.findToken(token.hash)
+      )
+      : [];
+    const tokens = [
+      ...[...view.listOf("token", subject)].filter(({ isRevoked }) =>
+        !isRevoked
+      ),
+      ...inFile,
+    ];
+    const credentials = [
+      ...[...view.listOf("password", subject)].slice(0, 1).map(() =>
+        "its password"
+      ),
+      ...tokens.filter(({ untilMs }) => untilMs > nowMs).map(({ hash }) =>
+        `the token ${toTokenId(hash)}`
+      ),
+      ...[...view.listOf("certificate", subject)].filter(({ keyId }) =>
+        !view.isKeyRevoked(keyId)
+      )
+        .map(({ keyId }) => `the certificate ${keyId}`),
+    ];
+    if (credentials.length === 0) return undefined;
+    return `${subject} can still authenticate with ${formatList(credentials)}`;
+  }
+}
+
+/** Yields the existing resources that a selector selects, and then one that need not exist. */
+function* scanSelected(
+  group: RaftGroup,
+  selector: ResourceSelector,
+): Search<GrantQuery> {
+  const { kind, name, isPrefix, log } = selector;
+  if (kind === "log" && isPrefix) {
+    for (
+      const found of group.replica.logs.scanNames({ prefix: name, after: "" })
+    ) {
+      yield found === undefined ? undefined : { kind, name: found };
+    }
+  } else if (isPrefix || log?.isPrefix) {
+    for (const resource of scanOwned(group, kind)) {
+      yield resource && selects(selector, resource) ? resource : undefined;
+    }
+  }
+  const toName = ({ name, isPrefix }: NamePattern): string =>
+    isPrefix ? `${name}x` : name;
+  yield { kind, name: toName(selector), log: log && toName(log) };
+}
+
+function formatSubject(subject: string): string {
+  return subject === ANY_SUBJECT ? "any subject" : subject;
+}
+
+function formatActions(
+  actions: readonly Grant["action"][],
+  resource: GrantQuery,
+): string {
+  return `${omitImplied(resource.kind, actions).join(",")}:${
+    formatQuery(resource)
+  }`;
+}
+
+function formatQuery({ kind, name, log }: KnownResource): string {
+  return formatResource({
+    kind,
+    name,
+    isPrefix: false,
+    ...log !== undefined && { log: { name: log, isPrefix: false } },
+  });
+}
+
+function formatList(items: readonly (string | number)[]): string {
+  const omittedCount = items.length - NAMED_ITEMS_MAX;
+  const rest = omittedCount > 0 ? ` and ${omittedCount} more` : "";
+  return `${items.slice(0, NAMED_ITEMS_MAX).join(", ")}${rest}`;
+}

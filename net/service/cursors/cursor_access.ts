@@ -1,0 +1,130 @@
+/** Resolves a cursor to the resource that it stands for, and authorizes access to it. */
+import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { parseCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { findOwningGroup } from "../kafka/consumer_groups/native_access.ts";
+import {
+  type Access,
+  authorizeResource,
+  decideAccess,
+  type Resource,
+} from "../access/ownership.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Caller } from "../types.ts";
+import { checkNotDenied } from "../access/rules/indirect_access.ts";
+
+/**
+ * Throws `permission_denied` unless a caller may access a cursor, or create it if it
+ * does not exist. The cursor of a queue or consumer group has the rules of that resource.
+ */
+export function authorizeCursor(
+  group: RaftGroup,
+  caller: Caller,
+  { cursor, access }: { readonly cursor: CursorRef; readonly access: Access },
+): void {
+  for (const resource of resolveResources(group, cursor)) {
+    authorizeResource(group.guard, caller, { resource, access });
+  }
+}
+
+/** Throws `permission_denied` unless a caller may create a queue. */
+export function authorizeNewQueue(
+  group: RaftGroup,
+  caller: Caller,
+  cursor: CursorRef,
+): void {
+  for (const resource of resolveNewQueue(group, cursor)) {
+    authorizeResource(group.guard, caller, { resource, access: "use" });
+  }
+}
+
+/**
+ * Returns the resources whose rules apply to the creation of a queue. The queue is last.
+ * It takes over the cursor of the same name, so the rules of that cursor apply too.
+ */
+export function resolveNewQueue(
+  group: RaftGroup,
+  cursor: CursorRef,
+): Resource[] {
+  const taken = resolveResources(group, cursor).map((resource) => ({
+    ...resource,
+    isImplied: resource.kind === "cursor" && resource.createdBy === undefined,
+  }));
+  return [...taken, {
+    ...toResource(group, cursor),
+    kind: "queue",
+    createdBy: undefined,
+  }];
+}
+
+/**
+ * Throws `permission_denied` if an action that is open to all readers is denied on a
+ * cursor. With the setting "grants-only", no action is open, so it needs a grant.
+ */
+export function checkCursorNotDenied(
+  group: RaftGroup,
+  caller: Caller,
+  cursor: CursorRef,
+  action: "describe" | "consume",
+): void {
+  for (const resource of resolveResources(group, cursor)) {
+    checkNotDenied(group.guard, caller, resource, action);
+    if (!group.guard.rules?.view.isGrantsOnly) continue;
+    const access = action === "consume" ? "use" : action;
+    authorizeResource(group.guard, caller, { resource, access });
+  }
+}
+
+/** Reports whether a denial, or the setting "grants-only", hides a cursor or queue from a caller. */
+export function isCursorHidden(
+  group: RaftGroup,
+  { subject = "" }: Caller,
+  cursor: CursorRef,
+): boolean {
+  const { rules } = group.guard;
+  if (rules?.view.isGrantsOnly) {
+    return resolveResources(group, cursor).some((resource) =>
+      !decideAccess(rules, subject, resource, "describe").isAllowed
+    );
+  }
+  if (!rules?.getSubject(subject).deny.length) return false;
+  return resolveResources(group, cursor).some((resource) =>
+    rules.findDenial(subject, resource, "describe")
+  );
+}
+
+/** Returns the resources whose rules apply to a cursor. */
+export function resolveResources(
+  group: RaftGroup,
+  cursor: CursorRef,
+): Resource[] {
+  const resource = toResource(group, cursor);
+  if (group.replica.queues.get(cursor) !== undefined) {
+    return [{ ...resource, kind: "queue" }];
+  }
+  const stored = findOwningGroup(group, cursor);
+  if (stored !== undefined) {
+    const { id: name, owner: createdBy } = stored;
+    return [{ ...resource, kind: "group", name, createdBy }];
+  }
+  // A new cursor with the name of a future group's cursors would block its commits.
+  const groupId = resource.createdBy === undefined
+    ? parseCursorName(cursor.name)
+    : undefined;
+  return groupId === undefined
+    ? [resource]
+    : [{ ...resource, isImplied: true }, {
+      ...resource,
+      kind: "group",
+      name: groupId,
+    }];
+}
+
+function toResource({ replica }: RaftGroup, cursor: CursorRef): Resource {
+  return {
+    kind: "cursor",
+    name: cursor.name,
+    log: replica.logs.get(cursor.logId)?.name,
+    topic: replica.topics.findByLog(cursor.logId)?.topic.name,
+    createdBy: replica.cursors.get(cursor)?.createdBy,
+  };
+}

@@ -1,0 +1,369 @@
+/** Creates, describes, commits, resets and deletes a cursor on the leader. */
+import {
+  type CursorCommand,
+  type CursorRef,
+  encodeCursorCommand,
+} from "../../../core/cluster/cursors/cursor_commands.ts";
+import {
+  CURSORS,
+  type CursorState,
+} from "../../../core/cluster/cursors/cursors.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import type { Plan } from "../../../core/cluster/retention/plan.ts";
+import {
+  planCursorDeletion,
+  planCursorMove,
+} from "../../../core/cluster/retention/plan_records.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
+import {
+  QUEUES,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
+import type { Command } from "../../../core/cluster/replicated_state.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type {
+  Cursor,
+  DeleteCursorRequest,
+  DeleteCursorResponse,
+  PutCursorRequest,
+  ResetRequest,
+  ResetResponse,
+  ShiftRequest,
+} from "../../rpc/gen/proglog/v1/consumers_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import {
+  checkNoGroupMembers,
+  checkNoPendingOffset,
+  resolveCursorCreator,
+} from "../kafka/consumer_groups/native_access.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { repeatOnLeader } from "../leader_reads.ts";
+import { planReport } from "../plan_report.ts";
+import { executeCommand } from "../replica.ts";
+import type { Call } from "../types.ts";
+import { commitError } from "./commit_queue.ts";
+import { authorizeCursor, checkCursorNotDenied } from "./cursor_access.ts";
+import { computeLag } from "./cursor_lag.ts";
+import {
+  describeClamps,
+  type Destination,
+  resolveShift,
+  toDestination,
+} from "./destination.ts";
+import {
+  cursorRef,
+  type OpenedLog,
+  openLog,
+  resolvePosition,
+  searchTailPosition,
+} from "./open_cursor.ts";
+import { previewFeature, withFeature } from "../requests/level_raise.ts";
+
+/** The position, lease and lag of a cursor. */
+export type CursorInfo = Plain<Cursor>;
+
+/** A request to commit the position of a cursor. */
+export interface CommitRequest {
+  readonly log: string;
+  readonly name: string;
+  /** The offset after the last record that was processed. */
+  readonly nextOffset: number;
+  /** The epoch of the caller's lease, or 0 if it has none. */
+  readonly epoch: number;
+  /** Whether to respond only once the commit is durable. */
+  readonly durable: boolean;
+}
+
+/**
+ * Creates a cursor if it does not exist, and sets its retention hold: the
+ * number of unprocessed bytes that retention must keep for it.
+ */
+export async function putCursor(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<PutCursorRequest>,
+): Promise<CursorInfo | Cold> {
+  const search = searchTailPosition(group, call, request);
+  const position = search === undefined ? request : await search;
+  const openedLog = openLog(group, request.log, call);
+  const ref = cursorRef(openedLog, request.name);
+  const offset = resolvePosition(openedLog, position);
+  if (isCold(offset)) return offset;
+  const { holdBytesMax } = request;
+  // A hold can fill the disk, so setting one requires "admin".
+  if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
+  const existing = group.replica.cursors.get(ref);
+  checkCursorNotDenied(group, call.peer, ref, "consume");
+  // Removing a hold lets retention delete records that the cursor's owner has
+  // not processed.
+  if (holdBytesMax === 0 ? existing?.holdBytesMax : holdBytesMax && existing) {
+    authorizeCursor(group, call.peer, { cursor: ref, access: "manage" });
+  } else if (existing === undefined) {
+    authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
+  }
+  const createdBy = existing === undefined
+    ? resolveCursorCreator(group, call.peer, ref)
+    : call.peer.subject;
+  await changeCursor(group, {
+    kind: "put",
+    ...ref,
+    offset,
+    holdBytesMax,
+    createdBy,
+  });
+  const info = describeCursor(group, openedLog, request.name);
+  if (!isCold(info)) return info;
+  // The change is already committed, so only the read of the description is
+  // retried.
+  return await repeatOnLeader(
+    group,
+    call,
+    () =>
+      describeCursor(group, openLog(group, request.log, call), request.name),
+  );
+}
+
+/** Commits the position of a cursor. Throws `fenced` if another reader has the lease. */
+export async function commitCursor(
+  group: RaftGroup,
+  call: Call,
+  { log, name, nextOffset: offset, epoch, durable }: CommitRequest,
+): Promise<Record<never, never>> {
+  const openedLog = openLog(group, log, call);
+  const { commits, leases } = group.consumers;
+  const ref = cursorRef(openedLog, name);
+  const release = epoch === 0 ? leases.pendingRelease(ref) : undefined;
+  if (release !== undefined) await release;
+  const cursor = admitCommit(group, call, { openedLog, name, offset });
+  const isFenced = epoch !== cursor.epoch &&
+    (epoch !== 0 || cursor.holder !== "");
+  if (isFenced) throw commitError({ name, epoch }, "fenced");
+  const written = commits.add({ ...ref, epoch, offset });
+  if (durable) {
+    commits.flush();
+    await written;
+  }
+  return {};
+}
+
+/** Returns a cursor, or throws unless the caller may commit it. It ignores the lease. */
+export function admitCommit(
+  group: RaftGroup,
+  call: Call,
+  { openedLog, name, offset }: {
+    readonly openedLog: OpenedLog;
+    readonly name: string;
+    readonly offset: number;
+  },
+): CursorState {
+  const cursor = requireCursor(group, openedLog, name);
+  checkNotQueue(group, cursor);
+  authorizeCursor(group, call.peer, { cursor, access: "use" });
+  checkNoGroupMembers(group, cursor);
+  checkCommitOffset(openedLog, offset);
+  return cursor;
+}
+
+/** Moves a cursor, which ends its lease. */
+export async function resetCursor(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<ResetRequest>,
+): Promise<Fields<ResetResponse> | Cold> {
+  const search = searchTailPosition(group, call, request);
+  const position = search === undefined ? request : await search;
+  const openedLog = openLog(group, request.log, call);
+  const cursor = requireCursor(group, openedLog, request.name);
+  admitMove(group, call, cursor);
+  const offset = resolvePosition(openedLog, position);
+  if (isCold(offset)) return offset;
+  const plan = planMove(cursor, toDestination(openedLog, position, offset));
+  if (!request.dryRun) {
+    const ref = cursorRef(openedLog, request.name);
+    await changeCursor(group, { kind: "reset", ...ref, offset });
+  }
+  return { plan: planReport(plan, request) };
+}
+
+/** Moves a cursor relative to its committed offset, which ends its lease. */
+export async function shiftCursor(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<ShiftRequest>,
+): Promise<Fields<ResetResponse>> {
+  const openedLog = openLog(group, request.log, call);
+  const cursor = requireCursor(group, openedLog, request.name);
+  admitMove(group, call, cursor);
+  checkNotQueue(group, cursor);
+  const from = cursor.offset;
+  const destination = resolveShift(openedLog, { from, by: request.by });
+  const plan = planMove(cursor, destination);
+  const scope = { replica: group.replica, call };
+  if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
+  else {
+    await withFeature(
+      scope,
+      FEATURES.relativeResets,
+      () => commitShift(group, cursor, { from, to: destination.toOffset }),
+    );
+  }
+  return { plan: planReport(plan, request) };
+}
+
+/** Moves a cursor if it is still at `from` when the command is applied. Throws `conflict` otherwise. */
+export async function commitShift(
+  group: RaftGroup,
+  cursor: CursorRef,
+  { from, to }: { readonly from: number; readonly to: number },
+): Promise<void> {
+  await group.replica.featureGate.require(FEATURES.relativeResets);
+  // A member or a transaction may have arrived since the shift was planned.
+  checkNoGroupMembers(group, cursor);
+  checkNoPendingOffset(group, cursor);
+  await changeCursor(group, {
+    kind: "reset",
+    logId: cursor.logId,
+    name: cursor.name,
+    offset: to,
+    expectedOffset: from,
+  });
+}
+
+/** Throws unless the caller may reset or shift a cursor now. */
+function admitMove(group: RaftGroup, call: Call, cursor: CursorState): void {
+  authorizeCursor(group, call.peer, { cursor, access: "manage" });
+  checkNoGroupMembers(group, cursor);
+  checkNoPendingOffset(group, cursor);
+}
+
+function planMove(cursor: CursorState, destination: Destination): Plan {
+  const { opened, toOffset } = destination;
+  const plan = planCursorMove(opened.state, cursor, toOffset);
+  return { ...plan, remarks: describeClamps([destination]) };
+}
+
+/** Deletes a cursor, and returns its last state. */
+export async function deleteCursor(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<DeleteCursorRequest>,
+): Promise<Fields<DeleteCursorResponse> | Cold> {
+  const openedLog = openLog(group, request.log, call);
+  const cursor = requireCursor(group, openedLog, request.name);
+  authorizeCursor(group, call.peer, { cursor, access: "delete" });
+  checkNoGroupMembers(group, cursor);
+  const info = describeCursor(group, openedLog, request.name);
+  if (isCold(info)) return info;
+  const plan = planCursorDeletion(openedLog.state, cursor);
+  const ref = cursorRef(openedLog, request.name);
+  if (!request.dryRun) await changeCursor(group, { kind: "delete", ...ref });
+  return { cursor: info, plan: planReport(plan, request) };
+}
+
+/** Returns the description of a cursor, or `Cold`. Throws `not_found`. */
+export function describeCursor(
+  group: RaftGroup,
+  openedLog: OpenedLog,
+  name: string,
+): CursorInfo | Cold {
+  const cursor = requireCursor(group, openedLog, name);
+  const { clock, consumers, replica } = group;
+  const queue = replica.queues.get(cursor);
+  const { countAboveFloor = 0 } = queue?.finished ?? {};
+  const lag = computeLag({
+    ...openedLog,
+    cursor,
+    queue,
+    retention: replica.retention,
+    nowMs: clock.wallMs(),
+  });
+  if (isCold(lag)) return lag;
+  return {
+    ...cursor,
+    ...lag,
+    log: openedLog.name,
+    nextOffset: cursor.offset,
+    waiting: consumers.leases.countWaiters(cursor),
+    lagRecords: Math.max(0, lag.records - countAboveFloor),
+    lagBytes: lag.bytes,
+    lagMs: lag.ageMs,
+  };
+}
+
+/** Executes a command after all pending commits, and notifies the cursor's readers. */
+export async function changeCursor(
+  { replica, consumers: { commits, leases, queues } }: RaftGroup,
+  command: Exclude<CursorCommand, { kind: "commit" }>,
+): Promise<void> {
+  commits.flush();
+  const bytes = encodeCursorCommand(command);
+  const queue = command.kind === "reset"
+    ? replica.queues.get(command)
+    : undefined;
+  // A reset removes the cursor's work queue, so the next entry recreates it.
+  await Promise.all([
+    executeCommand(replica, { section: CURSORS, bytes }),
+    queue && executeCommand(replica, reopenCommand(queue)),
+  ]);
+  leases.cursorChanged(command);
+  queues.cursorChanged(command);
+}
+
+/** Throws `conflict` if a cursor is a work queue. */
+export function checkNotQueue({ replica }: RaftGroup, cursor: CursorRef): void {
+  if (replica.queues.get(cursor) === undefined) return;
+  throw new ProglogError(
+    "conflict",
+    `Cursor "${cursor.name}" is a work queue: only workers move it`,
+    { details: { cursor: cursor.name } },
+  );
+}
+
+/** Throws `offset_out_of_range` for an offset that no reader can have reached. */
+export function checkCommitOffset(
+  { log, name }: OpenedLog,
+  offset: number,
+): void {
+  if (offset <= log.endOffset) return;
+  throw new ProglogError(
+    "offset_out_of_range",
+    `Cannot commit up to offset ${offset}: log "${name}" ends at ${log.endOffset}`,
+    {
+      details: {
+        offset,
+        lowest_offset: log.lowestOffset,
+        highest_offset: log.endOffset - 1,
+      },
+    },
+  );
+}
+
+function requireCursor(
+  group: RaftGroup,
+  openedLog: OpenedLog,
+  name: string,
+): CursorState {
+  const cursor = group.replica.cursors.get(cursorRef(openedLog, name));
+  if (cursor !== undefined) return cursor;
+  throw new ProglogError(
+    "not_found",
+    `There is no cursor "${name}" on log "${openedLog.name}"`,
+    { details: { log: openedLog.name, cursor: name } },
+  );
+}
+
+/**
+ * Returns the command that recreates a queue with the same settings, starting
+ * at its cursor.
+ */
+function reopenCommand(queue: QueueState): Command {
+  const offset = queue.finished.floor;
+  const bytes = encodeQueueCommand({
+    ...queue,
+    kind: "open",
+    offset,
+    createdBy: "",
+  });
+  return { section: QUEUES, bytes };
+}

@@ -1,0 +1,147 @@
+/**
+ * Computes the lag of a cursor, and when retention will delete its unprocessed
+ * records. Sizes are estimated from the log's average record, and times from
+ * its recent append rate.
+ */
+import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
+import {
+  averageRecordBytes,
+  effectiveLimits,
+} from "../../../core/cluster/retention/retention.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
+import { estimateAppendTimeMs, estimateOffsetAtTime } from "../append_times.ts";
+import type { GroupReplica, ServedLog } from "../replica.ts";
+
+/** The window over which a log's append rate is measured. */
+const RATE_WINDOW_MS = 5 * 60_000;
+
+/** The part of a cursor's lag that follows from the replicated state. */
+export interface LagCounts {
+  /**
+   * The number of unprocessed records. In a log with gaps it is an upper bound,
+   * which is 0 exactly if there are none.
+   */
+  readonly records: number;
+  readonly bytes: number;
+  /** The number of records that were deleted before they were processed. */
+  readonly lostRecords: number;
+}
+
+/** The part of a cursor's lag that is computed from records. */
+export interface LagTimes {
+  /** The age of the oldest unprocessed record. */
+  readonly ageMs: number;
+  /**
+   * The estimated time until retention deletes an unprocessed record. Undefined
+   * if no limit will be reached.
+   */
+  readonly timeToLossMs: number | undefined;
+}
+
+/** The unprocessed records of a cursor. */
+export type LagStats = LagCounts & LagTimes;
+
+/** The inputs of `computeLag`. */
+export interface LagInput {
+  readonly cursor: Pick<CursorState, "offset">;
+  /** The state of the cursor's work queue, if it is one. */
+  readonly queue: QueueState | undefined;
+  readonly state: LogState;
+  readonly log: ServedLog;
+  readonly retention: GroupReplica["retention"];
+  /** The current time, in milliseconds since the epoch. */
+  readonly nowMs: number;
+}
+
+/** Returns the lag of a cursor, or `Cold`. */
+export function computeLag(input: LagInput): LagStats | Cold {
+  const { cursor, log, nowMs } = input;
+  const counts = countLag(input);
+  if (counts.records === 0) {
+    return { ...counts, ageMs: 0, timeToLossMs: undefined };
+  }
+  const first = estimateAppendTimeMs(
+    log,
+    Math.max(cursor.offset, log.lowestOffset),
+  );
+  if (isCold(first)) return first;
+  const appendTimeMs = first ?? nowMs;
+  const timeToLossMs = estimateTimeToLoss(input, {
+    appendTimeMs,
+    bytes: counts.bytes,
+  });
+  if (isCold(timeToLossMs)) return timeToLossMs;
+  return { ...counts, ageMs: Math.max(0, nowMs - appendTimeMs), timeToLossMs };
+}
+
+/** Returns the size of a cursor's lag. It reads no records. */
+export function countLag({ cursor, queue, state, log }: LagInput): LagCounts {
+  const { lowestOffset, stableOffset } = log;
+  const from = Math.max(cursor.offset, lowestOffset);
+  const offsetCount = Math.max(0, stableOffset - from);
+  const records = log.mayHaveGaps ? log.countRecords(from) : offsetCount;
+  const lostRecords = queue === undefined
+    ? countLostRecords(log, cursor.offset)
+    : queue.deletedCount + queue.finished.countOpenBelow(lowestOffset);
+  // The average is per offset, so it accounts for gaps.
+  const bytes = records === 0
+    ? 0
+    : Math.round(offsetCount * averageRecordBytes(state));
+  return { records, bytes, lostRecords };
+}
+
+/**
+ * Returns the number of deleted records at or after the offset of a cursor. A reader
+ * commits no offset for the aborted records at the end of a log, so they do not count.
+ */
+export function countLostRecords(log: ServedLog, from: number): number {
+  const end = log.lowestOffset;
+  return from >= end ? 0 : end - from - log.countAborted({ from, end });
+}
+
+/**
+ * Estimates the time until the age or size limit deletes the first unprocessed
+ * record.
+ */
+function estimateTimeToLoss(
+  { queue, state, log, retention, nowMs }: LagInput,
+  unread: { readonly appendTimeMs: number; readonly bytes: number },
+): number | undefined | Cold {
+  const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
+  const isExemptFromAgeLimit = queue !== undefined &&
+    unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
+  const untilAgeLimitMs = isExemptFromAgeLimit
+    ? Infinity
+    : unread.appendTimeMs + ageMaxMs - nowMs;
+  const bytesLeft = Math.max(0, bytesMax - unread.bytes);
+  const rate = bytesMax === Infinity
+    ? 0
+    : estimateBytesPerMs({ state, log, nowMs });
+  if (isCold(rate)) return rate;
+  const untilSizeLimitMs = bytesLeft === 0 ? 0 : bytesLeft / rate;
+  const soonestMs = Math.max(0, Math.min(untilAgeLimitMs, untilSizeLimitMs));
+  return Number.isFinite(soonestMs) ? Math.round(soonestMs) : undefined;
+}
+
+/** Estimates the recent append rate of a log, in bytes per millisecond. */
+function estimateBytesPerMs(
+  { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
+): number | Cold {
+  const windowStartOffset = estimateOffsetAtTime(log, nowMs - RATE_WINDOW_MS);
+  if (isCold(windowStartOffset)) return windowStartOffset;
+  const records = log.stableOffset - windowStartOffset;
+  if (records <= 0) return 0;
+  const first = estimateAppendTimeMs(log, windowStartOffset);
+  if (isCold(first)) return first;
+  // If the log is younger than the window, the rate is measured over its
+  // lifetime.
+  const firstAppendMs = first ?? nowMs;
+  const isShorterThanWindow = windowStartOffset === log.lowestOffset;
+  const windowMs = isShorterThanWindow
+    ? Math.min(RATE_WINDOW_MS, nowMs - firstAppendMs)
+    : RATE_WINDOW_MS;
+  return records * averageRecordBytes(state) / Math.max(windowMs, 1_000);
+}

@@ -1,0 +1,55 @@
+/** The operations of the service Groups, with which operators manage consumer groups. */
+import * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import {
+  type ApiOperation,
+  type Dispatcher,
+  unlessDryRun,
+} from "../requests/dispatcher.ts";
+import { ANY_LOG } from "../node.ts";
+import type { Call } from "../types.ts";
+import { deleteGroups } from "../kafka/consumer_groups/deletions.ts";
+import { inspectGroup, listGroupPage } from "./group_listing.ts";
+import { resetGroup, shiftGroup } from "./reset_group.ts";
+
+/** The operations that manage consumer groups. A follower forwards them to the leader. */
+export interface GroupAdminOperations {
+  readonly list: ApiOperation<api.ListGroupsRequest, api.ListGroupsResponse>;
+  readonly describe: ApiOperation<api.DescribeGroupRequest, api.GroupInfo>;
+  readonly reset: ApiOperation<api.ResetGroupRequest, api.ResetGroupResponse>;
+  readonly shift: ApiOperation<api.ShiftGroupRequest, api.ResetGroupResponse>;
+  readonly delete: ApiOperation<
+    api.DeleteGroupsRequest,
+    api.DeleteGroupsResponse
+  >;
+}
+
+/** Returns the operations that manage consumer groups. */
+export function groupAdminOperations(
+  dispatcher: Dispatcher,
+): GroupAdminOperations {
+  const { method } = api.Groups;
+  // Only the leader knows the owners of all groups, so each operation checks them there.
+  const authorize = (call: Call): string => {
+    dispatcher.node.guard.authorizeSubject?.(call.peer);
+    return ANY_LOG;
+  };
+  const read = { authorize, isRepeatable: "yes" } as const;
+  const change = { authorize, isAudited: unlessDryRun };
+  return {
+    list: dispatcher.onLeader(
+      { ...read, method: method.list, execute: listGroupPage },
+    ),
+    describe: dispatcher.onLeader(
+      { ...read, method: method.describe, execute: inspectGroup },
+    ),
+    reset: dispatcher.onLeader(
+      { ...change, method: method.reset, execute: resetGroup },
+    ),
+    shift: dispatcher.onLeader(
+      { ...change, method: method.shift, execute: shiftGroup },
+    ),
+    delete: dispatcher.onLeader(
+      { ...change, method: method.delete, execute: deleteGroups },
+    ),
+  };
+}

@@ -1,0 +1,264 @@
+/** Deletes consumer groups and their offsets on the leader, on request or by expiry. */
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
+import { quoteName } from "../../../../core/names.ts";
+import type * as api from "../../../rpc/gen/proglog/v1/groups_pb.ts";
+import type { Fields, Plain } from "../../../rpc/types.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import type { Call } from "../../types.ts";
+import {
+  CONSUMER_PROTOCOL,
+  findSubscribedTopics,
+} from "../../../../core/kafka/consumer_protocol.ts";
+import {
+  currentMembers,
+  groupBarrier,
+  noSuchGroupError,
+  type PartitionRef,
+  PartitionResolver,
+} from "./group_access.ts";
+import {
+  ALL_GROUPS,
+  createMatcher,
+  type GroupFilter,
+  selectGroups,
+} from "./group_filter.ts";
+import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
+
+/** The number of groups that fit in one "expire" command. */
+const EXPIRED_GROUPS_PER_COMMAND = 256;
+/** The number of logs that fit in one "delete_offsets" command. */
+const DELETED_OFFSETS_PER_COMMAND = 2_048;
+/** The number of deletions of one request that are in flight. */
+const CONCURRENT_DELETIONS_MAX = 256;
+/** The number of names that a response lists. Further groups are only counted. */
+const LISTED_GROUPS_MAX = 100;
+
+/** A request to delete some offsets of a group. */
+export interface DeleteOffsetsRequest {
+  readonly groupId: string;
+  readonly partitions: readonly PartitionRef[];
+}
+
+/** The reason why an offset was not deleted, or undefined if it is gone. */
+export type DeletionFailure = ProglogError | "subscribed" | undefined;
+
+/** Deletes a group and its offsets. Throws `not_found`, or `conflict` if it has members. */
+export async function deleteGroup(
+  raftGroup: RaftGroup,
+  call: Call,
+  groupId: string,
+): Promise<void> {
+  await groupBarrier(raftGroup, call, [groupId]);
+  authorizeGroup(raftGroup, call.peer, groupId, "delete");
+  const description = raftGroup.coordinator.describe(groupId);
+  if (description === undefined) throw noSuchGroupError(groupId);
+  if (description.members.length > 0) throw hasMembersError(groupId);
+  await removeGroup(raftGroup, groupId);
+}
+
+/**
+ * Deletes the groups that match a filter and have no members. It deletes nothing if
+ * a named group does not exist, or if the caller may not delete it.
+ */
+export async function deleteGroups(
+  raftGroup: RaftGroup,
+  call: Call,
+  { filter = ALL_GROUPS, dryRun }: Plain<api.DeleteGroupsRequest>,
+): Promise<Fields<api.DeleteGroupsResponse>> {
+  await groupBarrier(raftGroup, call, filter.names);
+  checkDeletionFilter(raftGroup, call, filter);
+  const selected = await Array.fromAsync(
+    selectGroups(raftGroup, call, { filter, access: "delete" }),
+  );
+  const names = { deleted: [] as string[], active: [] as string[] };
+  try {
+    for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
+      await groupBarrier(raftGroup, call, chunk);
+      // A group may have changed, or been created by another subject, since the scan.
+      const current = chunk.filter(createMatcher(raftGroup, filter))
+        .filter((id) => findOwner(raftGroup, id) !== undefined);
+      for (const id of current) {
+        authorizeGroup(raftGroup, call.peer, id, "delete");
+      }
+      const removals = await Promise.all(
+        current.map((id) =>
+          currentMembers(raftGroup, id).length === 0 &&
+          (dryRun || removeUnlessJoined(raftGroup, id))
+        ),
+      );
+      for (const [index, id] of current.entries()) {
+        names[removals[index] ? "deleted" : "active"].push(id);
+      }
+    }
+  } catch (error) {
+    // The failure of one deletion says nothing about the others.
+    const isPartial = !dryRun && selected.length > 1 && isProglogError(error);
+    throw isPartial ? withOutcome(error, "unknown") : error;
+  }
+  return {
+    deletedCount: names.deleted.length,
+    deleted: names.deleted.slice(0, LISTED_GROUPS_MAX),
+    activeCount: names.active.length,
+    active: names.active.slice(0, LISTED_GROUPS_MAX),
+  };
+}
+
+function checkDeletionFilter(
+  raftGroup: RaftGroup,
+  call: Call,
+  { names, prefix, owner, idleMs, topic }: GroupFilter,
+): void {
+  if (names.length === 0 && !prefix && !owner && !idleMs && !topic) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot delete consumer groups: select them by name, prefix, owner, idle time or topic",
+    );
+  }
+  for (const name of names) {
+    authorizeGroup(raftGroup, call.peer, name, "delete");
+    if (findOwner(raftGroup, name) === undefined) throw noSuchGroupError(name);
+  }
+}
+
+/** Deletes a group, and resolves to false if a member's generation was stored first. */
+async function removeUnlessJoined(
+  raftGroup: RaftGroup,
+  groupId: string,
+): Promise<boolean> {
+  try {
+    await removeGroup(raftGroup, groupId);
+    return true;
+  } catch (error) {
+    if (isProglogError(error, "conflict")) return false;
+    throw error;
+  }
+}
+
+async function removeGroup(
+  raftGroup: RaftGroup,
+  groupId: string,
+): Promise<void> {
+  const logIds = raftGroup.replica.consumerGroups.get(groupId)?.offsets.keys();
+  if (logIds !== undefined) {
+    const notifyReaders = prepareNotification(raftGroup, groupId, [...logIds]);
+    await changeGroups(raftGroup.replica, { kind: "delete", groupId });
+    notifyReaders();
+  }
+  forgetIfDeleted(raftGroup, groupId);
+}
+
+/**
+ * Deletes offsets, except in topics to which a member subscribes. Returns the
+ * outcome of each. Throws `not_found`, or `conflict` if the group has members that
+ * are not consumers.
+ */
+export async function deleteOffsets(
+  raftGroup: RaftGroup,
+  call: Call,
+  { groupId, partitions }: DeleteOffsetsRequest,
+): Promise<readonly DeletionFailure[]> {
+  await groupBarrier(raftGroup, call, [groupId]);
+  authorizeGroup(raftGroup, call.peer, groupId, "delete");
+  const description = raftGroup.coordinator.describe(groupId);
+  if (description === undefined) throw noSuchGroupError(groupId);
+  const { members, protocolType } = description;
+  if (members.length > 0 && protocolType !== CONSUMER_PROTOCOL) {
+    throw hasMembersError(groupId);
+  }
+  const subscribed = findSubscribedTopics(members);
+  const resolver = new PartitionResolver(raftGroup, call.peer);
+  const stored = raftGroup.replica.consumerGroups.get(groupId)?.offsets;
+  const logIds = new Set<LogId>();
+  const failures = partitions.map((ref): DeletionFailure => {
+    const logId = resolver.resolve(ref);
+    if (logId instanceof ProglogError) return logId;
+    if (subscribed?.has(ref.topic) ?? true) return "subscribed";
+    if (stored?.has(logId)) logIds.add(logId);
+    return undefined;
+  });
+  await removeOffsets(raftGroup, groupId, [...logIds]);
+  return failures;
+}
+
+/**
+ * Deletes the groups that have been idle for `groupExpiryMs`, and returns
+ * their IDs. It does nothing on a follower. Rejects like `GroupReplica.execute`.
+ */
+export async function expireGroups(
+  raftGroup: RaftGroup,
+): Promise<readonly string[]> {
+  const { replica, timeSlicer, groupExpiryMs } = raftGroup;
+  const { consumerGroups, expiryClock } = replica;
+  if (consumerGroups.size === 0 || !replica.isLeader) return [];
+  const leaderTerm = await raftGroup.leaderTerm.confirm();
+  const nowMs = Math.floor(expiryClock.nowMs(groupExpiryMs));
+  const idleBeforeMs = Math.max(1, nowMs - groupExpiryMs);
+  const expiredIds: string[] = [];
+  const all = [...consumerGroups.values()];
+  for (const chunk of toChunks(all, EXPIRED_GROUPS_PER_COMMAND)) {
+    await timeSlicer.yieldIfDue();
+    leaderTerm.throwIfAborted();
+    const idle = chunk.filter((stored) =>
+      consumerGroups.isIdle(stored, idleBeforeMs) &&
+      currentMembers(raftGroup, stored.id).length === 0
+    );
+    if (idle.length === 0) continue;
+    const cursorNames = idle.map(({ cursorName }) => cursorName);
+    await changeGroups(replica, { kind: "expire", idleBeforeMs, cursorNames });
+    for (const { id } of idle) {
+      if (consumerGroups.get(id) === undefined) expiredIds.push(id);
+      forgetIfDeleted(raftGroup, id);
+    }
+  }
+  return expiredIds;
+}
+
+async function removeOffsets(
+  raftGroup: RaftGroup,
+  groupId: string,
+  allLogIds: readonly LogId[],
+): Promise<void> {
+  const notifyReaders = prepareNotification(raftGroup, groupId, allLogIds);
+  const writes = toChunks(allLogIds, DELETED_OFFSETS_PER_COMMAND).map((
+    logIds,
+  ) =>
+    changeGroups(raftGroup.replica, { kind: "delete_offsets", groupId, logIds })
+  );
+  await Promise.all(writes);
+  notifyReaders();
+}
+
+/** Returns a function that ends the native leases on cursors after their deletion. */
+function prepareNotification(
+  { replica, consumers }: RaftGroup,
+  groupId: string,
+  logIds: readonly LogId[],
+): () => void {
+  const name = replica.consumerGroups.get(groupId)?.cursorName ?? "";
+  return () => {
+    for (const logId of logIds) consumers.leases.cursorChanged({ logId, name });
+  };
+}
+
+/** Removes a deleted group from the coordinator, unless a member has joined since. */
+function forgetIfDeleted(raftGroup: RaftGroup, groupId: string): void {
+  if (raftGroup.replica.consumerGroups.get(groupId) !== undefined) return;
+  raftGroup.coordinator.forget(groupId);
+}
+
+function hasMembersError(groupId: string): ProglogError {
+  const message = `Consumer group ${quoteName(groupId)} has members`;
+  return new ProglogError("conflict", message);
+}
+
+function toChunks<T>(items: readonly T[], size: number): T[][] {
+  return Array.from(
+    { length: Math.ceil(items.length / size) },
+    (_, index) => items.slice(index * size, (index + 1) * size),
+  );
+}

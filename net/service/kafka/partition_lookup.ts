@@ -1,0 +1,164 @@
+/** Authorizes the partitions of a request, and finds their logs. */
+import type { Action } from "../../../core/actions.ts";
+import type { TopicSettings } from "../../../core/cluster/topics/topic_settings.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { isLogName, quoteName } from "../../../core/names.ts";
+import { logNameBarrier } from "../barriers.ts";
+import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { ServedLog } from "../replica.ts";
+import { findLiveTopic } from "../topics/topic_changes.ts";
+import { getTopicEpoch } from "../topics/topic_epochs.ts";
+import type { Call } from "../types.ts";
+
+/** A partition as a request names it. */
+export interface PartitionName {
+  readonly topic: string;
+  /** The ID of the topic's first log. If set, no other topic of the name matches. */
+  readonly topicId?: number | undefined;
+  readonly partition: number;
+}
+
+/** A partition that exists and that the caller may access. */
+export interface Partition {
+  readonly logId: LogId;
+  readonly log: ServedLog;
+  readonly settings: TopicSettings;
+  /** The epoch of the topic. */
+  readonly epoch: number;
+}
+
+/** The result for one partition. A request can fail for some and succeed for others. */
+export type Outcome<T> = T | ProglogError;
+
+/** Returns a `ProglogError` as a value, and rethrows anything else. */
+export function toFailure(error: unknown): ProglogError {
+  if (isProglogError(error)) return error;
+  throw error;
+}
+
+/**
+ * Looks up partitions in the local state. The policy's object is the name of the
+ * topic. It caches the last topic, so it must not be kept across a wait.
+ */
+export class PartitionLookup {
+  readonly #group: RaftGroup;
+  readonly #call: Call;
+  readonly #action: Action;
+  #name: string | undefined;
+  #topic: Outcome<Topic> | undefined;
+  #notFoundError: ProglogError | undefined;
+  #unknownIdError: ProglogError | undefined;
+
+  constructor(group: RaftGroup, call: Call, action: Action) {
+    this.#group = group;
+    this.#call = call;
+    this.#action = action;
+  }
+
+  /** Whether a lookup has failed with `not_found`, which needs `confirmState`. */
+  get hasMissed(): boolean {
+    return (this.#notFoundError ?? this.#unknownIdError) !== undefined;
+  }
+
+  /** Returns a partition, or the reason why the caller cannot access it. */
+  find({ topic: name, topicId, partition }: PartitionName): Outcome<Partition> {
+    if (name !== this.#name) {
+      this.#name = name;
+      this.#topic = this.#findTopic(name);
+    }
+    const topic = this.#topic;
+    if (topic instanceof ProglogError) return topic;
+    if (topicId !== undefined && topic?.logIds[0] !== topicId) {
+      return this.#missId(name);
+    }
+    const logId = topic?.logIds[partition];
+    if (topic === undefined || logId === undefined) return this.#miss(name);
+    const log = this.#group.replica.logById(logId);
+    const epoch = getTopicEpoch(this.#group.replica, logId);
+    return { logId, log, epoch, settings: topic.settings };
+  }
+
+  #findTopic(name: string): Outcome<Topic> | undefined {
+    if (!isLogName(name)) return undefined;
+    try {
+      this.#group.guard.authorize(this.#call.peer, name, this.#action);
+    } catch (error) {
+      return toFailure(error);
+    }
+    return findLiveTopic(this.#group, name);
+  }
+
+  #missId(name: string): ProglogError {
+    if (this.#group.replica.isSkippingCommands) return this.#miss(name);
+    return this.#unknownIdError ??= new ProglogError(
+      "not_found",
+      "There is no topic with this ID",
+      { details: { kind: "unknown_topic_id" } },
+    );
+  }
+
+  /** Returns one error for all misses, because a request may have very many. */
+  #miss(name: string): ProglogError {
+    return this.#notFoundError ??= this.#group.replica.isSkippingCommands
+      ? possiblyHiddenLogError(quoteName(name))
+      : new ProglogError("not_found", "The topic or partition does not exist");
+  }
+}
+
+/**
+ * Resolves when this node has applied everything that was committed before the
+ * call, and still leads. It must precede a response that a partition or an offset
+ * does not exist. Rejects with `not_leader`.
+ */
+export async function confirmState(
+  group: RaftGroup,
+  call: Call,
+): Promise<void> {
+  await catchUp(group, call);
+  await group.leaderTerm.confirm();
+}
+
+/** Like `confirmState`, but also succeeds on a follower. */
+export async function catchUp(group: RaftGroup, call: Call): Promise<void> {
+  try {
+    await logNameBarrier(group, call.signal);
+  } catch (error) {
+    const cause = toFailure(error);
+    const options = { outcome: "not_done", cause } as const;
+    throw new ProglogError("not_leader", cause.message, options);
+  }
+}
+
+/**
+ * Returns the partitions of a request, after a barrier if one is unknown. Rejects
+ * with `not_leader`.
+ */
+export async function findPartitions(
+  group: RaftGroup,
+  call: Call,
+  { action, names }: {
+    readonly action: Action;
+    readonly names: readonly PartitionName[];
+  },
+): Promise<Outcome<Partition>[]> {
+  if (group.leaderTerm.confirmed === undefined) {
+    await group.leaderTerm.confirm();
+  }
+  const lookup = new PartitionLookup(group, call, action);
+  const partitions = names.map((name) => lookup.find(name));
+  if (!lookup.hasMissed) return partitions;
+  await confirmState(group, call);
+  const confirmed = new PartitionLookup(group, call, action);
+  return names.map((name) => confirmed.find(name));
+}
+
+/** Returns the error for an offset outside a log. */
+export function outOfRangeError(log: ServedLog, offset: number): ProglogError {
+  return new ProglogError(
+    "offset_out_of_range",
+    `Offset ${offset} is out of range: the partition starts at ${log.lowestOffset} and its next offset is ${log.endOffset}`,
+  );
+}

@@ -1,0 +1,467 @@
+/** Reads several partitions, and waits for records if necessary. */
+import { onAbort } from "../../../../core/abort_listeners.ts";
+import type { BufferSource } from "../../../../core/bytes/buffer_pool.ts";
+import { isCold } from "../../../../core/cold_read.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
+import { offsetAfter } from "../../../../core/log/record/batch_offsets.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { isOtherEpoch, replacedTopicError } from "../../topics/topic_epochs.ts";
+import type { Call } from "../../types.ts";
+import { FetchSession } from "./fetch_session.ts";
+import type { Fetched, FetchResult, PartitionRead } from "./fetch_types.ts";
+import {
+  catchUp,
+  confirmState,
+  type Outcome,
+  outOfRangeError,
+  PartitionLookup,
+} from "../partition_lookup.ts";
+import {
+  type FetchHistory,
+  hasRecords,
+  type PartitionCursor,
+  probeRecords,
+  ReadPass,
+  type RecordEncoder,
+} from "./read_pass.ts";
+import {
+  deferErrorsToLeader,
+  hasCurrentEpoch,
+  type RackReplicas,
+} from "./read_replicas.ts";
+import type { WorkMeter } from "./work_meter.ts";
+
+/** Maximum size of the records in a response, unless the first one is larger. */
+export const FETCH_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum time that a fetch waits for records. */
+const FETCH_WAIT_MAX_MS = 300_000;
+/**
+ * The time that a fetch waits for storage if it would otherwise be empty, even
+ * if the caller asked for less.
+ */
+const LOAD_WAIT_MS = 500;
+/** The interval at which a fetch that waits on a follower checks the node's health. */
+const FOLLOWER_CHECK_INTERVAL_MS = 1_000;
+/** How long and how often a fetch delays other partitions for a cold one. */
+const WARM_UP = { waitMs: 100, intervalMs: 1_000 };
+
+/** A request to read partitions. Its sizes refer to the encoded records. */
+export interface FetchPartitionsRequest {
+  /** The connection. Its fetches take turns among the partitions. */
+  readonly connection: object;
+  readonly reads: readonly PartitionRead[] | FetchSession;
+  /** The size below which the fetch waits, for up to `waitMaxMs`. */
+  readonly bytesMin: number;
+  readonly bytesMax: number;
+  /** The size up to which the first batch may exceed the other limits. */
+  readonly firstBatchBytesMax: number;
+  readonly waitMaxMs: number;
+  readonly encoder: RecordEncoder;
+  /** Whether to return the records of open transactions. Aborted ones are never returned. */
+  readonly includesOpen?: boolean;
+  /** Called if an open transaction blocks a read, with the time until the fetch times out. */
+  readonly onWithheld?: (logId: LogId, remainingMs: number) => void;
+  /** The replicas in the rack of the consumer, if it names one. */
+  readonly rack?: RackReplicas | undefined;
+}
+
+/** A fetch and its dependencies. */
+export interface FetchTask {
+  readonly group: RaftGroup;
+  readonly call: Call;
+  readonly request: FetchPartitionsRequest;
+  readonly history: FetchHistory;
+  readonly meter: WorkMeter;
+  readonly buffers: BufferSource;
+}
+
+/** The partitions of a request in the current state. */
+interface Opened {
+  /** One element per read. */
+  readonly outcomes: readonly Outcome<PartitionCursor>[];
+  /** The elements of `outcomes` that are not errors. */
+  readonly cursors: readonly PartitionCursor[];
+  /** Whether a partition or an offset was not found. */
+  readonly hasMissed: boolean;
+}
+
+/** One fetch. After every wait, it authorizes and looks up its partitions again. */
+export class PartitionFetch {
+  readonly #task: FetchTask;
+  readonly #session: FetchSession | undefined;
+  readonly #startMs: number;
+  readonly #deadlineMs: number;
+  /** The reads of the current step, with the names of their topics. */
+  #reads: readonly PartitionRead[] = [];
+  #isStateConfirmed = false;
+  /** Whether the current step serves the fetch as a follower. */
+  #isFollower = false;
+  /** Whether the redirects have been chosen, which happens before any wait for records. */
+  #isRouted = false;
+
+  constructor(task: FetchTask) {
+    const { reads } = task.request;
+    this.#task = task;
+    this.#session = reads instanceof FetchSession ? reads : undefined;
+    this.#startMs = this.#nowMs;
+    this.#deadlineMs = this.#startMs +
+      Math.min(task.request.waitMaxMs, FETCH_WAIT_MAX_MS);
+  }
+
+  /** Runs the fetch. Rejects with `not_leader` or `cancelled`. */
+  async run(): Promise<FetchResult> {
+    const { group, call, request } = this.#task;
+    const bytesMax = Math.max(
+      request.firstBatchBytesMax,
+      Math.min(request.bytesMax, FETCH_BYTES_MAX),
+    );
+    for (;;) {
+      if (call.isClosed) {
+        throw new ProglogError("cancelled", "The fetch was cancelled");
+      }
+      const isFollower = this.#mayServeAsFollower;
+      if (isFollower !== this.#isFollower) this.#isStateConfirmed = false;
+      this.#isFollower = isFollower;
+      if (!isFollower && group.leaderTerm.confirmed === undefined) {
+        await group.leaderTerm.confirm();
+      }
+      const reservation = await call.reserveResponse?.(bytesMax);
+      let step: Outcome<Fetched>[] | Promise<void>;
+      try {
+        step = this.#step(reservation?.bytes ?? bytesMax);
+      } finally {
+        reservation?.release();
+      }
+      if (Array.isArray(step)) return this.#complete(step);
+      await step;
+    }
+  }
+
+  #complete(step: readonly Outcome<Fetched>[]): FetchResult {
+    const { group, history } = this.#task;
+    this.#forgetFailedNames(step);
+    if (!this.#isFollower) this.#updateStaleOffsets(step);
+    const outcomes = this.#isFollower ? deferErrorsToLeader(step) : step;
+    return this.#session?.complete(group, outcomes, history.starvedLogId) ??
+      { reads: this.#reads, outcomes };
+  }
+
+  #forgetFailedNames(outcomes: readonly Outcome<Fetched>[]): void {
+    const { topicNames } = this.#task.history;
+    this.#reads.forEach((read, index) => {
+      if (outcomes[index] instanceof ProglogError) topicNames.forget(read);
+    });
+  }
+
+  /** Remembers the reads of missing partitions until the client gets another result. */
+  #updateStaleOffsets(outcomes: readonly Outcome<Fetched>[]): void {
+    const { group, history: { staleOffsets } } = this.#task;
+    this.#reads.forEach((read, index) => {
+      if (isProglogError(outcomes[index], "not_found")) {
+        // The successor of a topic that is requested by ID may already exist.
+        const nextLogId = read.topicId === undefined
+          ? group.replica.logs.nextId
+          : read.topicId + 1 as LogId;
+        staleOffsets.remember(read, nextLogId);
+      } else staleOffsets.forget(read);
+    });
+  }
+
+  /** Returns the response, or a promise for the time of the next step. */
+  #step(grantedBytes: number): Outcome<Fetched>[] | Promise<void> {
+    const { group, meter, request } = this.#task;
+    const bytesMax = Math.max(0, Math.min(request.bytesMax, grantedBytes));
+    const firstBatchBytesMax = Math.min(
+      request.firstBatchBytesMax,
+      grantedBytes,
+    );
+    this.#reads = this.#listReads(0);
+    const opened = this.#open(this.#reads, bytesMax);
+    return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
+      meter.yieldIfDue(group.catchUpPacer) ??
+      this.#attempt(opened, { bytesMax, firstBatchBytesMax });
+  }
+
+  get #mayServeAsFollower(): boolean {
+    const { group, request: { rack } } = this.#task;
+    return rack !== undefined && !group.replica.isLeader &&
+      rack.mayServeAsFollower();
+  }
+
+  /** Whether this node can no longer serve the fetch in the role of the current step. */
+  get #hasLostRole(): boolean {
+    return this.#isFollower
+      ? !this.#mayServeAsFollower
+      : this.#task.group.leaderTerm.confirmed === undefined;
+  }
+
+  get #nowMs(): number {
+    return this.#task.group.clock.monotonicMs();
+  }
+
+  /** Returns the reads to examine from an index on, with the names of their topics. */
+  #listReads(fromIndex: number): PartitionRead[] {
+    const { group, call, request: { reads }, history } = this.#task;
+    const all = reads instanceof FetchSession
+      ? reads.listActive(group, call)
+      : reads;
+    return all.slice(fromIndex).map((read) =>
+      history.topicNames.resolve(read, group.replica)
+    );
+  }
+
+  #open(reads: readonly PartitionRead[], responseBytesMax: number): Opened {
+    const { group, call, request, history } = this.#task;
+    const lookup = new PartitionLookup(group, call, "consume");
+    const cursors: PartitionCursor[] = [];
+    let rangeError: ProglogError | undefined;
+    let epochError: ProglogError | undefined;
+    const outcomes = reads.map((read) => {
+      const partition = lookup.find(read);
+      if (partition instanceof ProglogError) return partition;
+      if (isOtherEpoch(partition, read.epoch)) {
+        return epochError ??= replacedTopicError("fenced");
+      }
+      if (this.#isFollower && !hasCurrentEpoch(read, partition)) {
+        return epochError ??= new ProglogError(
+          "fenced",
+          "The request has no leader epoch",
+        );
+      }
+      const { offset, bytesMax } = read;
+      const { log, settings } = partition;
+      if (offset < log.lowestOffset || offset > log.endOffset) {
+        return rangeError ??= outOfRangeError(log, offset);
+      }
+      if (history.staleOffsets.isStale(read, partition.logId)) {
+        return rangeError ??= staleOffsetError(read);
+      }
+      const cursor = {
+        partition,
+        offset,
+        bytesMax,
+        includesOpen: request.includesOpen ?? false,
+        // A batch that exceeds a limit is decoded, so that it can be split.
+        keepsBatch: (
+          batch: Uint8Array,
+          limit = Math.min(bytesMax, responseBytesMax),
+        ) =>
+          batch.length <= limit &&
+          settings.keepsCompression &&
+          request.encoder.canSendCompressed(batch, settings),
+        parts: [],
+        error: undefined,
+      };
+      cursors.push(cursor);
+      return cursor;
+    });
+    const hasMissed = lookup.hasMissed || rangeError !== undefined;
+    return { outcomes, cursors, hasMissed };
+  }
+
+  /** Passes a barrier before a miss is reported, since it makes consumers reset. */
+  #confirmMisses({ hasMissed }: Opened): Promise<void> | undefined {
+    if (!hasMissed || this.#isStateConfirmed) return undefined;
+    this.#isStateConfirmed = true;
+    const { group, call } = this.#task;
+    return this.#isFollower ? catchUp(group, call) : confirmState(group, call);
+  }
+
+  /**
+   * Occasionally waits for a partition that stays cold. Its data could otherwise
+   * leave the cache between any two fetches that other partitions fill.
+   */
+  #warmUp({ cursors }: Opened): Promise<void> | undefined {
+    const { history } = this.#task;
+    if (history.coldSinceMs.size === 0) return undefined;
+    const nowMs = this.#nowMs;
+    const dueMs = nowMs - WARM_UP.intervalMs;
+    if (history.warmedAtMs > dueMs) return undefined;
+    const cursor = cursors.find(({ partition }) =>
+      (history.coldSinceMs.get(partition.logId) ?? nowMs) <= dueMs
+    );
+    if (cursor === undefined || !hasRecords(cursor)) return undefined;
+    history.warmedAtMs = nowMs;
+    history.starvedLogId = cursor.partition.logId;
+    const read = probeRecords(cursor, cursor.bytesMax);
+    if (!isCold(read)) return undefined;
+    const untilMs = nowMs + WARM_UP.waitMs;
+    return this.#wait({ loads: [read.cold], untilMs });
+  }
+
+  /** Redirects the partitions that followers should serve, and returns the others. */
+  #route({ outcomes, cursors }: Opened): readonly PartitionCursor[] {
+    const { request: { rack }, history: { redirects } } = this.#task;
+    if (rack === undefined || this.#isRouted) return cursors;
+    this.#isRouted = true;
+    if (this.#isFollower) return cursors;
+    outcomes.forEach((cursor, index) => {
+      if (cursor instanceof ProglogError) return;
+      if (!hasCurrentEpoch(this.#reads[index]!, cursor.partition)) return;
+      const { logId } = cursor.partition;
+      const followerId = rack.chooseFollower(logId);
+      if (followerId === undefined) return;
+      if (redirects.tryAdd(logId, this.#startMs)) {
+        cursor.followerId = followerId;
+      }
+    });
+    return cursors.filter(({ followerId }) => followerId === undefined);
+  }
+
+  /** Reports the partitions whose unread records are all withheld. */
+  #reportWithheld(cursors: readonly PartitionCursor[]): void {
+    for (const cursor of cursors) {
+      const { log, logId } = cursor.partition;
+      if (cursor.offset >= log.endOffset || hasRecords(cursor)) continue;
+      const remainingMs = Math.max(0, this.#deadlineMs - this.#nowMs);
+      this.#task.request.onWithheld?.(logId, remainingMs);
+    }
+  }
+
+  /** Reads the partitions. Waits instead of responding if there is too little. */
+  #attempt(
+    opened: Opened,
+    { bytesMax, firstBatchBytesMax }: Pick<
+      FetchPartitionsRequest,
+      "bytesMax" | "firstBatchBytesMax"
+    >,
+  ): Outcome<Fetched>[] | Promise<void> {
+    const { outcomes } = opened;
+    const cursors = this.#route(opened);
+    this.#reportWithheld(cursors);
+    const { group, meter, buffers, history, request } = this.#task;
+    const { encoder, bytesMin } = request;
+    const pass = new ReadPass({
+      group,
+      meter,
+      buffers,
+      admission: this.#task.call.readAdmission,
+      history,
+      encoder,
+      bytesMax,
+      firstBatchBytesMax,
+    });
+    pass.run(cursors);
+    const { bytes, loads } = pass;
+    const awaitsStorage = bytes === 0 && loads.length > 0;
+    const untilMs = awaitsStorage
+      ? Math.max(this.#deadlineMs, this.#startMs + LOAD_WAIT_MS)
+      : this.#deadlineMs;
+    const isEmpty = cursors.length === 0 && !this.#session?.hasIdlePartitions;
+    const isComplete = cursors.length < outcomes.length ||
+      isEmpty || pass.isLimited ||
+      (bytes >= bytesMin && !awaitsStorage) || this.#nowMs >= untilMs ||
+      cursors.some(({ error }) => error !== undefined);
+    if (isComplete) return outcomes.map(toFetched);
+    if (bytes > 0) { for (const { parts } of cursors) parts.length = 0; }
+    return bytes === 0 || loads.length > 0
+      ? this.#wait({ cursors, loads, untilMs })
+      : this.#accumulate([...cursors], {
+        missingBytes: Math.max(1, Math.min(bytesMin, bytesMax) - bytes),
+        bytesMax,
+      });
+  }
+
+  /**
+   * Waits until about `missingBytes` more have been appended. It measures only
+   * the new records, so that the cost is linear in their number.
+   */
+  async #accumulate(
+    cursors: PartitionCursor[],
+    { missingBytes, bytesMax }: { missingBytes: number; bytesMax: number },
+  ): Promise<void> {
+    const { group: { replica }, call, meter } = this.#task;
+    const { nameChangeCount } = replica.logs;
+    const untilMs = this.#deadlineMs;
+    while (missingBytes > 0 && this.#nowMs < untilMs) {
+      if (!cursors.some(hasRecords)) {
+        await this.#wait({ cursors, loads: [], untilMs });
+      }
+      if (call.isClosed || this.#hasLostRole) return;
+      if (replica.logs.nameChangeCount !== nameChangeCount) return;
+      const activated = this.#open(this.#listReads(cursors.length), bytesMax);
+      for (const outcome of activated.outcomes) {
+        if (outcome instanceof ProglogError) return;
+        cursors.push(outcome);
+      }
+      for (const cursor of cursors) {
+        if (missingBytes <= 0 || !hasRecords(cursor)) continue;
+        const batch = probeRecords(cursor, missingBytes);
+        if (batch instanceof ProglogError || isCold(batch)) return;
+        const bytes = batch.buffer.length - batch.recordsStart;
+        meter.charge(bytes);
+        missingBytes -= bytes;
+        cursor.offset = offsetAfter(batch);
+      }
+    }
+  }
+
+  /**
+   * Resolves when one of the partitions grows, a log is deleted, a load ends, the
+   * leadership or the call ends, or at `untilMs`. On a follower, it may resolve earlier.
+   */
+  #wait({ cursors, loads, untilMs }: {
+    /** If set, the wait also covers the idle partitions of the session. */
+    readonly cursors?: readonly PartitionCursor[];
+    readonly loads: readonly Promise<void>[];
+    readonly untilMs: number;
+  }): Promise<void> {
+    const { group: { replica, leaderTerm, scheduler }, call } = this.#task;
+    const leaderTermSignal = leaderTerm.confirmed;
+    if (this.#hasLostRole || call.isClosed) {
+      return Promise.resolve();
+    }
+    const logIds = cursors?.map(({ partition }) => partition.logId) ?? [];
+    const { nameChangeCount } = replica.logs;
+    const session = cursors && this.#session;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        if (session?.onActivated === wake) session.onActivated = undefined;
+        cancelTimer();
+        stopWatching();
+        stopWatchingTerm?.();
+        stopWatchingCall();
+        resolve();
+      };
+      const delayMs = Math.min(
+        Math.max(1, Math.ceil(untilMs - this.#nowMs)),
+        this.#isFollower ? FOLLOWER_CHECK_INTERVAL_MS : Infinity,
+      );
+      const cancelTimer = scheduler.after(delayMs, wake);
+      const stopWatching = replica.watchCommits(logIds, (change) => {
+        const isAffected = change === "records" ||
+          replica.logs.nameChangeCount !== nameChangeCount;
+        if (isAffected) wake();
+      });
+      const stopWatchingTerm = leaderTermSignal &&
+        onAbort(leaderTermSignal, wake);
+      const stopWatchingCall = onAbort(call.signal, wake);
+      if (session !== undefined) session.onActivated = wake;
+      for (const load of loads) void load.then(wake);
+    });
+  }
+}
+
+function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
+  if (outcome instanceof ProglogError) return outcome;
+  const { error, parts, followerId, partition: { log, logId, epoch } } =
+    outcome;
+  return error ??
+    {
+      logId,
+      parts,
+      epoch,
+      followerId,
+      lowestOffset: log.lowestOffset,
+      stableOffset: log.stableOffset,
+      endOffset: log.endOffset,
+    };
+}
+
+function staleOffsetError({ topic, offset }: PartitionRead): ProglogError {
+  return new ProglogError(
+    "offset_out_of_range",
+    `Cannot read offset ${offset}: it was requested before topic "${topic}" had this partition`,
+  );
+}

@@ -1,0 +1,33 @@
+/** The reads of a fetch, and their results. */
+import type { LogId } from "../../../../core/ids.ts";
+import type { Outcome, PartitionName } from "../partition_lookup.ts";
+
+/** The position and the limit of a read of one partition. */
+export interface PartitionRead extends PartitionName {
+  /** The name or the ID of the topic, as the client has sent it. */
+  readonly topicKey: string;
+  /** The epoch that the client last learned for the topic. */
+  readonly epoch?: number;
+  readonly offset: number;
+  readonly bytesMax: number;
+}
+
+/** The records and the bounds of one partition. */
+export interface Fetched {
+  readonly logId: LogId;
+  readonly parts: readonly Uint8Array[];
+  readonly epoch: number;
+  readonly lowestOffset: number;
+  /** The stable offset, at which reads stop unless they include open records. */
+  readonly stableOffset: number;
+  /** The high watermark, which includes the records of open transactions. */
+  readonly endOffset: number;
+  /** The follower from which the consumer should fetch. If set, `parts` is empty. */
+  readonly followerId: number | undefined;
+}
+
+/** The reads that a response lists, and the outcome of each. */
+export interface FetchResult {
+  readonly reads: readonly PartitionRead[];
+  readonly outcomes: readonly Outcome<Fetched>[];
+}

@@ -1,0 +1,181 @@
+/**
+ * The operations on the partitions of topics. Except for the fetches of a rack,
+ * only the leader serves them: they are not forwarded, and reject with `not_leader`
+ * elsewhere. Each resolves to one outcome per partition, in the order of the request.
+ */
+import { releaseBytes } from "../../../../core/bytes/releasable_bytes.ts";
+import type { Random } from "../../../../core/env.ts";
+import { withOutcome } from "../../../../core/errors.ts";
+import { Log } from "../../../rpc/gen/log/v1/log_pb.ts";
+import { Admin } from "../../../rpc/gen/proglog/v1/admin_pb.ts";
+import {
+  always,
+  type Dispatcher,
+  type UnaryOperation,
+} from "../../requests/dispatcher.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import type { PrepaidQuota } from "../../limits/subject_limits.ts";
+import { CompressionGate } from "./compression_gate.ts";
+import {
+  type FetchPartitionsRequest,
+  PartitionFetch,
+} from "./fetch_partitions.ts";
+import type { FetchResult } from "./fetch_types.ts";
+import { type Outcome, toFailure } from "../partition_lookup.ts";
+import {
+  findOffsets,
+  type FoundOffset,
+  type LogTrim,
+  type OffsetQuery,
+  type PartitionTrim,
+  trimLog,
+  trimPartitions,
+} from "./partition_offsets.ts";
+import { FetchHistory } from "./read_pass.ts";
+import { ScratchBuffer } from "../../records/scratch_buffer.ts";
+import { WorkMeter } from "./work_meter.ts";
+import { WriteLane } from "./write_lane.ts";
+import {
+  type PendingWrite,
+  proposeWrites,
+  recordFailure,
+  type WriteRequest,
+  type WriteTask,
+  type Written,
+} from "./write_partitions.ts";
+import { WriteWindow } from "./write_window.ts";
+
+/** The operations on partitions. */
+export interface PartitionOperations {
+  /**
+   * Appends batches and waits for their commit. If it rejects, none was appended.
+   * The caller must have charged the request to `quota`.
+   */
+  readonly write: UnaryOperation<WriteRequest, Outcome<Written>[]>;
+  /**
+   * Resolves when the writes that a connection has started are decompressed and
+   * charged. Returns undefined if they already are.
+   */
+  readonly waitForCharges: (connection: object) => Promise<void> | undefined;
+  /** The rate limits, which apply before a request is read. */
+  readonly quota: PrepaidQuota;
+  /** Reads partitions. With a session, it omits those that have not changed. */
+  readonly fetch: UnaryOperation<FetchPartitionsRequest, FetchResult>;
+  readonly findOffsets: UnaryOperation<
+    readonly OffsetQuery[],
+    Outcome<FoundOffset | undefined>[]
+  >;
+  /** Deletes the oldest records, and resolves to the new start offsets. */
+  readonly trim: UnaryOperation<readonly PartitionTrim[], Outcome<number>[]>;
+  /** Issues the ID of an idempotent producer, on any node. It grants no access. */
+  readonly issueProducerId: UnaryOperation<Random, bigint>;
+}
+
+const WRITE_SPEC = { method: Log.method.produce, servesRecords: true };
+const READ_SPEC = { method: Log.method.consume, servesRecords: true };
+
+/** Returns the operations on partitions. */
+export function partitionOperations(
+  dispatcher: Dispatcher,
+): PartitionOperations {
+  const getGroup = (): RaftGroup => dispatcher.node.raftGroup;
+  const trim = dispatcher.unary(
+    { method: Admin.method.trim, isUnlimited: true, isAudited: always },
+    (_call, request: LogTrim) => trimLog(getGroup(), request),
+  );
+  const lanes = new WeakMap<object, WriteLane>();
+  return {
+    write: writeOperation(dispatcher, lanes),
+    waitForCharges: (connection) => lanes.get(connection)?.waitForUnlock(),
+    quota: dispatcher.quota,
+    fetch: fetchOperation(dispatcher),
+    findOffsets: dispatcher.unary(
+      READ_SPEC,
+      (call, queries) => findOffsets(getGroup(), call, queries),
+    ),
+    trim: (call, trims) => trimPartitions(getGroup(), call, { trims, trim }),
+    issueProducerId: dispatcher.unary(
+      WRITE_SPEC,
+      (_call, random) => getGroup().producerIds.issue(random),
+    ),
+  };
+}
+
+/**
+ * Returns the write operation. A request holds the lock of its connection until
+ * its batches are proposed, so no wait reorders them.
+ */
+function writeOperation(
+  dispatcher: Dispatcher,
+  lanes: WeakMap<object, WriteLane>,
+): PartitionOperations["write"] {
+  const { quota } = dispatcher;
+  const window = new WriteWindow(dispatcher.node.raftGroup.nodeBudget.limits);
+  const meter = new WorkMeter();
+  const compression = new CompressionGate();
+  const propose = dispatcher.unary<WriteTask, PendingWrite[]>(
+    WRITE_SPEC,
+    (_call, task) => proposeWrites(task),
+  );
+  return async (call, request) => {
+    const group = dispatcher.node.raftGroup;
+    const arrival = group.transactions.nextArrival();
+    const lane = lanes.get(request.connection) ?? new WriteLane(group.clock);
+    lanes.set(request.connection, lane);
+    lane.blocks.beginRequest(arrival, request.connection);
+    const turn = lane.lock();
+    if (turn !== undefined) await turn;
+    const task = {
+      group,
+      call,
+      request,
+      arrival,
+      lane,
+      window,
+      meter,
+      quota,
+      compression,
+    };
+    let outcomes: Promise<Outcome<Written>[]>;
+    try {
+      outcomes = lane.track(Promise.all(await propose(call, task)), arrival);
+    } catch (cause) {
+      const error = withOutcome(toFailure(cause), "not_done");
+      for (const write of request.writes) recordFailure(task, write, error);
+      lane.blocks.endRequest(arrival, request.connection);
+      throw error;
+    } finally {
+      lane.unlock();
+    }
+    // The batches have been copied, so the request need not wait for the commit.
+    for (const { encoded } of request.writes) releaseBytes(encoded);
+    const written = await outcomes;
+    lane.blocks.endRequest(arrival, request.connection);
+    return written;
+  };
+}
+
+function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
+  const histories = new WeakMap<object, FetchHistory>();
+  const buffers = new ScratchBuffer();
+  const meter = new WorkMeter();
+  return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
+    { ...READ_SPEC, responseBytes: fetchedBytes },
+    (call, request) => {
+      const group = dispatcher.node.raftGroup;
+      const history = histories.get(request.connection) ?? new FetchHistory();
+      histories.set(request.connection, history);
+      const task = { group, call, request, history, meter, buffers };
+      return new PartitionFetch(task).run();
+    },
+  );
+}
+
+function fetchedBytes({ outcomes }: FetchResult): number {
+  let bytes = 0;
+  for (const outcome of outcomes) {
+    if (!("parts" in outcome)) continue;
+    for (const part of outcome.parts) bytes += part.length;
+  }
+  return bytes;
+}

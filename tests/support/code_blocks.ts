@@ -4,7 +4,7 @@
  * read.mjs".
  */
 import { readFile } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
@@ -22,7 +22,7 @@ export interface CodeBlock {
  * Returns the code blocks of `page`, a path relative to the repository root.
  */
 export async function readCodeBlocks(page: string): Promise<CodeBlock[]> {
-  const text = await readFile(join(ROOT, page), "utf8");
+  const text = await readFile(resolve(ROOT, page), "utf8");
   return [...text.matchAll(/^```(\S*) ?(.*)\n([^]*?)^```$/gm)].map(
     ({ index, 1: language = "", 2: name = "", 3: code = "" }) => ({
       language,

@@ -55,6 +55,11 @@ export class Terminal {
     child.status.then(({ code }) => this.#code = code);
   }
 
+  /** Whether the program has exited. */
+  get hasEnded(): boolean {
+    return this.#code !== undefined;
+  }
+
   /**
    * Waits until the output contains `expected`. Throws on timeout, or if the
    * program exits without printing it.
@@ -83,8 +88,7 @@ export class Terminal {
    * its exit code.
    */
   async ended(): Promise<number> {
-    const hasEnded = () => this.#code !== undefined;
-    await until("the program exits", hasEnded, TIMEOUT_MS);
+    await until("the program exits", () => this.hasEnded, TIMEOUT_MS);
     await this.#reading;
     return (await this.#child.status).code;
   }

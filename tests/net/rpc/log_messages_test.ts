@@ -1,4 +1,4 @@
-// Tests the hand-written codecs of log.v1 against the generated code.
+// Tests the codecs of log.v1 against the generated code.
 
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";

@@ -34,21 +34,17 @@ export interface SettingDifference {
 export function findSettingDifferences(
   nodes: readonly { readonly status: ComparedStatus | undefined }[],
 ): SettingDifference[] {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
   return Object.entries(SETTINGS).flatMap(([setting, { noun, remedy }]) => {
     const namesByDigest = new Map<string, string[]>();
-    for (
-      const { nodeName, settingDigests } of nodes.flatMap(({ status }) =>
-        status ?? []
-      )
-    ) {
+    for (const { nodeName, settingDigests } of statuses) {
       const digest = settingDigests?.[setting];
       if (digest === undefined) continue;
       namesByDigest.set(digest, [...namesByDigest.get(digest) ?? [], nodeName]);
     }
     if (namesByDigest.size < 2) return [];
-    const groups = [...namesByDigest.values()].sort((a, b) =>
-      a.length - b.length
-    )
+    const groups = [...namesByDigest.values()]
+      .sort((a, b) => a.length - b.length)
       .map((names) => names.join(", ")).join(" versus ");
     return {
       setting,

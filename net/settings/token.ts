@@ -28,14 +28,20 @@ export function selectToken(
   tokenFile: string | undefined,
   { hasFlag = () => false, env, context }: TokenSources,
 ): TokenSetting | undefined {
-  const hasVariable = (name: string): boolean =>
-    Boolean(env(toVariableName(name)));
-  const hasKey = (name: string): boolean => context.has(name);
+  const fromFlags = findCredential(hasFlag);
   const token = env(TOKEN_VARIABLE);
-  for (const has of [hasFlag, hasVariable, hasKey]) {
-    if (has === hasVariable && token) return { token };
-    if (has("token-file")) break;
-    if (has("as") || has("tls-cert-file")) return undefined;
-  }
-  return tokenFile === undefined ? undefined : { tokenFile };
+  if (fromFlags === undefined && token) return { token };
+  const credential = fromFlags ??
+    findCredential((name) => Boolean(env(toVariableName(name)))) ??
+    findCredential((name) => context.has(name));
+  if (credential === "certificate" || tokenFile === undefined) return undefined;
+  return { tokenFile };
+}
+
+/** Returns the kind of credential that one source of settings names, if any. */
+function findCredential(
+  has: (name: string) => boolean,
+): "token_file" | "certificate" | undefined {
+  if (has("token-file")) return "token_file";
+  return has("as") || has("tls-cert-file") ? "certificate" : undefined;
 }

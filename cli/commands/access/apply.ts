@@ -150,8 +150,10 @@ export async function runPlan(
   const count = `${changes.length} ${
     changes.length === 1 ? "change" : "changes"
   }`;
-  for (const { operation, rule } of json ? [] : changes) {
-    printEscaped(`${SIGNS[operation]} ${rule}`);
+  if (!json) {
+    for (const { operation, rule } of changes) {
+      printEscaped(`${SIGNS[operation]} ${rule}`);
+    }
   }
   notes.forEach(printNotice);
   if (batches.length > 1) {

@@ -103,7 +103,10 @@ export async function readSourceProducers(
     for await (const batch of batches) return batch;
     return undefined;
   };
-  for (let previousFrom = -1;;) {
+  // The producers are those of the base, which summarizes the trimmed records, and
+  // those of the remaining records. A concurrent trim makes the read start again.
+  let previousFrom: number | undefined;
+  for (;;) {
     const { lowestOffset: from, state } = await client.logs.getStreamBase(log);
     if (from > end) {
       throw new ProglogError(
@@ -115,10 +118,9 @@ export async function readSourceProducers(
     try {
       return await readProducers(read, { from, end, base });
     } catch (error) {
-      // A concurrent trim has replaced the base.
-      if (
-        !isProglogError(error, "offset_out_of_range") || from === previousFrom
-      ) throw error;
+      if (!isProglogError(error, "offset_out_of_range")) throw error;
+      // The base has not moved since the last attempt, so no trim is the cause.
+      if (from === previousFrom) throw error;
       previousFrom = from;
     }
   }

@@ -124,12 +124,13 @@ export function planRestarts(
         : endpoint;
     const [gossip, rpc] = [move(node.gossip), move(node.rpc)];
     const kafka = node.kafka && move(node.kafka);
-    const flags = {
-      ...(gossip !== node.gossip && { "bind-addr": formatEndpoint(gossip) }),
-      ...(routable && rpc !== node.rpc && { "rpc-addr": formatEndpoint(rpc) }),
-      ...(kafka && kafka !== node.kafka &&
-        { "kafka-addr": formatWildcard(kafka) }),
-    };
+    const flags: Record<string, string> = {};
+    if (gossip !== node.gossip) flags["bind-addr"] = formatEndpoint(gossip);
+    // If both addresses move, the new --bind-addr also sets the RPC host.
+    if (routable && rpc !== node.rpc) flags["rpc-addr"] = formatEndpoint(rpc);
+    if (kafka && kafka !== node.kafka) {
+      flags["kafka-addr"] = formatWildcard(kafka);
+    }
     const isLocal = node.name === local?.name;
     if (isLocal && !isLoopback(host)) {
       unsaved = { ...local, settings: { ...local.settings, ...flags } };

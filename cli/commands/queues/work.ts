@@ -242,7 +242,5 @@ async function runRequeue(
   );
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
   else if (counts.size === 0) printLine("no dead letters to requeue");
-  for (const [targetLog, count] of options.json ? [] : counts) {
-    printLine(`${count} to ${targetLog}`);
-  }
+  else for (const [log, count] of counts) printLine(`${count} to ${log}`);
 }

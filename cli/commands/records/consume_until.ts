@@ -115,6 +115,8 @@ async function* readToEnd<T>(
   let items = read({ follow: false });
   const readNext = () =>
     items.next().catch((error) => {
+      // A generator that has thrown reports only that it is done, so the retry
+      // needs a new one. `read` continues after the last item that was yielded.
       items = read({ follow: false });
       throw error;
     });

@@ -194,40 +194,39 @@ export function listActions(entry: Entry): [string, AccessForm][] {
   if (entry.isRevoked || state === "deleted") return [];
   const action = (
     label: string,
-    description: string,
     changes: EntryChange[],
+    texts: Pick<AccessForm, "description" | "removalLabel">,
   ): [string, AccessForm] => [label, {
     title: `${label} ${formatEntry(entry)}`,
-    description,
-    ...(label !== "Enable" && { removalLabel: label }),
+    ...texts,
     fields: [],
     toChanges: () => changes,
   }];
   const removed = kind === "password"
     ? MECHANISMS.map((mechanism) => ({ kind, subject, mechanism }))
     : [entry];
-  const removal = action(
-    "Remove",
-    REMOVAL_EFFECTS[kind] ?? "Other rules and the agents' files still apply.",
-    removed.map((entry) => ({ operation: "remove", entry })),
-  );
-  if (kind !== "user") return [removal];
-  const update = (
-    state: string,
-  ): EntryChange[] => [{
-    operation: "update",
-    entry: { kind, subject, state },
-  }];
-  return [
-    state === "enabled"
-      ? action(
-        "Disable",
-        "Rejects all its credentials, and ends its connections.",
-        update("disabled"),
-      )
-      : action("Enable", "Accepts its credentials again.", update("enabled")),
-    removal,
+  const removals = removed.map((entry): EntryChange => ({
+    operation: "remove",
+    entry,
+  }));
+  const remove = action("Remove", removals, {
+    description: REMOVAL_EFFECTS[kind] ??
+      "Other rules and the agents' files still apply.",
+    removalLabel: "Remove",
+  });
+  if (kind !== "user") return [remove];
+  const setState = (state: string): EntryChange[] => [
+    { operation: "update", entry: { kind, subject, state } },
   ];
+  const toggle = state === "enabled"
+    ? action("Disable", setState("disabled"), {
+      description: "Rejects all its credentials, and ends its connections.",
+      removalLabel: "Disable",
+    })
+    : action("Enable", setState("enabled"), {
+      description: "Accepts its credentials again.",
+    });
+  return [toggle, remove];
 }
 
 /** Returns a line that identifies an entry. */

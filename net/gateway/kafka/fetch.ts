@@ -173,8 +173,10 @@ async function fetchRecords(
 ): Promise<FetchResponse> {
   const { call, request, ids } = fetch;
   const reads: PartitionRead[] = [];
-  for (const topic of session ? [] : request.topics) {
-    for (const read of toReads(topic, ids)) reads.push(read);
+  if (session === undefined) {
+    for (const topic of request.topics) {
+      for (const read of toReads(topic, ids)) reads.push(read);
+    }
   }
   const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
   const byteRate = context.service.partitions.quota.getByteRate(

@@ -14,9 +14,8 @@ import {
   ATOMIC_COMMAND_BYTES_MAX,
   COMMAND_BYTES_MAX,
 } from "../limits.ts";
-import { ACCESS } from "./access/codec.ts";
-import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
 import type { Command, SectionTag } from "./replicated_state.ts";
+import { ACCESS, ATOMIC_WRITES } from "./section_tags.ts";
 
 /** Encodes a command. Its section and size must be within the limits. */
 export function encodeCommand({ section, bytes }: Command): Uint8Array {

@@ -28,9 +28,7 @@ import type {
   CommandResult,
   TableSection,
 } from "./replicated_state.ts";
-
-/** The tag of this section. It is permanent. */
-export const RESTORE = 4;
+import { RESTORE } from "./section_tags.ts";
 
 /** A command for the restore section. */
 export type RestoreCommand = ValueOf<typeof COMMAND>;

@@ -2,8 +2,6 @@
  * Reads the entries that a replica has saved after forced elections, with the
  * outcomes of their transactions. The replica may be running.
  */
-import { PUBLISHER_ID } from "../cluster/atomic_writes/commands.ts";
-import { TRANSACTIONS } from "../cluster/transactions/commands.ts";
 import type { Disk } from "../env.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import {
@@ -17,6 +15,8 @@ import type {
 } from "../replica/stored/discarded_outcomes.ts";
 import { toPendingEntry } from "../replica/stored/entries.ts";
 import { inspectReplica } from "./inspect.ts";
+import { TRANSACTIONS } from "../cluster/section_tags.ts";
+import { PUBLISHER_ID } from "../cluster/producers/producer_ids.ts";
 
 /** A discarded entry, and the records of it that must not be appended again. */
 export interface ResolvedEntry extends Pick<DiscardedEntry, "entry" | "log"> {

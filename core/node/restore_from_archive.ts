@@ -34,7 +34,6 @@ import {
 } from "../cluster/logs/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage/storage_state.ts";
-import { TRANSACTIONS } from "../cluster/transactions/commands.ts";
 import {
   createFenceRequest,
   readFence,
@@ -85,6 +84,7 @@ import {
   cancelForget,
   isTransactionEntry,
 } from "./restored_transactions.ts";
+import { TRANSACTIONS } from "../cluster/section_tags.ts";
 
 /** The name of the only member until its agent starts and corrects it. */
 const PLACEHOLDER_NAME = "restored";

@@ -3,13 +3,13 @@ import { decodeCommand, encodeCommand } from "../cluster/command_codec.ts";
 import type { Command } from "../cluster/replicated_state.ts";
 import {
   encodeTransactionCommand,
-  TRANSACTIONS,
   tryDecodeTransactionCommand,
 } from "../cluster/transactions/commands.ts";
 import { createFenceRequest } from "../cluster/transactions/fence_label.ts";
 import { logIndex } from "../ids.ts";
 import type { Entry, NewEntry } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
+import { TRANSACTIONS } from "../cluster/section_tags.ts";
 
 /** Reports whether an entry holds a command of the transactions section. */
 export function isTransactionEntry({ kind, meta }: Entry): boolean {

@@ -32,7 +32,7 @@ import {
 } from "../cluster/features/feature_state.ts";
 import { findNameFeature } from "../cluster/topics/name_features.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
-import { createPartCommands, RESTORE } from "../cluster/restore_state.ts";
+import { createPartCommands } from "../cluster/restore_state.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { createContactCheck } from "../cluster/voter_set.ts";
 import { ProglogError, withOutcome } from "../errors.ts";
@@ -43,6 +43,7 @@ import { notLeaderError, rejectedError } from "./errors.ts";
 import type { Proposals, ProposalsParts } from "./proposals/proposals.ts";
 import type { ChangeOutcome, ReplicaOptions } from "./types.ts";
 import type { FeatureLevelRaise } from "../cluster/features/level_raise.ts";
+import { RESTORE } from "../cluster/section_tags.ts";
 
 /** The dependencies of `FeatureGate`. */
 export interface FeatureGateParts

@@ -17,7 +17,6 @@ import * as os from "node:os";
 import process from "node:process";
 import { ByteReader } from "../../core/bytes/byte_codec.ts";
 import { encodeLogCommand } from "../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../core/cluster/logs/logs.ts";
 import {
   DEFAULT_LOG_ID,
   type LogId,
@@ -35,9 +34,9 @@ import { benchAgents } from "./agent_logs.ts";
 import { benchFairness } from "./fairness.ts";
 import { readTotals, verifyGrowth } from "./verify.ts";
 import { encodeCursorCommand } from "../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../core/cluster/cursors/cursors.ts";
 import { toGroupReplica } from "../../net/agent/group_part.ts";
 import { CommitQueue } from "../../net/service/cursors/commit_queue.ts";
+import { CURSORS, LOGS } from "../../core/cluster/section_tags.ts";
 
 const CURSOR_COUNT = 1_000;
 const COMMIT_RATES = [

@@ -4,14 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { encodeGroupCommand } from "../../core/cluster/groups/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../core/cluster/groups/consumer_groups.ts";
 import {
   getLevelVersion,
   SUPPORTED_LEVEL,
 } from "../../core/cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../../core/cluster/features/feature_state.ts";
 import { encodeQueueCommand } from "../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../core/cluster/queues/queues.ts";
 import type { Command } from "../../core/cluster/replicated_state.ts";
 import { Sections } from "../../core/cluster/sections.ts";
 import { encodeTopicCommand } from "../../core/cluster/topics/topic_commands.ts";
@@ -22,6 +20,7 @@ import {
 import type { LogId } from "../../core/ids.ts";
 import * as limits from "../../core/limits.ts";
 import { committedEntry } from "./committed_entry.ts";
+import { CONSUMER_GROUPS, QUEUES } from "../../core/cluster/section_tags.ts";
 
 /** The size and shape of an aged state. */
 export interface AgedOptions {

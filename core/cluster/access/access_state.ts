@@ -16,7 +16,7 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import { Draft } from "./changes.ts";
-import { ACCESS, COMMAND, joinKey, readHeader, writeHeader } from "./codec.ts";
+import { COMMAND, joinKey, readHeader, writeHeader } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
 import { applyAfterLoss } from "./lost_changes.ts";
 import { StoreCache } from "./store_cache.ts";
@@ -37,6 +37,7 @@ import {
 } from "./types.ts";
 import { normalizeChange } from "./validation.ts";
 import type { GrantIndex } from "./grant_index.ts";
+import { ACCESS } from "../section_tags.ts";
 
 /** The number of revisions whose request IDs are kept. */
 const REQUEST_IDS_MAX = 4_096;

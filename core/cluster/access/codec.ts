@@ -30,9 +30,6 @@ import {
   type ResourceSelector,
 } from "./types.ts";
 
-/** The tag of the access section. */
-export const ACCESS = 22;
-
 /** The kinds of entries, in their stored order. An entry refers only to earlier kinds. */
 export const ENTRY_KINDS = [
   "user",

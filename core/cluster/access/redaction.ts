@@ -1,11 +1,11 @@
 /** Describes stored commands for dumps, without the hashes of credentials. */
 import { decode } from "../../bytes/layout.ts";
 import { isProglogError } from "../../errors.ts";
-import { RESTORE } from "../restore_state.ts";
-import { ACCESS, COMMAND } from "./codec.ts";
+import { COMMAND } from "./codec.ts";
 import { formatGrant } from "./notation.ts";
 import type { AccessChange } from "./types.ts";
 import { describeEntry } from "./validation.ts";
+import { ACCESS, RESTORE } from "../section_tags.ts";
 
 /** The code of the restore command that uploads a part of a backup's state. */
 const RESTORE_PART = 1;

@@ -38,11 +38,11 @@ import {
   BYTES,
   decodeAtomicCommand,
   encodeAtomicResult,
-  PUBLISHER_ID,
   REQUEST_FIELDS,
   type RequestKey,
 } from "./commands.ts";
 import type { IdempotencyKeys } from "./idempotency_keys.ts";
+import { PUBLISHER_ID } from "../producers/producer_ids.ts";
 
 /** The unpublished records of one write for one log. */
 export interface Part {

@@ -22,16 +22,6 @@ import {
 import { CURSOR_FIELDS } from "../cursors/cursor_commands.ts";
 import { LOG_ID } from "../logs/log_commands.ts";
 
-/** The tag of the section. It is permanent. */
-export const ATOMIC_WRITES = 11;
-
-/**
- * The producer ID in the marks of published parts. The leader rejects it in all other
- * appends. It is negative for Kafka, and our client generates only odd IDs. It is
- * permanent.
- */
-export const PUBLISHER_ID = 0xa70c_5772_6974_6500n;
-
 /** A command of the section. */
 export type AtomicCommand = ValueOf<typeof COMMAND>;
 /** The command that decides a write. */

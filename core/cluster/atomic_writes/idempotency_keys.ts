@@ -18,9 +18,6 @@ import {
   type IdempotencyKey,
 } from "./commands.ts";
 
-/** The tag of the section. It is permanent. */
-export const IDEMPOTENCY_KEYS = 12;
-
 /** The layout of a stored key. It is permanent. */
 const STORED_KEY = struct({
   ...IDEMPOTENCY_FIELDS,

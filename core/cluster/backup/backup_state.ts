@@ -32,11 +32,11 @@ import {
   type LevelVersion,
   SUPPORTED_LEVEL,
 } from "../features/feature_levels.ts";
-import { encodeLevel, FEATURE_LEVEL } from "../features/feature_state.ts";
-import { LOGS, Logs } from "../logs/logs.ts";
+import { encodeLevel } from "../features/feature_state.ts";
+import { Logs } from "../logs/logs.ts";
 import type { SectionTag } from "../replicated_state.ts";
 import { findStoredNameFeature } from "../topics/name_features.ts";
-import { RESTORE, type RestoreState } from "../restore_state.ts";
+import type { RestoreState } from "../restore_state.ts";
 import {
   encodeSection,
   joinSections,
@@ -46,9 +46,15 @@ import {
   splitSections,
   toSectionBytes,
 } from "../section_codec.ts";
-import { PRODUCERS, Sections } from "../sections.ts";
-import { STORAGE } from "../storage/storage_state.ts";
+import { Sections } from "../sections.ts";
 import { COMMAND_TABLES, TABLE_LIMITS } from "../tables.ts";
+import {
+  FEATURE_LEVEL,
+  LOGS,
+  PRODUCERS,
+  RESTORE,
+  STORAGE,
+} from "../section_tags.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const ALL_FEATURES: readonly Feature[] = Object.values(FEATURES);

@@ -35,9 +35,6 @@ import type {
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import { TABLE_LIMIT_KIND, TABLE_REMEDIES } from "../tables.ts";
 
-/** The tag of this section. It is permanent. */
-export const CURSORS = 3;
-
 /** The holder name of a cursor that belongs to a work queue. */
 const QUEUE_HOLDER = "workers";
 

@@ -9,21 +9,21 @@
 import { assert } from "../../assert.ts";
 import type { ErrorKind } from "../../error_kinds.ts";
 import { ProglogError } from "../../errors.ts";
-import { ACCESS } from "../access/codec.ts";
-import { ATOMIC_WRITES } from "../atomic_writes/commands.ts";
-import { IDEMPOTENCY_KEYS } from "../atomic_writes/idempotency_keys.ts";
-import { CONSUMER_GROUPS } from "../groups/consumer_groups.ts";
-import { FINISHED_PRODUCERS } from "../producers/finished_producers.ts";
-import { QUEUE_PAUSES } from "../queues/queue_pauses.ts";
-import { QUEUES } from "../queues/queues.ts";
 import type { SectionTag } from "../replicated_state.ts";
-import { STORAGE } from "../storage/storage_state.ts";
-import { STREAM_BASES } from "../streams/stream_bases.ts";
-import { TOPICS } from "../topics/topic_commands.ts";
 import {
+  ACCESS,
+  ATOMIC_WRITES,
+  CONSUMER_GROUPS,
+  FINISHED_PRODUCERS,
+  IDEMPOTENCY_KEYS,
   IDLE_TRANSACTIONAL_IDS,
+  QUEUE_PAUSES,
+  QUEUES,
+  STORAGE,
+  STREAM_BASES,
+  TOPICS,
   TRANSACTIONS,
-} from "../transactions/commands.ts";
+} from "../section_tags.ts";
 
 /** A feature level and the first version that supports it. */
 export interface LevelVersion {

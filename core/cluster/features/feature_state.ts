@@ -35,9 +35,9 @@ import {
   parseLevel,
 } from "./feature_levels.ts";
 import { encodeLogCommand } from "../logs/log_commands.ts";
-import { LOGS, type Logs, type LogState } from "../logs/logs.ts";
+import type { Logs, LogState } from "../logs/logs.ts";
 import { encodeQueueCommand } from "../queues/queue_commands.ts";
-import { QUEUES, type Queues } from "../queues/queues.ts";
+import type { Queues } from "../queues/queues.ts";
 import type {
   Command,
   CommandResult,
@@ -46,9 +46,7 @@ import type {
   SectionTag,
 } from "../replicated_state.ts";
 import { INTERNAL_LABELS, LOG_SETTINGS } from "../logs/setting_table.ts";
-
-/** The tag of this section. It is permanent. */
-export const FEATURE_LEVEL = 6;
+import { FEATURE_LEVEL, LOGS, QUEUES } from "../section_tags.ts";
 
 /** The layout of both the section's state and its only command. */
 const LEVEL: Layout<LevelVersion> = struct({ level: varint, version: text });

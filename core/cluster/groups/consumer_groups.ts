@@ -53,9 +53,6 @@ import type {
 } from "../replicated_state.ts";
 import type { Holdings } from "../subject_counts.ts";
 
-/** The tag of this section. It is permanent. */
-export const CONSUMER_GROUPS = 9;
-
 /**
  * The possible results of committing one offset, indexed by their code in the
  * response. "cursor_taken" means that the cursor is a work queue or belongs to

@@ -41,9 +41,7 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import type { Holdings } from "../subject_counts.ts";
-
-/** The tag of this section. It is permanent. */
-export const LOGS = 2;
+import { LOGS } from "../section_tags.ts";
 
 /** The state of one log as of the last applied entry. */
 export interface LogState extends LogSettings {

@@ -15,9 +15,10 @@ import { collectInSteps, type Steps } from "../../timing/steps.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
 import { encodeLogCommand } from "./log_commands.ts";
 import { checkLabelChange, type LabelTable } from "./log_settings.ts";
-import { LOGS, type Logs } from "./logs.ts";
+import type { Logs } from "./logs.ts";
 import type { Command } from "../replicated_state.ts";
 import { LOG_SETTINGS } from "./setting_table.ts";
+import { LOGS } from "../section_tags.ts";
 
 /** The label that pauses the retention of its log. */
 export const PAUSE_LABEL: string = LOG_SETTINGS.retentionPause.label;

@@ -6,7 +6,6 @@
 import { isProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import {
-  ATOMIC_WRITES,
   type AtomicWrite,
   decodeAtomicCommand,
 } from "../atomic_writes/commands.ts";
@@ -14,15 +13,15 @@ import {
   type CursorRef,
   decodeCursorCommand,
 } from "../cursors/cursor_commands.ts";
-import { CURSORS, type CursorState } from "../cursors/cursors.ts";
+import type { CursorState } from "../cursors/cursors.ts";
 import {
   decodeQueueCommand,
   encodeQueueCommand,
 } from "../queues/queue_commands.ts";
-import { QUEUES } from "../queues/queues.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";
+import { ATOMIC_WRITES, CURSORS, QUEUES } from "../section_tags.ts";
 
 /** A cursor or queue, and the epoch with which a command addresses it. */
 interface Lease extends CursorRef {

@@ -5,9 +5,8 @@
  */
 import type { LogId, LogIndex } from "../../ids.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
-import { PUBLISHER_ID } from "../atomic_writes/commands.ts";
 import type { Logs } from "../logs/logs.ts";
-import { getIssueTimeMs } from "../producers/producer_ids.ts";
+import { getIssueTimeMs, PUBLISHER_ID } from "../producers/producer_ids.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";

@@ -5,11 +5,11 @@
  * commands could have other outcomes than their clients saw. Those commands also
  * show what the state must have been, such as the epoch of their producer.
  */
-import { PUBLISHER_ID } from "../atomic_writes/commands.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
 import type { IdleId } from "../transactions/types.ts";
+import { PUBLISHER_ID } from "../producers/producer_ids.ts";
 
 /** A change that restores an effect of lost entries. */
 export interface Correction {

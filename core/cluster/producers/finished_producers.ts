@@ -21,9 +21,6 @@ import {
 } from "./producer_key.ts";
 import type { CommandResult, TableSection } from "../replicated_state.ts";
 
-/** The tag of the section. It is permanent. */
-export const FINISHED_PRODUCERS = 21;
-
 /**
  * The layout of a history. The section has the highest evicted ID, followed by a
  * list of histories. The layout is permanent.

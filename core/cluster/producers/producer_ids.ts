@@ -50,3 +50,10 @@ export function issueProducerIdAt(timeMs: number, random: Random): bigint {
 export function getIssueTimeMs(id: bigint): number {
   return Number(id >> RANDOM_BITS) * SECOND_MS;
 }
+
+/**
+ * The producer ID in the marks of published parts. The leader rejects it in all other
+ * appends. It is negative for Kafka, and our client generates only odd IDs. It is
+ * permanent.
+ */
+export const PUBLISHER_ID = 0xa70c_5772_6974_6500n;

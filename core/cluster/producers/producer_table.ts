@@ -21,7 +21,6 @@ import { writeVarint } from "../../bytes/bytes.ts";
 import type { LogId } from "../../ids.ts";
 import { LinkedMap } from "../../collections/linked_map.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { PUBLISHER_ID } from "../atomic_writes/commands.ts";
 import { FinishedProducers } from "./finished_producers.ts";
 import {
   type AcceptedRequest,
@@ -37,6 +36,7 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import type { EvictionBound } from "../tables.ts";
+import { PUBLISHER_ID } from "./producer_ids.ts";
 
 export { type ProducerHistory, type ProducerKey, producerKey };
 

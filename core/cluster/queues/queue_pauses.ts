@@ -22,9 +22,7 @@ import type {
   CommandResult,
   ReplicatedState,
 } from "../replicated_state.ts";
-
-/** The tag of this section. It is permanent. */
-export const QUEUE_PAUSES = 13;
+import { QUEUE_PAUSES } from "../section_tags.ts";
 
 const TARGET_FIELDS = {
   ...CURSOR_FIELDS,

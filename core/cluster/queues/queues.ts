@@ -34,9 +34,6 @@ import type {
 } from "../replicated_state.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 
-/** The tag of this section. It is permanent. */
-export const QUEUES = 5;
-
 /** The settings of a new queue. */
 export const QUEUE_DEFAULTS: QueueSettings = {
   attemptsMax: 5,

@@ -7,15 +7,16 @@ import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { isCompacted } from "../logs/compaction_settings.ts";
 import { decodeCursorCommand } from "../cursors/cursor_commands.ts";
-import { CURSORS, type CursorState } from "../cursors/cursors.ts";
+import type { CursorState } from "../cursors/cursors.ts";
 import { isInternalCursor } from "../queues/dead_letter_log.ts";
 import type { LogSettings } from "../logs/log_settings.ts";
 import { type LogState, tryDecodeLogCommand } from "../logs/logs.ts";
 import { tryDecodeTopicCommand } from "../topics/topic_commands.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../limits.ts";
 import { findOpenedQueueLogId } from "../queues/queue_commands.ts";
-import { QUEUES, type QueueState } from "../queues/queues.ts";
+import type { QueueState } from "../queues/queues.ts";
 import type { Command } from "../replicated_state.ts";
+import { CURSORS, QUEUES } from "../section_tags.ts";
 
 /** The retention limits of a log. Infinity means unlimited. */
 export interface RetentionLimits {

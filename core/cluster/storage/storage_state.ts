@@ -37,9 +37,7 @@ import {
   type ClockState,
   getLatestTimeMs,
 } from "../trusted_time.ts";
-
-/** The tag of this section. It is permanent. */
-export const STORAGE = 7;
+import { STORAGE } from "../section_tags.ts";
 
 /** The replicated storage settings. */
 export interface StorageSettings {

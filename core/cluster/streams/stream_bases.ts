@@ -26,9 +26,7 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import { decodeProducers, type StreamProducers } from "./producers.ts";
-
-/** The tag of this section. It is permanent. */
-export const STREAM_BASES = 23;
+import { STREAM_BASES } from "../section_tags.ts";
 
 /** Maximum total size of the bases. Replicas enforce it, so it is permanent. */
 const BYTES_MAX = 16 * 1024 * 1024;

@@ -26,10 +26,11 @@ import {
 } from "../logs/log_settings.ts";
 import { type Logs, tryDecodeLogCommand } from "../logs/logs.ts";
 import { findOpenedQueueLogId } from "../queues/queue_commands.ts";
-import { QUEUES, type Queues } from "../queues/queues.ts";
+import type { Queues } from "../queues/queues.ts";
 import type { Command } from "../replicated_state.ts";
 import { checkLabelValue } from "../logs/setting_rules.ts";
 import { LOG_SETTINGS } from "../logs/setting_table.ts";
+import { QUEUES } from "../section_tags.ts";
 
 /** The label that makes a log a Durable Stream. */
 export const STREAM_TYPE_LABEL: string = LOG_SETTINGS.streamType.label;

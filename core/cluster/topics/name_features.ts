@@ -14,7 +14,7 @@ import {
 import { type Feature, FEATURES } from "../features/feature_levels.ts";
 import type { LogChange, LogCommand } from "../logs/log_commands.ts";
 import { DEFAULT_LOG_SETTINGS } from "../logs/log_settings.ts";
-import { LOGS, type Logs, tryDecodeLogCommand } from "../logs/logs.ts";
+import { type Logs, tryDecodeLogCommand } from "../logs/logs.ts";
 import type { Command } from "../replicated_state.ts";
 import { type TopicCommand, tryDecodeTopicCommand } from "./topic_commands.ts";
 import {
@@ -22,6 +22,7 @@ import {
   partitionLogName,
   type TopicTable,
 } from "./topic_rules.ts";
+import { LOGS } from "../section_tags.ts";
 
 /** A use of the name of a log or topic, by a command or in the stored state. */
 interface NameUse {

@@ -17,9 +17,7 @@ import type { LogId } from "../../ids.ts";
 import { PARTITION_COUNT_MAX } from "../../limits.ts";
 import { LABELS, LOG_CHANGE, LOG_ID } from "../logs/log_commands.ts";
 import type { Command } from "../replicated_state.ts";
-
-/** The tag of the topics section. It is permanent. */
-export const TOPICS = 8;
+import { TOPICS } from "../section_tags.ts";
 
 /** The configuration of a topic, by Kafka's keys. It omits default values. */
 export type TopicConfigs = ReadonlyMap<string, string>;

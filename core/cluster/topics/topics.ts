@@ -31,7 +31,6 @@ import {
   TOPIC_CONFIGS,
   type TopicCommand,
   type TopicConfigs,
-  TOPICS,
   tryDecodeTopicCommand,
 } from "./topic_commands.ts";
 import {
@@ -43,6 +42,7 @@ import {
   type Rejection,
 } from "./topic_rules.ts";
 import { parseTopicSettings, type TopicSettings } from "./topic_settings.ts";
+import { TOPICS } from "../section_tags.ts";
 
 /** A named list of logs. It is immutable: a change replaces the object. */
 export interface Topic {

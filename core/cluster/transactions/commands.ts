@@ -19,11 +19,7 @@ import { GROUP_COMMIT, STRING } from "../groups/consumer_group_codec.ts";
 import { LOG_ID } from "../logs/log_commands.ts";
 import type { Command } from "../replicated_state.ts";
 import type { ProducerEpoch } from "./types.ts";
-
-/** The tag of the transactions section. It is permanent. */
-export const TRANSACTIONS = 10;
-/** The tag of the section of idle transactional IDs. It is permanent. */
-export const IDLE_TRANSACTIONAL_IDS = 20;
+import { TRANSACTIONS } from "../section_tags.ts";
 
 /** The layout of a `ProducerEpoch`. */
 export const PRODUCER_EPOCH: Layout<ProducerEpoch> = struct({

@@ -42,7 +42,6 @@ import {
   encodeTransactionResult,
   type TransactionCommand,
   type TransactionResult,
-  TRANSACTIONS,
   tryDecodeTransactionCommand,
 } from "./commands.ts";
 import type { CompactIds } from "./compact_ids.ts";
@@ -63,6 +62,7 @@ import {
   TRANSACTION_OUTCOMES,
   type TransactionOutcome,
 } from "./types.ts";
+import { TRANSACTIONS } from "../section_tags.ts";
 
 /** Maximum number of IDs that one `evict` command handles. The value is permanent. */
 const EVICTIONS_MAX = 10_000;

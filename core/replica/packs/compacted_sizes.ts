@@ -4,7 +4,6 @@
  * completes the corrections that its predecessor did not make.
  */
 import { encodeLogCommand } from "../../cluster/logs/log_commands.ts";
-import { LOGS } from "../../cluster/logs/logs.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
@@ -14,6 +13,7 @@ import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import type { ReplicaReader } from "../reads/reader.ts";
 import type { TaskCommands } from "../proposals/task_commands.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
+import { LOGS } from "../../cluster/section_tags.ts";
 
 /** Maximum number of corrections in flight. */
 const CORRECTIONS_IN_FLIGHT_MAX = 256;

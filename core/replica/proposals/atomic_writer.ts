@@ -13,10 +13,8 @@
  */
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
-  ATOMIC_WRITES,
   type AtomicCommand,
   encodeAtomicCommand,
-  PUBLISHER_ID,
 } from "../../cluster/atomic_writes/commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { CommandResult } from "../../cluster/replicated_state.ts";
@@ -30,6 +28,8 @@ import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership } from "../types.ts";
 import { type KeyWatch, KeyWatches } from "./key_watches.ts";
 import { AtomicEntry, type EntryOwner } from "./local_entry.ts";
+import { ATOMIC_WRITES } from "../../cluster/section_tags.ts";
+import { PUBLISHER_ID } from "../../cluster/producers/producer_ids.ts";
 
 /** The dependencies of an `AtomicWriter`. */
 export interface AtomicWriterParts {

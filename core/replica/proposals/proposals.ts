@@ -4,25 +4,16 @@
  * batches while the disk is busy. Each batch or command becomes one entry, and
  * its proposals complete when that entry's outcome is known.
  */
-import { ACCESS } from "../../cluster/access/codec.ts";
 import { getCommandBytesMax } from "../../cluster/command_codec.ts";
 import { checkConditionReadable } from "../../cluster/logs/log_ends.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
-import {
-  ATOMIC_WRITES,
-  PUBLISHER_ID,
-} from "../../cluster/atomic_writes/commands.ts";
 import { FEATURES } from "../../cluster/features/feature_levels.ts";
-import { FEATURE_LEVEL } from "../../cluster/features/feature_state.ts";
-import { STORAGE } from "../../cluster/storage/storage_state.ts";
-import { STREAM_BASES } from "../../cluster/streams/stream_bases.ts";
 import { freesSpace } from "../../cluster/logs/logs.ts";
 import { tryDecodeTopicCommand } from "../../cluster/topics/topic_commands.ts";
 import { mayEndTransaction } from "../../cluster/transactions/commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
-import { TRANSACTIONS } from "../../cluster/transactions/commands.ts";
 import { ProglogError } from "../../errors.ts";
 import { Histogram } from "../../collections/histogram.ts";
 import {
@@ -58,6 +49,15 @@ import {
   CommandEntry,
   type LocalEntry,
 } from "./local_entry.ts";
+import {
+  ACCESS,
+  ATOMIC_WRITES,
+  FEATURE_LEVEL,
+  STORAGE,
+  STREAM_BASES,
+  TRANSACTIONS,
+} from "../../cluster/section_tags.ts";
+import { PUBLISHER_ID } from "../../cluster/producers/producer_ids.ts";
 
 /**
  * The number of bytes that must be proposed consecutively for one log before it

@@ -11,11 +11,7 @@ import {
   type LogCommand,
 } from "../../cluster/logs/log_commands.ts";
 import { hasExpired, mayExpire } from "../../cluster/logs/log_lifetime.ts";
-import {
-  LOGS,
-  type LogState,
-  type LogSummary,
-} from "../../cluster/logs/logs.ts";
+import type { LogState, LogSummary } from "../../cluster/logs/logs.ts";
 import { checkTrim } from "../../cluster/retention/plan_records.ts";
 import {
   computeStartOffset,
@@ -48,6 +44,7 @@ import { StreamBaseWriter } from "./stream_base_writer.ts";
 import type { TaskCommands } from "../proposals/task_commands.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ExpiredRecords, ReplicaOptions } from "../types.ts";
+import { LOGS } from "../../cluster/section_tags.ts";
 
 /** The default interval between retention checks. */
 const CHECK_INTERVAL_DEFAULT_MS = 5_000;

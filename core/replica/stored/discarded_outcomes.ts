@@ -2,7 +2,6 @@
  * Decides which discarded records must not be appended again, because that would
  * expose an aborted transaction, or only a part of one, or repeat one.
  */
-import { PUBLISHER_ID } from "../../cluster/atomic_writes/commands.ts";
 import type {
   CommittedEntry,
   ProducerMark,
@@ -10,6 +9,7 @@ import type {
 import type { Sections } from "../../cluster/sections.ts";
 import { isSameEpoch } from "../../cluster/transactions/transactions.ts";
 import type { Transaction } from "../../cluster/transactions/types.ts";
+import { PUBLISHER_ID } from "../../cluster/producers/producer_ids.ts";
 
 /** The reason why records are withheld. The values are stored, and are permanent. */
 export type WithholdingReason =

@@ -15,9 +15,7 @@ import type {
   CommandResult,
   SectionTag,
 } from "../../cluster/replicated_state.ts";
-import { LOGS, tryDecodeLogCommand } from "../../cluster/logs/logs.ts";
-import { TOPICS } from "../../cluster/topics/topic_commands.ts";
-import { TRANSACTIONS } from "../../cluster/transactions/commands.ts";
+import { tryDecodeLogCommand } from "../../cluster/logs/logs.ts";
 import { findLogWithChangedLimits } from "../../cluster/retention/retention.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ProglogError } from "../../errors.ts";
@@ -38,6 +36,7 @@ import {
   type PendingEntry,
 } from "./entries.ts";
 import { type EndOffsets, EndOffsetTracker } from "./end_offsets.ts";
+import { LOGS, TOPICS, TRANSACTIONS } from "../../cluster/section_tags.ts";
 
 /** The number of recent entry sizes that are cached for replication. */
 const SIZE_CACHE_CAPACITY = 16_384;

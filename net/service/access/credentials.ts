@@ -120,3 +120,11 @@ function findCertificateRejection(
     quoteName(subject)
   }, which reuses the name of a deleted user: an administrator must run \`proglog certs register FILE\``;
 }
+
+/** The form of a token's ID. */
+export const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;
+
+/** Returns the ID of a token, which `proglog tokens list` also shows. */
+export function toTokenId(hash: string): string {
+  return hash.slice(0, 12);
+}

@@ -23,12 +23,15 @@ import { describeEntry } from "../../../core/cluster/access/validation.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { ACCESS_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
-import { type Credential, findRejection } from "../access/credentials.ts";
+import {
+  type Credential,
+  findRejection,
+  toTokenId,
+} from "../access/credentials.ts";
 import { ANY_LOG } from "../access/guard.ts";
 import type { AccessRules } from "../access/rules/access_rules.ts";
 import { appliesToResource } from "../access/rules/action_rules.ts";
 import { holds } from "../access/rules/holds.ts";
-import { toTokenId } from "./entries.ts";
 import { type AccessPlan, isRemoved } from "./plan.ts";
 import { ALL_PERMISSIONS, EVERYONE } from "./recovery.ts";
 import type { ResolveContext } from "./resolve.ts";

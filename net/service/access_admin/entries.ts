@@ -14,14 +14,7 @@ import type {
   AccessOutcome,
   SettingInfo,
 } from "../../access_types.ts";
-
-/** The form of a token's ID. */
-export const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;
-
-/** Returns the ID of a token, which `proglog tokens list` also shows. */
-export function toTokenId(hash: string): string {
-  return hash.slice(0, 12);
-}
+import { TOKEN_ID_PATTERN, toTokenId } from "../access/credentials.ts";
 
 /** Returns an entry without its hash, salt and keys. */
 export function toInfo(entry: Exclude<AccessEntry, Setting>): AccessInfo {

@@ -14,7 +14,8 @@ import type {
   AccessPage,
   AccessPageRequest,
 } from "../../access_types.ts";
-import { toInfo, toTokenId } from "./entries.ts";
+import { toInfo } from "./entries.ts";
+import { toTokenId } from "../access/credentials.ts";
 
 const PAGE_ENTRIES_MAX = 1_000;
 

@@ -37,9 +37,9 @@ import {
   selects,
 } from "./survey.ts";
 import { type ChangeContext, isAdministrator } from "./authority.ts";
-import { toTokenId } from "./entries.ts";
 import { isRemoved } from "./plan.ts";
 import { EVERYONE } from "./recovery.ts";
+import { toTokenId } from "../access/credentials.ts";
 
 const CHANGE_NOTES_MAX = 1_000;
 const STATE_NOTES_MAX = 20;

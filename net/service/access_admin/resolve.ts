@@ -23,8 +23,11 @@ import {
   type TokenInput,
 } from "../../access_types.ts";
 import { hashToken } from "../../token_hash.ts";
-import { TOKEN_LIFETIME_DEFAULT_MS } from "../access/credentials.ts";
-import { TOKEN_ID_PATTERN, toTokenId } from "./entries.ts";
+import {
+  TOKEN_ID_PATTERN,
+  TOKEN_LIFETIME_DEFAULT_MS,
+  toTokenId,
+} from "../access/credentials.ts";
 
 /** The latest expiry. A revocation has it if the expiry of its token is unknown. */
 const NEVER_MS = Date.UTC(10_000, 0) - 1;

@@ -5,7 +5,6 @@
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   encodeRestoreCommand,
-  RESTORE,
   type RestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
 import {
@@ -38,6 +37,7 @@ import {
   type RequestScope,
 } from "../requests/level_raise.ts";
 import { findDeclinedRaise } from "../../../core/cluster/features/level_raise.ts";
+import { RESTORE } from "../../../core/cluster/section_tags.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {

@@ -4,12 +4,12 @@ import { nameBlockingMembers } from "../../../core/cluster/replica_status.ts";
 import type { Histogram } from "../../../core/collections/histogram.ts";
 import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
-import { toTokenId } from "../access_admin/entries.ts";
 import { toApiLimit } from "../logs/log_info.ts";
 import { type GroupStatus, type Node } from "../node.ts";
 import type { GroupReplica } from "../replica.ts";
 import { reportOldestTransaction } from "../kafka/transactions/open_report.ts";
 import type { LogStatus, NodeStatus } from "./agent_process.ts";
+import { toTokenId } from "../access/credentials.ts";
 
 /** Maximum number of paused logs that a status names. */
 const PAUSED_LOGS_MAX = 10;

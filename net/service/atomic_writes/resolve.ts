@@ -40,7 +40,6 @@ import { admitAppend } from "../records/admit_append.ts";
 import { toProposal, type ValidatedRecords } from "../records/produce.ts";
 import { distribute } from "../topic_records/distribute.ts";
 import { findTombstoneCopies } from "../topic_records/tombstones.ts";
-import { findLiveTopic, noSuchTopicError } from "../topics/topic_changes.ts";
 import type { Call, Caller } from "../types.ts";
 import {
   checkLimit,
@@ -49,6 +48,7 @@ import {
   mapParts,
 } from "./errors.ts";
 import type { KeyEvaluation } from "./key_conditions.ts";
+import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 /** The parts of an atomic write. */
 export type WriteParts = Pick<AtomicWrite, "appends" | "commits" | "jobs">;

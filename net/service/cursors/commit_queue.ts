@@ -12,12 +12,12 @@ import {
 import {
   COMMIT_RESULTS,
   type CommitResult,
-  CURSORS,
 } from "../../../core/cluster/cursors/cursors.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import type { GroupReplica } from "../replica.ts";
+import { CURSORS } from "../../../core/cluster/section_tags.ts";
 
 /** Maximum time that a commit waits for its batch. */
 const COMMIT_INTERVAL_MS = 100;

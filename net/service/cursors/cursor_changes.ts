@@ -4,10 +4,7 @@ import {
   type CursorRef,
   encodeCursorCommand,
 } from "../../../core/cluster/cursors/cursor_commands.ts";
-import {
-  CURSORS,
-  type CursorState,
-} from "../../../core/cluster/cursors/cursors.ts";
+import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Plan } from "../../../core/cluster/retention/plan.ts";
 import {
@@ -15,10 +12,7 @@ import {
   planCursorMove,
 } from "../../../core/cluster/retention/plan_records.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import {
-  QUEUES,
-  type QueueState,
-} from "../../../core/cluster/queues/queues.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -59,6 +53,7 @@ import {
   searchTailPosition,
 } from "./open_cursor.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
+import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
 
 /** The position, lease and lag of a cursor. */
 export type CursorInfo = Plain<Cursor>;

@@ -16,13 +16,11 @@ import {
   type CursorRef,
   encodeCursorCommand,
 } from "../../../core/cluster/cursors/cursor_commands.ts";
-import {
-  CURSORS,
-  type CursorState,
-} from "../../../core/cluster/cursors/cursors.ts";
+import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { CommitQueue } from "./commit_queue.ts";
+import { CURSORS } from "../../../core/cluster/section_tags.ts";
 
 /** A client that requests the lease on a cursor. */
 export interface Reader {

@@ -11,7 +11,6 @@ import { computeLag, type LagStats } from "../cursors/cursor_lag.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import type { Assignment } from "../../../core/kafka/consumer_protocol.ts";
 import {
@@ -32,6 +31,7 @@ import {
   findCommittedOffset,
   findUncommittedInput,
 } from "./uncommitted_lag.ts";
+import { findLiveTopic } from "../logs/live_topics.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /** The number of partitions after which a page ends, which bounds the work of a request. */

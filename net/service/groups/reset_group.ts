@@ -40,7 +40,7 @@ import {
 import { leaderContext } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { checkTopicName, requireTopic } from "../topics/topic_changes.ts";
+import { checkTopicName } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import {
   commitOffsets,
@@ -60,6 +60,7 @@ import {
 } from "../kafka/consumer_groups/group_store.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { requireTopic } from "../logs/live_topics.ts";
 
 type Request = Plain<api.ResetGroupRequest>;
 

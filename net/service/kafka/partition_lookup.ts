@@ -9,9 +9,9 @@ import { logNameBarrier } from "../barriers.ts";
 import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
-import { findLiveTopic } from "../topics/topic_changes.ts";
 import { getTopicEpoch } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
+import { findLiveTopic } from "../logs/live_topics.ts";
 
 /** A partition as a request names it. */
 export interface PartitionName {

@@ -4,20 +4,23 @@ import {
   type CursorRef,
   decodeCursorCommand,
 } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
-import { LOGS, tryDecodeLogCommand } from "../../../core/cluster/logs/logs.ts";
+import { tryDecodeLogCommand } from "../../../core/cluster/logs/logs.ts";
 import { decodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { CommandTable } from "../../../core/cluster/tables.ts";
 import {
   type TopicCommand,
-  TOPICS,
   tryDecodeTopicCommand,
 } from "../../../core/cluster/topics/topic_commands.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
+import {
+  CURSORS,
+  LOGS,
+  QUEUES,
+  TOPICS,
+} from "../../../core/cluster/section_tags.ts";
 
 /** A request for new entries of one table. */
 export interface Claim {

@@ -3,7 +3,6 @@
  * caller has the permission "create".
  */
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   isProglogError,
   ProglogError,
@@ -14,6 +13,7 @@ import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import { isLogExpired } from "./live_logs.ts";
 import { type Guard, isDenial } from "../access/guard.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /** Creates missing logs. Concurrent appends to one log share one creation. */
 export class AutoCreator {

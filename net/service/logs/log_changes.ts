@@ -15,7 +15,7 @@ import {
   shouldRecordUse,
 } from "../../../core/cluster/logs/log_lifetime.ts";
 import { encodeProducers } from "../../../core/cluster/streams/producers.ts";
-import { LOGS, type LogState } from "../../../core/cluster/logs/logs.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { throwIfRejected } from "../../../core/cluster/retention/plan.ts";
 import { planDeletion } from "../../../core/cluster/retention/plan_records.ts";
 import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
@@ -31,7 +31,6 @@ import { parseLogName } from "../access/guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import { findTopicEffect, type TopicEffect } from "./extend_retention.ts";
-import { removeTopic, requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import {
   describeLog,
@@ -50,6 +49,8 @@ import {
   withFeature,
 } from "../requests/level_raise.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
+import { removeTopic, requireTopic } from "./live_topics.ts";
 
 /** Maximum number of partitions that one request alters concurrently. */
 const EXTENSIONS_IN_FLIGHT_MAX = 256;

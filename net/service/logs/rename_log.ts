@@ -15,7 +15,7 @@ import {
   encodeLogCommand,
   type LogCommand,
 } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS, type LogState } from "../../../core/cluster/logs/logs.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -28,6 +28,7 @@ import { executeCommand, readNextRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { authorizeRename } from "../access/rules/indirect_access.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 const FORMER_NAME_LABEL = LOG_SETTINGS.formerName.label;
 

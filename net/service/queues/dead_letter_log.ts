@@ -17,7 +17,6 @@ import {
   encodeQueueCommand,
   type QueueCommand,
 } from "../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
@@ -43,6 +42,7 @@ import {
   type ScanRange,
   scanRecords,
 } from "./record_scan.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 /** A dead letter and its position. */
 export interface StoredDeadLetter extends LetterHead {

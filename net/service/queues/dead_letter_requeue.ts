@@ -6,7 +6,6 @@
  * duplicated but is never lost.
  */
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
 import {
   DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
@@ -40,6 +39,7 @@ import {
   type StoredDeadLetter,
 } from "./dead_letter_log.ts";
 import { checkCursorNotDenied } from "../cursors/cursor_access.ts";
+import { CURSORS } from "../../../core/cluster/section_tags.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_THRESHOLD_BYTES = 1024 * 1024;

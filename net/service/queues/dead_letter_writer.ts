@@ -10,9 +10,8 @@ import {
   findDeadLetterLog,
 } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import { type DeadJob, QUEUES } from "../../../core/cluster/queues/queues.ts";
+import type { DeadJob } from "../../../core/cluster/queues/queues.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -27,6 +26,7 @@ import {
 import { getLogId } from "../logs/live_logs.ts";
 import { admitAppend } from "../records/admit_append.ts";
 import { readRecord } from "./record_scan.ts";
+import { LOGS, QUEUES } from "../../../core/cluster/section_tags.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */
 const PRODUCER_ID_PREFIX = 0xdead_0000_0000_0000n;

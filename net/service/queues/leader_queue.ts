@@ -24,10 +24,7 @@ import {
   encodeQueueCommand,
   type Outcome,
 } from "../../../core/cluster/queues/queue_commands.ts";
-import {
-  QUEUES,
-  type QueueState,
-} from "../../../core/cluster/queues/queues.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
@@ -42,6 +39,7 @@ import { WorkerLeases } from "./worker_leases.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 import { DeferredJobs } from "./deferred_jobs.ts";
 import type { JobMemory } from "./job_memory.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 const BACKOFF_MAX_MS = 3_600_000;
 

@@ -11,10 +11,7 @@ import {
   encodeQueueCommand,
   type QueueSettings,
 } from "../../../core/cluster/queues/queue_commands.ts";
-import {
-  QUEUES,
-  type QueueState,
-} from "../../../core/cluster/queues/queues.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Call } from "../types.ts";
@@ -34,6 +31,7 @@ import { checkNotGroupCursor } from "../kafka/consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 import { executeChange } from "../requests/level_raise.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 /** The name and the settings of a queue, as specified in a request. */
 export type QueueOptions = Plain<QueueOptionsMessage>;

@@ -14,8 +14,8 @@ import { authorizeCursor } from "../cursors/cursor_access.ts";
 import { cursorRef, openLog } from "../cursors/open_cursor.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeChange } from "../requests/level_raise.ts";
-import { requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
+import { requireTopic } from "../logs/live_topics.ts";
 
 type Request = Plain<PauseQueueRequest> & Pick<PauseCommand, "kind">;
 

@@ -18,11 +18,7 @@ import { waitForRead } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderlessError } from "../records/fetch_stream.ts";
-import {
-  checkTopicName,
-  findLiveTopic,
-  noSuchTopicError,
-} from "../topics/topic_changes.ts";
+import { checkTopicName } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import { replacedTopicError } from "./errors.ts";
 import { Merge } from "./merge.ts";
@@ -32,6 +28,7 @@ import {
   type TopicPosition,
 } from "./position.ts";
 import { checkPartitions, findStart } from "./start.ts";
+import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 const RECORDS_DEFAULT = 1_000;
 const RECORDS_MAX = 10_000;

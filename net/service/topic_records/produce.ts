@@ -26,15 +26,12 @@ import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { checkCompactedRecords } from "../records/compacted_records.ts";
 import { append, toProposal } from "../records/produce.ts";
-import {
-  checkTopicName,
-  findLiveTopic,
-  noSuchTopicError,
-} from "../topics/topic_changes.ts";
+import { checkTopicName } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import { distribute } from "./distribute.ts";
 import { noSuchPartitionError, replacedTopicError } from "./errors.ts";
 import { findTombstoneCopies } from "./tombstones.ts";
+import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 /** Maximum number of partitions with an append in flight, for one request. */
 const CONCURRENT_APPENDS = 256;

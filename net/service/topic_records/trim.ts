@@ -14,9 +14,9 @@ import { partitionsWithCursors } from "../logs/log_plans.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import { planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { findLiveTopic, noSuchTopicError } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import { replacedTopicError } from "./errors.ts";
+import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 /** The number of searches by time that may wait for storage at once. */
 const CONCURRENT_SEARCHES = 16;

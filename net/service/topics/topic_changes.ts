@@ -5,7 +5,6 @@
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import {
   encodeTopicCommand,
@@ -28,12 +27,11 @@ import {
 } from "../../../core/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
-import { findLogState, isLogExpired } from "../logs/live_logs.ts";
+import { findLogState } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
 import { planTopicAlteration } from "../logs/log_plans.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import {
   applyConfigChanges,
@@ -50,6 +48,14 @@ import {
   previewFeature,
   withFeature,
 } from "../requests/level_raise.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
+import {
+  findLiveTopic,
+  hasTopicExpired,
+  noSuchTopicError,
+  removeTopic,
+  requireTopic,
+} from "../logs/live_topics.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -296,27 +302,6 @@ async function tryRaiseLevel({ replica }: RaftGroup): Promise<void> {
   }
 }
 
-/** Deletes the logs of a topic, and ends the leases and queues of their consumers. */
-export async function removeTopic(
-  { replica, consumers }: RaftGroup,
-  { logIds }: Topic,
-): Promise<void> {
-  const ids = new Set(logIds);
-  const cursors = [...replica.cursors.values()]
-    .filter(({ logId }) => ids.has(logId));
-  const command = replica.features.level >= FEATURES.topics.level
-    ? encodeTopicCommand({ kind: "delete", logIds })
-    : {
-      section: LOGS,
-      bytes: encodeLogCommand({ kind: "delete", id: logIds[0]! }),
-    };
-  await executeCommand(replica, command);
-  for (const id of new Set(cursors.map(({ logId }) => logId))) {
-    consumers.queues.logChanged(id);
-  }
-  for (const cursor of cursors) consumers.leases.cursorChanged(cursor);
-}
-
 /** Returns the description of a topic that exists. */
 export function describeTopic(
   { replica }: RaftGroup,
@@ -331,26 +316,6 @@ export function describeTopic(
       readConfigs(configs, replica.logs.settings(id)!),
     ),
   };
-}
-
-/** Returns a topic. Throws `not_found` if it is missing or has expired. */
-export function requireTopic(group: RaftGroup, name: string): Topic {
-  const topic = findLiveTopic(group, name);
-  if (topic === undefined) throw noSuchTopicError(name);
-  return topic;
-}
-
-/** Returns a topic, or undefined if it is missing or has expired. */
-export function findLiveTopic(
-  group: RaftGroup,
-  name: string,
-): Topic | undefined {
-  const topic = group.replica.topics.find(name);
-  return topic && hasTopicExpired(group, topic) ? undefined : topic;
-}
-
-function hasTopicExpired({ replica }: RaftGroup, topic: Topic): boolean {
-  return isLogExpired(replica, topic.logIds[0]!);
 }
 
 /** Throws the error with which a command would be rejected now. */
@@ -391,9 +356,4 @@ function invalidNameError(name: string): ProglogError {
     }: expected up to ${TOPIC_NAME_CHARS_MAX} letters, digits and ._-, but not only dots`,
     { details: { kind: "topic_name" } },
   );
-}
-
-/** Returns the error for a topic that does not exist. */
-export function noSuchTopicError(name: string): ProglogError {
-  return new ProglogError("not_found", `There is no topic "${name}"`);
 }

@@ -8,12 +8,8 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { isPermitted, redactTopic, VIEW_ACTIONS } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
-import {
-  describeTopic,
-  findLiveTopic,
-  requireTopic,
-  type TopicInfo,
-} from "./topic_changes.ts";
+import { describeTopic, type TopicInfo } from "./topic_changes.ts";
+import { findLiveTopic, requireTopic } from "../logs/live_topics.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /** Maximum number of configuration keys on a page, so that it fits into one message. */

@@ -20,11 +20,10 @@ import type { Call } from "../types.ts";
 import {
   checkTopicName,
   describeTopic,
-  findLiveTopic,
-  noSuchTopicError,
   type TopicInfo,
 } from "./topic_changes.ts";
 import { getTopicEpoch } from "./topic_epochs.ts";
+import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 /** The name of a topic, or the ID of its first log. */
 export type TopicRef = string | number;

@@ -4,7 +4,6 @@
  */
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
@@ -14,6 +13,7 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { until } from "../../e2e/support/process.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /** The agent's default. */
 const SEGMENT_BYTES_MAX = 256 * 1024 ** 2;

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
-import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
@@ -13,6 +12,7 @@ import {
 } from "../replica/support/replica_world.ts";
 import { ADDRESS, ArchiveWorld, CLUSTER } from "./archive_world.ts";
 import { locate } from "../replica/packs/pack_world.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 async function createLostCluster(recordCount: number) {
   const cluster = await ArchiveWorld.create(["a"]);

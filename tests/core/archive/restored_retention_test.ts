@@ -1,7 +1,6 @@
 /** Tests the pause of retention after a restore from an archive. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   createPauseCommand,
   listPausedLogs,
@@ -11,6 +10,7 @@ import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { finishSteps } from "../../../core/timing/steps.ts";
 import { ArchiveWorld } from "./archive_world.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /** Restores 60 records 20 s after their loss, and starts a node with the given limits. */
 async function restoreLate(cluster: ArchiveWorld, retention: object) {

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import {
-  ATOMIC_WRITES,
   decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
@@ -11,6 +10,7 @@ import {
 } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
+import { ATOMIC_WRITES } from "../../../core/cluster/section_tags.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -48,11 +48,11 @@ import {
 import {
   encodeTopicCommand,
   type TopicCommand,
-  TOPICS,
   tryDecodeTopicCommand,
 } from "../../../core/cluster/topics/topic_commands.ts";
 import { type LogId, logIndex } from "../../../core/ids.ts";
 import { finishSteps } from "../../../core/timing/steps.ts";
+import { TOPICS } from "../../../core/cluster/section_tags.ts";
 
 const id = 300 as LogId;
 const logIds = [id, 301 as LogId, 500 as LogId];

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import {
-  ATOMIC_WRITES,
   decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
@@ -9,6 +8,7 @@ import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../core/ids.ts";
 import { IDEMPOTENCY_TTL_DEFAULT_MS as ttlMs } from "../../../core/limits.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
+import { ATOMIC_WRITES } from "../../../core/cluster/section_tags.ts";
 
 const HOUR_MS = 3_600_000;
 

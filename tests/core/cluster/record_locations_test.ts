@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS, Logs } from "../../../core/cluster/logs/logs.ts";
+import { Logs } from "../../../core/cluster/logs/logs.ts";
 import {
   loadSection,
   toSectionBytes,
@@ -12,6 +12,7 @@ import {
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { commandEntry, recordsEntry } from "../../support/committed_entry.ts";
 import { fc } from "../../support/property.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 const ID = DEFAULT_LOG_ID;
 

@@ -2,18 +2,20 @@
 import assert from "node:assert/strict";
 import { decodeBackupState } from "../../../core/cluster/backup/backup_state.ts";
 import { encodeGroupCommand } from "../../../core/cluster/groups/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../core/cluster/groups/consumer_groups.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
 import { getLevelVersion } from "../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { type CommandTable, fitsTable } from "../../../core/cluster/tables.ts";
 import { encodeTopicCommand } from "../../../core/cluster/topics/topic_commands.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
+import {
+  CONSUMER_GROUPS,
+  CURSORS,
+  QUEUES,
+} from "../../../core/cluster/section_tags.ts";
 
 const POSITION = { logId: DEFAULT_LOG_ID, offset: 0 };
 

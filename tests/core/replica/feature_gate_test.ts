@@ -5,11 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
-import {
-  encodeRestoreCommand,
-  RESTORE,
-} from "../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
@@ -28,6 +24,7 @@ import {
   readValues,
   type WorldNode,
 } from "./support/replica_world.ts";
+import { LOGS, RESTORE } from "../../../core/cluster/section_tags.ts";
 
 const TOO_OLD =
   /it has feature level 3, and this version supports levels up to 2; run version 9\.0\.0 or later/;

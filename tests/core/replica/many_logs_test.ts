@@ -2,8 +2,6 @@
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { BATCH_BYTES_TARGET } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
@@ -17,6 +15,7 @@ import {
   readValues,
   ReplicaWorld,
 } from "./support/replica_world.ts";
+import { CURSORS, LOGS } from "../../../core/cluster/section_tags.ts";
 
 function produce(replica: Replica, id: LogId, values: readonly string[]) {
   const records = encodeValues(values);

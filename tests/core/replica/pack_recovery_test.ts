@@ -1,9 +1,6 @@
 /** Tests how replicas recover their packs, and how they treat wrong clocks and restores. */
 import assert from "node:assert/strict";
-import {
-  encodeRestoreCommand,
-  RESTORE,
-} from "../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../core/cluster/restore_state.ts";
 import { encodeStorageCommand } from "../../../core/cluster/storage/storage_state.ts";
 import { whenWarm } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
@@ -16,6 +13,7 @@ import {
   ReplicaWorld,
   type WorldNode,
 } from "./support/replica_world.ts";
+import { RESTORE } from "../../../core/cluster/section_tags.ts";
 
 const VALUES = Array.from(
   { length: 60 },

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import type { Accepted } from "../../../core/cluster/proposal.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { makeLogService } from "../../support/log_service.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 Deno.test("the same producer sequence number in two logs is not a duplicate", async () => {
   const service = await makeLogService();

@@ -5,12 +5,9 @@
 import assert from "node:assert/strict";
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../core/cluster/cursors/cursors.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import {
   encodeRestoreCommand,
-  RESTORE,
   type RestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
@@ -23,6 +20,7 @@ import {
   readValues,
   ReplicaWorld,
 } from "./support/replica_world.ts";
+import { CURSORS, LOGS, RESTORE } from "../../../core/cluster/section_tags.ts";
 
 const PRODUCER = 77n;
 const CURSOR = { logId: DEFAULT_LOG_ID, name: "reader" };

@@ -1,7 +1,6 @@
 /** Tests requests whose reads are cold, and state changes during their waits. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { deferred } from "../../../core/timing/deferred.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeLetter } from "../../../core/log/record/dead_letter.ts";
@@ -26,6 +25,7 @@ import {
 } from "../../support/test_service.ts";
 import { settle } from "../../support/virtual_time.ts";
 import { AclGuard } from "../../../net/service/access/guard.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 const LOG = "events";
 const DEAD_LETTER_LOG = `${LOG}.dead`;

@@ -8,7 +8,6 @@
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
-import { QUEUES } from "../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
@@ -28,6 +27,7 @@ import { makeLogService } from "../../support/log_service.ts";
 import type { VirtualTime } from "../../support/virtual_time.ts";
 import { SeededRandom } from "../world/random.ts";
 import { SimWorker } from "./sim_worker.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const JOBS = 300;

@@ -4,7 +4,6 @@
  * retention of 30 days. It runs last, because other checks assume small clock errors.
  */
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -12,6 +11,7 @@ import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 const LOG_NAME = "monthly";
 const ROUND_COUNT = 3;

@@ -8,7 +8,6 @@
  */
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import {
@@ -22,6 +21,7 @@ import { SeededRandom } from "../world/random.ts";
 import { type Audit, type AuditedLog, LogAuditor } from "./audits.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import type { CheckedNode } from "./replica_checks.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 const NAME = "keyed";
 const KEYS = [..."abcdefghijkl"];

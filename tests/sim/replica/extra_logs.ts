@@ -9,7 +9,6 @@ import {
   type LogChange,
   type LogCommand,
 } from "../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../core/cluster/logs/logs.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
@@ -22,6 +21,7 @@ import { createHistoryAudit, LogAuditor } from "./audits.ts";
 import { checkRecords } from "./replica_checks.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import type { ReplicaNode } from "./replica_node.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /**
  * How the simulated operator treats a log.

@@ -9,10 +9,10 @@ import { leaderBarrier } from "../../barriers.ts";
 import { leaderContext } from "../../leader_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { checkStateComplete } from "../../replica.ts";
-import { findLiveTopic } from "../../topics/topic_changes.ts";
 import type { Call, Caller } from "../../types.ts";
 import type { Action } from "../../../../core/actions.ts";
 import { isDenial } from "../../access/guard.ts";
+import { findLiveTopic } from "../../logs/live_topics.ts";
 
 /** A partition of a topic. */
 export interface PartitionRef {

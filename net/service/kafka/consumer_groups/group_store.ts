@@ -8,7 +8,6 @@ import {
 import type {
   GroupIdentity,
 } from "../../../../core/cluster/groups/consumer_group_types.ts";
-import { CONSUMER_GROUPS } from "../../../../core/cluster/groups/consumer_groups.ts";
 import {
   type Feature,
   FEATURES,
@@ -37,6 +36,7 @@ import type { Coordinator, GenerationStore } from "./coordinator.ts";
 import { toCursorName } from "./cursor_names.ts";
 import { isTableGrowthError } from "../../../../core/cluster/tables.ts";
 import { findGroupClaims } from "../../limits/table_claims.ts";
+import { CONSUMER_GROUPS } from "../../../../core/cluster/section_tags.ts";
 
 /** The size of the payload of a command, which leaves room for its header. */
 export const PAYLOAD_BYTES_MAX = COMMAND_BYTES_MAX - 16;

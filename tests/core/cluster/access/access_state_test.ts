@@ -6,7 +6,7 @@ import {
   encodeAccessCommand,
 } from "../../../../core/cluster/access/access_state.ts";
 import { GRANTS_ONLY } from "../../../../core/cluster/access/types.ts";
-import { ACCESS, ENTRY_KINDS } from "../../../../core/cluster/access/codec.ts";
+import { ENTRY_KINDS } from "../../../../core/cluster/access/codec.ts";
 import type {
   AccessChange,
   AccessEntry,
@@ -33,6 +33,7 @@ import {
   token,
   user,
 } from "./entries.ts";
+import { ACCESS } from "../../../../core/cluster/section_tags.ts";
 
 const ROLE = { kind: "role", name: "r" } as const;
 const MEMBERSHIP = { kind: "membership", subject: "a", role: "r" } as const;

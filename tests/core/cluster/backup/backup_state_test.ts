@@ -11,21 +11,15 @@ import {
   reduceToBackup,
 } from "../../../../core/cluster/backup/backup_state.ts";
 import { encodeGroupCommand } from "../../../../core/cluster/groups/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../../core/cluster/groups/consumer_groups.ts";
 import {
   getLevelVersion,
   SUPPORTED_LEVEL,
 } from "../../../../core/cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../../../../core/cluster/features/feature_state.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../../core/cluster/replicated_state.ts";
-import {
-  encodeRestoreCommand,
-  RESTORE,
-} from "../../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../../core/cluster/restore_state.ts";
 import {
   joinSections,
   splitSections,
@@ -34,6 +28,12 @@ import { Sections } from "../../../../core/cluster/sections.ts";
 import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
+import {
+  CONSUMER_GROUPS,
+  LOGS,
+  QUEUES,
+  RESTORE,
+} from "../../../../core/cluster/section_tags.ts";
 
 /** The state of a cluster at the highest level. */
 class ClusterState {

@@ -13,7 +13,7 @@ import {
   encodeCursorCommand,
 } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { findDeletedLog, LOGS } from "../../../../core/cluster/logs/logs.ts";
+import { findDeletedLog } from "../../../../core/cluster/logs/logs.ts";
 import {
   loadSection,
   toSectionBytes,
@@ -22,6 +22,7 @@ import type { LogId } from "../../../../core/ids.ts";
 import { CURSORS_PER_CREATOR_MAX } from "../../../../core/limits.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { fc } from "../../../support/property.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 const ALL_LOGS_EXIST = { nextOffset: () => 0 };
 

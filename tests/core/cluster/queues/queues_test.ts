@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { ByteReader, ByteWriter } from "../../../../core/bytes/byte_codec.ts";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../../core/cluster/cursors/cursors.ts";
 import { OffsetRuns } from "../../../../core/cluster/queues/offset_runs.ts";
 import {
   decodeQueueCommand,
@@ -11,10 +10,7 @@ import {
   type QueueCommand,
   type QueueSettings,
 } from "../../../../core/cluster/queues/queue_commands.ts";
-import {
-  QUEUES,
-  type QueueState,
-} from "../../../../core/cluster/queues/queues.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import type { CommandResult } from "../../../../core/cluster/replicated_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { QUEUE_REASONS_MAX } from "../../../../core/limits.ts";
@@ -22,6 +18,7 @@ import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
 import { fc } from "../../../support/property.ts";
+import { CURSORS, QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const JOBS = { logId: DEFAULT_LOG_ID, name: "jobs" };
 

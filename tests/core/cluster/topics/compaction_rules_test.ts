@@ -2,12 +2,11 @@
 import assert from "node:assert/strict";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
+import { LOGS, QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 function setLabel(label, value) {
   const change = { labels: new Map([[label, value]]) };

@@ -1,14 +1,12 @@
 /** Tests the topics section together with the sections that its commands change. */
 import assert from "node:assert/strict";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../../core/cluster/cursors/cursors.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../../../../core/cluster/features/feature_state.ts";
 import {
   encodeLogCommand,
   type LogCommand,
 } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import type { Command } from "../../../../core/cluster/replicated_state.ts";
 import { findLogWithChangedLimits } from "../../../../core/cluster/retention/retention.ts";
 import { toSectionBytes } from "../../../../core/cluster/section_codec.ts";
@@ -16,12 +14,16 @@ import { Sections } from "../../../../core/cluster/sections.ts";
 import {
   encodeTopicCommand,
   type TopicCommand,
-  TOPICS,
 } from "../../../../core/cluster/topics/topic_commands.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
 import { isReadable } from "../../../support/readable_state.ts";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
+import {
+  CURSORS,
+  LOGS,
+  TOPICS,
+} from "../../../../core/cluster/section_tags.ts";
 
 const NO_CONFIGS = new Map<string, string>();
 const COMPACT = { labels: new Map([["proglog.compact", "on"]]) };

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { getLevelVersion } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import {
   decodeTransactionResult,
   encodeTransactionCommand,
 } from "../../../../core/cluster/transactions/commands.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 /** A replicated state with the logs 1 to 3. Entry N has the time N seconds. */
 export class StateMachine {

@@ -2,18 +2,20 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { encodeGroupCommand } from "../../../../core/cluster/groups/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../../core/cluster/groups/consumer_groups.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { toSectionBytes } from "../../../../core/cluster/section_codec.ts";
 import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import {
   encodeTransactionCommand,
-  TRANSACTIONS,
   tryDecodeTransactionCommand,
 } from "../../../../core/cluster/transactions/commands.ts";
 import { fc } from "../../../support/property.ts";
 import { StateMachine } from "./state_machine.ts";
+import {
+  CONSUMER_GROUPS,
+  QUEUES,
+  TRANSACTIONS,
+} from "../../../../core/cluster/section_tags.ts";
 
 const GROUP = { id: "g", cursorName: "k", owner: "" };
 

@@ -1,11 +1,11 @@
 /** Tests retention by size in logs whose records are in the archive. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { ENTRY_HEADER_BYTES } from "../../../../core/log/entry.ts";
 import { ArchiveWorld } from "../../archive/archive_world.ts";
 import { createLog, encodeValues } from "../support/replica_world.ts";
 import { packAll, transferTo } from "./pack_world.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 const CHECK_INTERVAL_MS = 5_000;
 const RECORDS = encodeValues(["x".repeat(200)]);

@@ -1,9 +1,6 @@
 /** Tests packing, compaction, retention and restores of logs with transactions. */
 import assert from "node:assert/strict";
-import {
-  ATOMIC_WRITES,
-  encodeAtomicCommand,
-} from "../../../../core/cluster/atomic_writes/commands.ts";
+import { encodeAtomicCommand } from "../../../../core/cluster/atomic_writes/commands.ts";
 import {
   decodeTransactionResult,
   encodeTransactionCommand,
@@ -29,6 +26,7 @@ import {
   requestErasure,
   transferTo,
 } from "./pack_world.ts";
+import { ATOMIC_WRITES } from "../../../../core/cluster/section_tags.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -1,13 +1,7 @@
 import assert from "node:assert/strict";
-import {
-  decodeAtomicResult,
-  PUBLISHER_ID,
-} from "../../../../core/cluster/atomic_writes/commands.ts";
+import { decodeAtomicResult } from "../../../../core/cluster/atomic_writes/commands.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
-import {
-  encodeRestoreCommand,
-  RESTORE,
-} from "../../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../../core/cluster/restore_state.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { readWholeFile } from "../../../../core/disk/directories.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -21,6 +15,8 @@ import {
   readValues,
   ReplicaWorld,
 } from "../support/replica_world.ts";
+import { RESTORE } from "../../../../core/cluster/section_tags.ts";
+import { PUBLISHER_ID } from "../../../../core/cluster/producers/producer_ids.ts";
 
 const OTHER_LOG_ID = 2 as LogId;
 const LOG_IDS = [DEFAULT_LOG_ID, OTHER_LOG_ID];

@@ -5,10 +5,8 @@
 import assert from "node:assert/strict";
 import { decodeAtomicResult } from "../../../../core/cluster/atomic_writes/commands.ts";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../../core/cluster/cursors/cursors.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { offset } from "../../../../core/ids.ts";
 import {
@@ -22,6 +20,7 @@ import {
 import { TransactionalProducer } from "../../../net/gateway/kafka/support/transactional_producer.ts";
 import { flipEntry } from "../support/damage.ts";
 import { encodeValues, ReplicaWorld } from "../support/replica_world.ts";
+import { CURSORS, QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const NODE = "only";
 const LOGS = ["a", "b"];

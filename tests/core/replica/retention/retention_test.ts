@@ -1,12 +1,10 @@
 /** Tests retention by size and age, on a virtual clock. */
 import assert from "node:assert/strict";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../../core/cluster/cursors/cursors.ts";
 import {
   encodeLogCommand,
   type LogChange,
 } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES } from "../../../../core/log/entry.ts";
@@ -22,6 +20,7 @@ import {
   ReplicaWorld,
   type WorldOptions,
 } from "../support/replica_world.ts";
+import { CURSORS, LOGS } from "../../../../core/cluster/section_tags.ts";
 
 const CHECK_INTERVAL_MS = 5_000;
 const DAY = 86_400_000;

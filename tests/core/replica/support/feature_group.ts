@@ -2,17 +2,14 @@
 import assert from "node:assert/strict";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
-import {
-  encodeRestoreCommand,
-  RESTORE,
-} from "../../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../../core/cluster/restore_state.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../../core/ids.ts";
 import {
   bootstrapMember,
   ReplicaWorld,
   type WorldNode,
 } from "./replica_world.ts";
+import { QUEUES, RESTORE } from "../../../../core/cluster/section_tags.ts";
 
 /** The voters of a group. */
 export const IDS = ["a", "b", "c"];

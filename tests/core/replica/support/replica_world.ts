@@ -10,7 +10,6 @@ import {
   type LogChange,
   type LogCommand,
 } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { type LogId, offset } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
@@ -40,6 +39,7 @@ import { deleteLocally } from "../../../support/local_deletion.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -1,19 +1,19 @@
 /** Builds commands for the large sections of the replicated state. */
 import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
-import {
-  ATOMIC_WRITES,
-  encodeAtomicCommand,
-} from "../../../../core/cluster/atomic_writes/commands.ts";
+import { encodeAtomicCommand } from "../../../../core/cluster/atomic_writes/commands.ts";
 import { encodeGroupCommand } from "../../../../core/cluster/groups/consumer_group_codec.ts";
-import { CONSUMER_GROUPS } from "../../../../core/cluster/groups/consumer_groups.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../../core/cluster/replicated_state.ts";
 import type { Sections } from "../../../../core/cluster/sections.ts";
 import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import { encodeTransactionCommand } from "../../../../core/cluster/transactions/commands.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
 import { grant, put, user } from "../../cluster/access/entries.ts";
+import {
+  ATOMIC_WRITES,
+  CONSUMER_GROUPS,
+  QUEUES,
+} from "../../../../core/cluster/section_tags.ts";
 
 /** The command factories by table. Each command adds or changes row `n`. */
 export const ROW_COMMANDS: Record<

@@ -7,7 +7,6 @@ import {
   FEATURES,
 } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { isCold, whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
 import { decodeRecords } from "../../../../core/log/record/record_walk.ts";
@@ -36,6 +35,7 @@ import { Fixture as QueueFixture } from "../../service/queues/queue_fixture.ts";
 import { batchOf, valuesOf } from "./support/partition_world.ts";
 import { NODE_IDS, TOPIC, TopicWorld } from "./support/topic_world.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
+import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const VALUES = paddedValues(10);
 /** The values of a batch that is large enough to stay unchanged in a pack. */

@@ -1,12 +1,12 @@
 /** Tests cursor leases on a leader, in virtual time. */
 import assert from "node:assert/strict";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { CURSORS } from "../../../../core/cluster/cursors/cursors.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { ConsumerState } from "../../../../net/service/consumer_state.ts";
 import { makeLogService } from "../../../support/log_service.ts";
+import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 
 const CURSOR = { logId: DEFAULT_LOG_ID, name: "billing" };
 const LEASE_MS = 10_000;

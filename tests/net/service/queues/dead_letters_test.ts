@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { deadLetterLogName } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { Logs, type ProglogClient } from "../../../../net/client/mod.ts";
@@ -27,6 +26,7 @@ import {
   createTestNode,
   createTestService,
 } from "../../../support/test_service.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 interface QueueRef {
   readonly log: string;

@@ -1,7 +1,6 @@
 /** Tests work queues whose jobs exceed the leader's memory for them. */
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { NodeBudget } from "../../../../core/node_budget.ts";
 import { JOB_BYTES } from "../../../../net/service/queues/job_memory.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
@@ -13,6 +12,7 @@ import {
   QUEUE,
   testQueue,
 } from "./queue_fixture.ts";
+import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const BY_KEY = { isByKey: true };
 

@@ -1,7 +1,6 @@
 /** A work queue on its leader, in virtual time. */
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
@@ -10,6 +9,7 @@ import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
 import { computeQueueStats } from "../../../../net/service/queues/queue_stats.ts";
 import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
 import { makeLogService } from "../../../support/log_service.ts";
+import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 export const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const LIMITS = { bytesMax: undefined, ageMaxMs: undefined };

@@ -1,12 +1,12 @@
 /** Tests the checks that a lookup by key repeats after it has waited. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { getRecord } from "../../../../net/service/records/get.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 const key = Uint8Array.of(1);
 

@@ -5,17 +5,12 @@
 import assert from "node:assert/strict";
 import { encodeGroupCommand } from "../../../../../core/cluster/groups/consumer_group_codec.ts";
 import type { Generation } from "../../../../../core/cluster/groups/consumer_group_types.ts";
-import { CONSUMER_GROUPS } from "../../../../../core/cluster/groups/consumer_groups.ts";
 import { encodeLogCommand } from "../../../../../core/cluster/logs/log_commands.ts";
-import { LOGS } from "../../../../../core/cluster/logs/logs.ts";
 import type {
   Command,
   CommandResult,
 } from "../../../../../core/cluster/replicated_state.ts";
-import {
-  encodeRestoreCommand,
-  RESTORE,
-} from "../../../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../../../core/cluster/restore_state.ts";
 import {
   loadSection,
   toSectionBytes,
@@ -40,6 +35,11 @@ import {
   createTestNode,
   createTestService,
 } from "../../../../support/test_service.ts";
+import {
+  CONSUMER_GROUPS,
+  LOGS,
+  RESTORE,
+} from "../../../../../core/cluster/section_tags.ts";
 
 const NO_MEMBER = { generationId: -1, memberId: "", instanceId: undefined };
 

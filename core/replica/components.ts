@@ -4,16 +4,16 @@
  */
 import { ArchiveManager } from "./archive/archive_manager.ts";
 import { Ownership } from "./archive/ownership.ts";
-import { scheduleDiskProbe } from "./health/disk_probe.ts";
+import { scheduleDiskProbe } from "./loop/disk_probe.ts";
 import { DiskSpace } from "./disk_space.ts";
 import { ExpiryClock } from "./retention/expiry_clock.ts";
 import { FeatureGate } from "./feature_gate.ts";
 import type { Fence } from "./health/fence.ts";
 import { createKeyIndex, KeyIndexer } from "./reads/keys/key_indexer.ts";
-import { LeaderPreference } from "./health/leader_preference.ts";
+import { LeaderPreference } from "./loop/leader_preference.ts";
 import { ReadyWorker } from "./loop/ready_worker.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
-import { SnapshotInstaller } from "./loop/snapshot_installer.ts";
+import { SnapshotInstaller } from "./stored/snapshot_installer.ts";
 import { LossReport } from "./loss_report.ts";
 import { MissingRecords } from "./health/missing_records.ts";
 import type { NodeMemory } from "./node_memory.ts";

@@ -17,7 +17,7 @@ import type { Log } from "../../log/log.ts";
 import { TimeSlicer } from "../../timing/time_slicer.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { isDamageError } from "../errors.ts";
-import type { SnapshotInstaller } from "../loop/snapshot_installer.ts";
+import type { SnapshotInstaller } from "../stored/snapshot_installer.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";

@@ -40,7 +40,7 @@ import {
 import type { Recovered } from "../stored/recover.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { Outbox } from "./outbox.ts";
-import type { SnapshotInstaller } from "./snapshot_installer.ts";
+import type { SnapshotInstaller } from "../stored/snapshot_installer.ts";
 import { Syncer } from "./syncer.ts";
 
 /** The proposal type that Raft passes through to the log. */

@@ -16,7 +16,7 @@ import { findMember } from "../../raft/configuration.ts";
 import type { SnapshotResponse } from "../../raft/messages.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
-import type { LeaderPreference } from "../health/leader_preference.ts";
+import type { LeaderPreference } from "../loop/leader_preference.ts";
 import type { AppendThrottle } from "../proposals/append_throttle.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../retention/segment_reclaimer.ts";

@@ -37,7 +37,7 @@ import { withArchiveDeadline } from "../pack_store/archive_wait.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { NewestManifest } from "../pack_store/newest_manifest.ts";
 import type { PackStorage } from "../pack_store/pack_storage.ts";
-import type { SnapshotInstaller } from "../loop/snapshot_installer.ts";
+import type { SnapshotInstaller } from "../stored/snapshot_installer.ts";
 import { readVisible } from "./visible_read.ts";
 
 /** The dependencies of `ReplicaReader`. */

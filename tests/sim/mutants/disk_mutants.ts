@@ -13,9 +13,9 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     "ignore_slow_disk_probe",
-    "tests/core/replica/health/disk_probe_test.ts",
+    "tests/core/replica/loop/disk_probe_test.ts",
     {
-      file: "core/replica/health/disk_probe.ts",
+      file: "core/replica/loop/disk_probe.ts",
       find: "raft.proposeNoop(nowMs)",
       replace: "undefined",
     },

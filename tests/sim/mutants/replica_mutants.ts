@@ -77,7 +77,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "lose_producers_on_reset",
     edits: [{
-      file: "core/replica/loop/snapshot_installer.ts",
+      file: "core/replica/stored/snapshot_installer.ts",
       find: "reset(state, decoded.sections)",
       replace: "reset(state, decoded.sections.createEmpty())",
     }],

@@ -10,8 +10,8 @@
 import { isProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import { voterIds } from "../../raft/configuration.ts";
-import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { Syncer } from "../loop/syncer.ts";
+import type { ReplicaLoop } from "./replica_loop.ts";
+import type { Syncer } from "./syncer.ts";
 import type { Recovered } from "../stored/recover.ts";
 import type { TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions } from "../types.ts";

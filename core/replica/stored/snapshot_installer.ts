@@ -10,11 +10,11 @@ import type { Log } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment/segment_header.ts";
 import type { Reset } from "../../raft/ready.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
-import type { PendingEntries } from "../stored/pending_entries.ts";
-import type { SnapshotStore } from "../stored/snapshot_store.ts";
+import type { PendingEntries } from "./pending_entries.ts";
+import type { SnapshotStore } from "./snapshot_store.ts";
 import type { DiskSpace } from "../disk_space.ts";
-import type { ReplicaLogView } from "../stored/log_view.ts";
-import type { SnapshotDecoder } from "../stored/snapshot_decoder.ts";
+import type { ReplicaLogView } from "./log_view.ts";
+import type { SnapshotDecoder } from "./snapshot_decoder.ts";
 
 /** The dependencies of `SnapshotInstaller`. */
 export interface SnapshotInstallerParts {

@@ -12,8 +12,8 @@
 import { type NodeId, voterIds } from "../../raft/configuration.ts";
 import type { StorageReport } from "../../raft/messages.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
-import type { ReplicaRaft } from "../loop/ready_worker.ts";
-import type { StorageReports } from "./storage_reports.ts";
+import type { ReplicaRaft } from "./ready_worker.ts";
+import type { StorageReports } from "../health/storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /**

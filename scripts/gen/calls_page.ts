@@ -1,5 +1,5 @@
 /**
- * Generates the site's reference of calls, messages and errors from the proto
+ * Generates the reference of calls, messages and errors from the proto
  * files and the error codes.
  */
 import { join } from "node:path";

@@ -1,15 +1,10 @@
 /**
- * Implements `deno task docs`. It renders the Markdown pages and the generated
- * reference as a static site in dist/site, with a sidebar built from
- * docs/README.md. The site works without a server, and links to source files
+ * Implements `deno task docs`. It renders the Markdown pages as a static site in
+ * dist/site, with a sidebar built from the index pages. The site works without a server, and links to source files
  * point into the checkout.
  */
 import { dirname, join, normalize, relative } from "node:path";
 import { Marked, type Token, type Tokens } from "marked";
-import { generateCallsPage } from "./calls_page.ts";
-import { generateKafkaPage } from "./kafka_page.ts";
-import { generateMetricsPage, scrapeNewAgent } from "./metrics_page.ts";
-import { generateOptionsPage } from "./options_page.ts";
 
 /** The style sheet of every page. */
 const STYLE = `
@@ -50,11 +45,18 @@ th { background: var(--raised) }
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE_DIRECTORY = join(ROOT, "dist/site");
 const INDEX_PAGE = "docs/README.md";
+/** The pages that list the guides, the reference and the pages for contributors. */
+export const INDEX_PAGES: readonly string[] = [
+  INDEX_PAGE,
+  "docs/reference/README.md",
+  "CONTRIBUTING.md",
+];
 /** The directories that contain pages. */
 const PAGE_DIRECTORIES = [
   "",
   "docs",
   "docs/contributing",
+  "docs/reference",
   "deploy/aws",
   "net/client",
 ];
@@ -75,23 +77,12 @@ export function listPages(): string[] {
   ).sort();
 }
 
-/** Renders all pages of the site. `scrape` is an agent's response to `/metrics`. */
-export async function renderSitePages(scrape: string): Promise<SitePage[]> {
-  const references = Object.entries({
-    options: await generateOptionsPage(),
-    calls: generateCallsPage(),
-    metrics: generateMetricsPage(scrape),
-    kafka: await generateKafkaPage(),
-  }).map(([name, text]) => [`docs/reference/${name}.md`, text] as const);
-  const pages = new Map<string, string>(references);
-  for (const path of listPages()) {
-    pages.set(path, Deno.readTextFileSync(join(ROOT, path)));
-  }
-  const sidebar = [
-    ...readSidebarEntries(),
-    { text: "Reference" },
-    ...references.map(([target, text]) => ({ text: findTitle(text), target })),
-  ];
+/** Renders all pages of the site. */
+export function renderSitePages(): SitePage[] {
+  const pages = new Map(
+    listPages().map((path) => [path, Deno.readTextFileSync(join(ROOT, path))]),
+  );
+  const sidebar = INDEX_PAGES.flatMap(readSidebarEntries);
   return [...pages.keys()].map((source) => ({
     path: toHtmlPath(source),
     html: renderPage(source, { pages, sidebar }),
@@ -117,15 +108,15 @@ interface SidebarEntry {
 }
 
 /**
- * Returns the sidebar entries: the headings of the index and the pages listed
- * under them.
+ * Returns the sidebar entries of an index: its headings, and the pages with which
+ * its list items and table rows start.
  */
-function readSidebarEntries(): SidebarEntry[] {
-  const text = Deno.readTextFileSync(join(ROOT, INDEX_PAGE));
-  const lines = text.matchAll(/^## (.*)$|^\| \[(.+?)\]\((.+?\.md)\)/gm);
+function readSidebarEntries(index: string): SidebarEntry[] {
+  const text = Deno.readTextFileSync(join(ROOT, index));
+  const lines = text.matchAll(/^##? (.*)$|^[|-] \[(.+?)\]\((.+?\.md)\)/gm);
   const links = [...lines].map(([, heading, name = "", target = ""]) =>
     heading === undefined
-      ? { text: name, target: join("docs", target) }
+      ? { text: name, target: join(dirname(index), target) }
       : { text: heading }
   );
   const hasPages = (position: number) =>
@@ -231,7 +222,7 @@ function toHtmlPath(source: string): string {
 }
 
 if (import.meta.main) {
-  for (const { path, html } of await renderSitePages(await scrapeNewAgent())) {
+  for (const { path, html } of renderSitePages()) {
     Deno.mkdirSync(dirname(join(SITE_DIRECTORY, path)), { recursive: true });
     Deno.writeTextFileSync(join(SITE_DIRECTORY, path), html);
   }

@@ -1,4 +1,6 @@
-/** Generates the site's reference of Kafka APIs and of the differences from Apache Kafka. */
+/** Generates the reference of Kafka APIs and of the differences from Apache Kafka. */
+import { explainIgnoredConfig } from "../../core/cluster/logs/ignored_configs.ts";
+import { CONFIG_KEYS } from "../../net/service/topics/config_keys.ts";
 import type { Api } from "../../net/protocol/kafka/schema.ts";
 import { DIFFERENCES, type IntendedDifference } from "./kafka_differences.ts";
 import { SUITE_DIFFERENCES } from "./kafka_suite_differences.ts";
@@ -16,8 +18,8 @@ export async function generateKafkaPage(): Promise<string> {
   ) => [suite, `\`${tests.source}\``, reason]);
   return `# Kafka protocol
 
-This page lists the APIs of the [Kafka port](../kafka.md), and the responses that
-differ from those of Apache Kafka 4.4.
+This page lists the APIs of the [Kafka port](../kafka.md), the responses that differ
+from those of Apache Kafka 4.4, and the topic settings without an effect.
 
 ## Differences
 
@@ -29,6 +31,14 @@ ${renderTable([header, ...DIFFERENCES.map(formatDifference)])}
 These tests of Kafka clients fail because of an intended difference:
 
 ${renderTable([["client", "tests", "reason"], ...suiteRows])}
+## Settings without an effect
+
+Agents validate and store these topic settings, and reject unknown ones. If you set
+one, or one that the cleanup policy disables, \`proglog topics\` prints a warning and
+the leader logs it. DescribeConfigs gives the reason as the setting's documentation.
+The replication factor has no effect either: every node stores every partition.
+
+${renderTable([["settings", "reason"], ...listIgnoredSettings()])}
 ## APIs
 
 ${
@@ -51,6 +61,17 @@ function formatDifference(row: IntendedDifference): string[] {
       : ""),
     values.join("<br>"),
   ];
+}
+
+/** Returns the topic settings that never have an effect, in one row per reason. */
+function listIgnoredSettings(): string[][] {
+  const keysByReason = Map.groupBy(
+    CONFIG_KEYS.keys(),
+    (key) => explainIgnoredConfig(key, {})?.split("has no effect: ")[1],
+  );
+  return [...keysByReason].flatMap(([reason, keys]) =>
+    reason ? [[keys.map((key) => `\`${key}\``).join(", "), reason]] : []
+  );
 }
 
 /** Returns a row for each API that the message tables define, ordered by key. */

@@ -6,7 +6,7 @@ import { buildProgram } from "../../cli/main.ts";
 import { environmentVariableName } from "../../cli/options/environment.ts";
 import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
-import { formatDefault } from "./options_page.ts";
+import { formatDefault } from "./commands_page.ts";
 
 type Command = Awaited<ReturnType<typeof buildProgram>>;
 

@@ -1,5 +1,5 @@
 /**
- * Generates the site's reference of metrics. Metrics have no registry, so the
+ * Generates the reference of metrics. Metrics have no registry, so the
  * page is built from the scrape of a temporary agent.
  */
 import { spawn } from "node:child_process";

@@ -7,9 +7,9 @@ import { renderSitePages, toAnchor } from "../../scripts/gen/docs_site.ts";
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE = join(ROOT, "dist/site");
 
-Deno.test("the site has no broken links to pages, headings or files", async () => {
+Deno.test("the site has no broken links to pages, headings or files", () => {
   const pages = new Map(
-    (await renderSitePages("")).map(({ path, html }) => [path, html]),
+    renderSitePages().map(({ path, html }) => [path, html]),
   );
   const broken: string[] = [];
   for (const [path, html] of pages) {

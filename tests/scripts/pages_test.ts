@@ -4,9 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join, normalize, relative } from "node:path";
+import { dirname, join, normalize } from "node:path";
 import configuration from "../../deno.json" with { type: "json" };
-import { listPages, toAnchor } from "../../scripts/gen/docs_site.ts";
+import {
+  INDEX_PAGES,
+  listPages,
+  toAnchor,
+} from "../../scripts/gen/docs_site.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
@@ -123,13 +127,14 @@ function isDeclared(file: string, name: string): boolean {
   return declared.test(read(file));
 }
 
-Deno.test("docs/README.md lists every page of docs/", () => {
-  const index = read("docs/README.md");
-  const missing = PAGES.filter((page) => page.startsWith("docs/"))
-    .map((page) => relative("docs", page)).filter((name) =>
-      name !== "README.md"
-    )
-    .filter((name) => !index.includes(`(${name})`));
+Deno.test("an index lists every page of docs/", () => {
+  const listed = INDEX_PAGES.flatMap((index) =>
+    findLinks(index).map((link) => join(dirname(index), link))
+  );
+  const missing = PAGES.filter((page) =>
+    page.startsWith("docs/") && page !== "docs/README.md" &&
+    !listed.includes(page)
+  );
   assert.deepEqual(missing, []);
 });
 

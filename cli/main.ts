@@ -18,6 +18,7 @@ import {
   Command,
   CommanderError,
   type CommandWith,
+  Help,
   setOption,
 } from "./options/commander.ts";
 import { VERSION } from "../net/version.ts";
@@ -33,7 +34,8 @@ import {
   collectOptionNames,
   hasDefaultConfigFile,
 } from "./options/settings.ts";
-import { findHelpGroup, HELP_CONFIGURATION } from "./options/help_format.ts";
+import { HELP_CONFIGURATION } from "./options/help_format.ts";
+import { resolveAlias } from "./options/former_commands.ts";
 import { TOPICS } from "./commands/help/topics.ts";
 import { useLocalAgent } from "./shared/local_agent.ts";
 import {
@@ -52,7 +54,7 @@ import {
   explainUnknownSubcommand,
 } from "./options/subcommands.ts";
 import type { CommandTrace } from "./shared/command_trace.ts";
-import { isCommandName, loadCommands } from "./commands.ts";
+import { addCommands, isCommandName } from "./commands.ts";
 
 /**
  * Commands that inspect other commands, and therefore need all of them loaded.
@@ -63,27 +65,26 @@ const INTROSPECTING_COMMANDS = ["completion", "config", "context"];
  * --to, and so never defaults to the local agent.
  */
 const COPY_COMMAND = "copy";
+const HELP_FOOTER =
+  `Run \`proglog help COMMAND\`, or \`proglog help TOPIC\` for one of: ${
+    [...TOPICS.keys()].join(", ")
+  }`;
 
 /**
  * Builds the command tree. If `commandName` is given, the tree contains only
- * that command, or no command if the name is unknown.
+ * that command, or no command if the name is unknown. If `args`, the words after
+ * the name, are given too, subcommands that they do not select may be empty.
  */
-export async function buildProgram(commandName?: string): Promise<AnyCommand> {
+export async function buildProgram(
+  commandName?: string,
+  args?: readonly string[],
+): Promise<AnyCommand> {
   const program = new Command("proglog")
     .description("a distributed commit log in one executable")
     .version(VERSION, "-v, --version", "print the version")
-    .addHelpText(
-      "after",
-      `
-Run \`proglog help COMMAND\` for a command, or \`proglog help TOPIC\` for a topic:
-  ${[...TOPICS.keys()].join(", ")}
-
-To get started, run \`proglog dev\`, which starts a local three-node cluster.
-`,
-    );
-  for (const command of await loadCommands(commandName)) {
-    program.addCommand(command.helpGroup(findHelpGroup(command.name())));
-  }
+    .usage("[--version] [--help] <command>")
+    .addHelpText("after", `\n${new Help().boxWrap(HELP_FOOTER, 80)}`);
+  await addCommands(program, commandName, args);
   program.hook("preAction", (_, command) =>
     applySettings(command, {
       env: getEnv,
@@ -144,12 +145,21 @@ async function runCommand(
   beforeAction: (command: AnyCommand) => Promise<void>,
 ): Promise<number> {
   let parsedInput: InputCheck | undefined;
+  // Hints depend on the command. An error may occur before it is known.
+  let path = args[0];
   try {
     const argv = expandShorthand(args);
-    const program = await build(selectCommandToLoad(argv));
+    const name = selectCommandToLoad(argv);
+    const program = await build(
+      name,
+      name === undefined ? undefined : argv.slice(1),
+    );
     const input = new InputCheck(program, argv);
     parsedInput = input;
-    program.hook("preAction", (_, command) => checkInput(command, input));
+    program.hook("preAction", (_, command) => {
+      path = resolveAlias(commandPath(command));
+      return checkInput(command, input);
+    });
     program.hook("preAction", async (_, command) => {
       if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
         return;
@@ -171,7 +181,7 @@ async function runCommand(
       }
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
-    const failure = describeFailure(error, args[0]);
+    const failure = describeFailure(error, path);
     printError(failure.text);
     return failure.exitCode;
   }

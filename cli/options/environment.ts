@@ -4,6 +4,7 @@
  * Kubernetes, and misspellings.
  */
 import type { AnyCommand, Option } from "./commander.ts";
+import { isActiveOption } from "./options.ts";
 import { findClosestMatch } from "../../core/text/closest_match.ts";
 import {
   toVariableName,
@@ -86,6 +87,7 @@ export function findUnusedVariables(
   const flagOnly = command.options.flatMap((option) => {
     const name = environmentVariableName(option);
     const isUnused = variables[name] && !knownOptions.has(option.name()) &&
+      isActiveOption(command, option) &&
       command.getOptionValueSource(option.attributeName()) !== "cli";
     const advice = `pass --${option.name()} on the command line`;
     return isUnused ? [{ name, intended: name, advice }] : [];

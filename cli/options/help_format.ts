@@ -14,24 +14,15 @@ const INDENT = "  ";
  * spaces.
  */
 const GROUPS: readonly (readonly [heading: string, names: string])[] = [
-  ["Everyday:", "produce consume topics logs groups console"],
   [
-    "Check the cluster (run `proglog health` first):",
-    "health explain doctor status top usage servers members",
-  ],
-  ["Set up:", "dev agent invite certs users access tokens context config"],
-  [
-    "Work with records:",
-    "get transact work queues copy cursors transactions trim",
+    "Records and jobs:",
+    "produce consume get transact copy work queues topics groups console",
   ],
   [
-    "Change the cluster:",
-    "transfer-leader drain remove leave gossip feature-level log-level",
+    "Set up (start with `proglog dev`):",
+    "dev agent invite certs users access config",
   ],
-  [
-    "Back up and repair:",
-    "storage backup restore force-election dismiss-loss recover log",
-  ],
+  ["Operate:", "status doctor cluster backup repair"],
 ];
 const DEFAULT_HEADING = "More:";
 const HEADING_ORDER = [...GROUPS.map(([heading]) => heading), DEFAULT_HEADING];
@@ -88,6 +79,9 @@ export const HELP_CONFIGURATION: HelpConfiguration = {
       COMMAND_ORDER.indexOf(a.name()) - COMMAND_ORDER.indexOf(b.name())
     );
   },
+  /** Omits the options of the top level, which its usage line shows. */
+  visibleOptions: (command) =>
+    command.parent === null ? [] : new Help().visibleOptions(command),
   groupItems(_, visible, groupFor) {
     const groups = Map.groupBy(visible, groupFor);
     return new Map(

@@ -182,7 +182,9 @@ function readTexts(
   option: Option,
   occurrences: readonly Occurrence[],
 ): string[] | undefined {
-  const texts = occurrences.filter((other) => other.option === option).flatMap((
+  const texts = occurrences.filter((other) =>
+    other.option.flags === option.flags
+  ).flatMap((
     { text },
   ) => text ?? []);
   if (texts.length === 0) return undefined;

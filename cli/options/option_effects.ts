@@ -4,11 +4,12 @@
  * by a release. A new option declares `conflicts()` instead, which is a usage error.
  */
 import type { AnyCommand } from "./commander.ts";
-import { commandPath, findOption } from "./options.ts";
+import { resolveAlias } from "./former_commands.ts";
+import { commandPath, findOption, isActiveOption } from "./options.ts";
 
 /** A rule that says when options have no effect. All names are without dashes. */
 export interface IneffectiveRule {
-  /** The path of the command. If undefined, the rule applies to every command. */
+  /** The taught path of the command. If undefined, the rule applies to every command. */
   readonly command?: string;
   readonly options: readonly string[];
   /** Whether `options` have no effect with one of `others`, or without all of them. */
@@ -109,31 +110,31 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     others: ["requeue"],
   },
   {
-    command: "health",
+    command: "status",
     options: ["http-addr"],
     when: "without",
     others: ["live"],
   },
   {
-    command: "health",
+    command: "status",
     options: ["wait"],
     when: "with",
     others: ["live", "watch"],
   },
   {
-    command: "health",
+    command: "status",
     options: ["watch", "addr", "json"],
     when: "with",
     others: ["live"],
   },
   {
-    command: "log discarded",
+    command: "repair discarded",
     options: ["dry-run", "yes"],
     when: "without",
     others: ["delete"],
   },
   {
-    command: "restore",
+    command: "backup restore",
     options: ["addr", "cluster-id"],
     when: "with",
     others: ["data-dir"],
@@ -168,18 +169,18 @@ export const DESTRUCTIVE_OPTIONS: ReadonlyMap<string, readonly string[]> =
       "tombstone-age",
       "compact-lag",
     ]],
-    ["storage set", ["archive-keep", "erase-within"]],
-    ["log discarded", ["delete"]],
-    ["recover", ["yes"]],
+    ["backup set", ["archive-keep", "erase-within"]],
+    ["repair discarded", ["delete"]],
+    ["repair recover", ["yes"]],
     ["topics grow", []],
     ["queues retry", []],
-    ["feature-level raise", []],
+    ["cluster feature-level raise", []],
   ]);
 
 /** Reports whether a parsed command deletes data. A dry run does not. */
 export function isDestructive(command: AnyCommand): boolean {
   if (isSet(command, "dry-run")) return false;
-  const options = DESTRUCTIVE_OPTIONS.get(commandPath(command));
+  const options = DESTRUCTIVE_OPTIONS.get(resolveAlias(commandPath(command)));
   return options?.some((name) => isSet(command, name)) ??
     ["dry-run", "yes"].every((name) => findOption(command, name) !== undefined);
 }
@@ -189,8 +190,8 @@ export function isDestructive(command: AnyCommand): boolean {
  * sources cause no warning, because all commands share them.
  */
 export function findIneffectiveOptions(command: AnyCommand): string[] {
-  const path = commandPath(command);
-  return INEFFECTIVE_RULES.flatMap((rule) => {
+  const path = resolveAlias(commandPath(command));
+  const warnings = INEFFECTIVE_RULES.flatMap((rule) => {
     if ((rule.command ?? path) !== path) return [];
     const present = rule.others.find((name) => isSet(command, name));
     if ((present !== undefined) !== (rule.when === "with")) return [];
@@ -200,6 +201,11 @@ export function findIneffectiveOptions(command: AnyCommand): string[] {
     )
       .map((name) => `--${name} has no effect ${rule.when} --${others}`);
   });
+  if (warnings.length > 0) return warnings;
+  return command.options.filter((option) =>
+    !isActiveOption(command, option) &&
+    readOption(command, option.name()).source === "cli"
+  ).map(({ long }) => `${long} has no effect with these arguments`);
 }
 
 /** Reports whether the user has set an option, to a value other than false. */

@@ -9,6 +9,7 @@ import {
   type AnyCommand,
   Command,
   type CommandWith,
+  Help,
   InvalidArgumentError,
   Option,
   type OptionsOf,
@@ -59,6 +60,31 @@ export function findOption(
   name: string,
 ): Option | undefined {
   return command.options.find((option) => option.name() === name);
+}
+
+/** Returns the subcommands that the help lists. */
+export function visibleCommands(command: AnyCommand): AnyCommand[] {
+  const visible = new Help().visibleCommands(command);
+  return command.commands.filter((child) => visible.includes(child));
+}
+
+/** A command with several modes, some of which use only a part of its options. */
+type ModalCommand = AnyCommand & { isActive?: (option: string) => boolean };
+
+/**
+ * Declares which options a command uses, given its parsed command line. The others
+ * are not read from the environment or a config file.
+ */
+export function limitActiveOptions(
+  command: ModalCommand,
+  isActive: (option: string) => boolean,
+): void {
+  command.isActive = isActive;
+}
+
+/** Reports whether a command uses one of its options: see {@link limitActiveOptions}. */
+export function isActiveOption(command: ModalCommand, option: Option): boolean {
+  return command.isActive?.(option.name()) ?? true;
 }
 
 /** An option whose parser returns a `T`. */
@@ -210,7 +236,7 @@ function connectionOptions() {
     )
     .option(
       "--as <name>",
-      "use the client certificate created by `proglog certs issue NAME`",
+      "use the client certificate NAME-client.pem in the config directory",
     )
     .option(
       "--token-file <path>",
@@ -280,9 +306,10 @@ export type ClientCommand = CommandWith<
   }
 >;
 
-/** Reports whether the command has the options of addClientOptions. */
+/** Reports whether the command uses the options of addClientOptions. */
 export function isClientCommand(command: AnyCommand): command is ClientCommand {
-  return command.options.some((option) => option.name() === "addr");
+  const addr = findOption(command, "addr");
+  return addr !== undefined && isActiveOption(command, addr);
 }
 
 /**

@@ -28,6 +28,7 @@ import { selectToken } from "../../net/settings/token.ts";
 import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import {
   type ClientValues,
+  isActiveOption,
   isClientCommand,
   isCommandLineOnly,
   isRepeatable,
@@ -135,7 +136,7 @@ export function getLoadedConfig(
 export function configurableOptions(command: AnyCommand): Option[] {
   return command.options.filter((option) =>
     !NON_CONFIGURABLE_OPTIONS.includes(option.name()) &&
-    !isCommandLineOnly(option)
+    !isCommandLineOnly(option) && isActiveOption(command, option)
   );
 }
 

@@ -5,7 +5,7 @@
  */
 import { findClosestMatch } from "../../core/text/closest_match.ts";
 import type { AnyCommand } from "./commander.ts";
-import { commandPath, findOption } from "./options.ts";
+import { commandPath, findOption, visibleCommands } from "./options.ts";
 
 /** Groups of verbs that command-line tools use for the same operation. */
 const SYNONYMS: readonly (readonly string[])[] = [
@@ -42,7 +42,7 @@ export function explainUnknownSubcommand(
   command: AnyCommand,
   message: string,
 ): { readonly command: AnyCommand; readonly message: string } | undefined {
-  const parent = message.startsWith("unknown command")
+  const parent = command.commands.length > 0
     ? command
     : findDefaultingParent(command);
   const [word] = command.args;
@@ -115,5 +115,5 @@ function formatAdvice(parent: AnyCommand, word: string): string {
 }
 
 function listNames(parent: AnyCommand): string[] {
-  return parent.commands.map((child) => child.name());
+  return visibleCommands(parent).map((child) => child.name());
 }

@@ -15,7 +15,8 @@ import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
 
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
- * It is empty if there is nothing to add to the error's message.
+ * It is empty if there is nothing to add to the error's message. `commandName` is
+ * the taught path of the failed command, such as "topics list".
  */
 export function findHint(error: ProglogError, commandName = ""): string {
   if (
@@ -32,7 +33,7 @@ export function findHint(error: ProglogError, commandName = ""): string {
   }
   const { kind = "", directory = "DIR", flags = "" } = error.details;
   const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
-    HINTS_BY_COMMAND[`${commandName} ${error.code}`] ??
+    findCommandHint(commandName, error.code) ??
     HINTS_BY_CODE[error.code];
   // A node whose access rules have expired rejects a read with another kind of error.
   if (
@@ -42,6 +43,13 @@ export function findHint(error: ProglogError, commandName = ""): string {
     return `${hint}; --consistency local reads from one node, unless its access rules have expired`;
   }
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
+}
+
+/** Returns the hint of a command, or else of the nearest group that has one. */
+function findCommandHint(path: string, code: ErrorCode): string | undefined {
+  if (path === "") return undefined;
+  return HINTS_BY_COMMAND[`${path} ${code}`] ??
+    findCommandHint(path.replace(/ ?\S+$/, ""), code);
 }
 
 /** Returns the hint for a denial whose details name the rule or the missing grant. */
@@ -258,20 +266,20 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "Check the permissions of the files and directories",
   "agent unavailable":
     "Check addresses, ports and the network, and start again",
-  "gossip unavailable":
+  "cluster gossip unavailable":
     "Run the command again when all nodes are reachable; it is safe to repeat",
   "groups conflict": "See its members with `proglog groups describe NAME`",
   "groups not_found":
     "List the groups with `proglog groups`, and the topics with `proglog topics`",
   "queues conflict": "See the state of a job with `proglog queues show`",
-  "recover locked": "Stop the agent of this directory first",
-  "storage conflict":
+  "repair recover locked": "Stop the agent of this directory first",
+  "backup enable conflict":
     "To move to another archive, copy the logs to a new cluster with `proglog copy`",
   "topics not_found": "List the topics with `proglog topics`",
   "transact fenced":
     "Check who holds it with `proglog cursors` or `proglog queues jobs`",
   "transact too_large": "Split it into smaller transactions",
-  "transactions not_found":
+  "cluster transactions not_found":
     "List the open transactions with `proglog transactions`",
   "trim offset_out_of_range":
     "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",

@@ -30,9 +30,9 @@ type CertificateInput = Extract<AccessInput, { kind: "certificate" }>;
 const NAME_HELP =
   "a name from `proglog certs issue`, or the path of a certificate file";
 
-/** Creates the `certs register` command. */
-export function registerCertificateCommand(): AnyCommand {
-  return defineChange("register", {
+/** Creates the `users cert add` command. */
+export function addCertificateCommand(): AnyCommand {
+  return defineChange("add", {
     summary:
       "register a client certificate; a user with a deleted user's name needs this",
     examples: ["proglog certs register alice"],
@@ -41,7 +41,7 @@ export function registerCertificateCommand(): AnyCommand {
   );
 }
 
-/** Creates the `certs revoke` command. */
+/** Creates the `users cert revoke` command. */
 export function revokeCertificateCommand(): AnyCommand {
   return defineRemoval("revoke", {
     summary: "permanently reject one client certificate on all nodes",

@@ -15,6 +15,7 @@ import {
   inspectBackup,
 } from "./read_backup.ts";
 import { type BackupDisk, checkBackupPrefix } from "./backup_file.ts";
+import { addVerifyOptions, verifyArchive } from "../storage/verify.ts";
 import { Throttle } from "./throttle.ts";
 import {
   type BackupOptions,
@@ -38,6 +39,7 @@ import {
   addClientOptions,
   commandLineOnly,
   defineCommand,
+  limitActiveOptions,
   listOption,
   readClientOptions,
   valueOption,
@@ -59,21 +61,8 @@ import {
 } from "../../text/units.ts";
 import { formatAccess, reportAccess } from "../../shared/access_report.ts";
 
-/** Creates the `proglog backup` command. */
-export function backupCommand(): AnyCommand {
-  return defineCommand("backup", {
-    summary: "back up a running cluster, or verify a backup",
-    examples: [
-      "proglog backup monday.backup",
-      "proglog backup verify monday.backup",
-      "proglog backup - | ssh nas 'cat > monday.backup'",
-    ],
-  })
-    .addCommand(takeCommand(), { isDefault: true })
-    .addCommand(verifyCommand());
-}
-
-function takeCommand(): AnyCommand {
+/** Creates the `proglog backup take` command. */
+export function takeCommand(): AnyCommand {
   return declareTakeCommand().action(runBackup);
 }
 
@@ -84,6 +73,7 @@ function declareTakeCommand() {
     summary: "write logs, cursors and producers to a file",
     examples: [
       "proglog backup take monday.backup",
+      "proglog backup - | ssh nas 'cat > monday.backup'",
       "proglog backup take orders.backup --log 'orders/*' --rate 20MiB",
     ],
   }).argument("<file>", "output file; - is standard output");
@@ -275,22 +265,33 @@ function* formatSummary(path: string, summary: BackupSummary) {
   }
 }
 
-function verifyCommand(): AnyCommand {
-  return defineCommand("verify", {
-    summary: "check the integrity of a backup and list its contents",
-    examples: ["proglog backup verify monday.backup --json"],
-  })
-    .argument(
-      "<file>",
-      "a file written by `proglog backup`; - is standard input",
-    )
-    .option("--json", "print JSON", false)
-    .action(async (path: string, { json }) => {
-      using backup = await openBackup(path);
-      const contents = await inspectBackup(backup.disk, backup.path);
-      if (json) printJson(contentsToJson(contents));
-      else for (const line of formatContents(contents)) printEscaped(line);
-    });
+/** Creates the `proglog backup verify` command. */
+export function verifyCommand(): AnyCommand {
+  const command = addVerifyOptions(defineCommand("verify", {
+    summary:
+      "check a backup file and list its contents, or check the archive; exit code 1 if it is damaged",
+    examples: [
+      "proglog backup verify monday.backup --json",
+      "proglog backup verify --deep",
+    ],
+  })).argument(
+    "[file]",
+    "a file written by `proglog backup`; - is standard input (default: the cluster's archive)",
+  );
+  // Checking a file needs no cluster, and must not depend on its settings.
+  limitActiveOptions(
+    command,
+    (name) => command.args.length === 0 || name === "json",
+  );
+  return command.action(async (path, { json, deep }, cmd) => {
+    if (path === undefined) {
+      return await verifyArchive(readClientOptions(cmd), { deep });
+    }
+    using backup = await openBackup(path);
+    const contents = await inspectBackup(backup.disk, backup.path);
+    if (json) printJson(contentsToJson(contents));
+    else for (const line of formatContents(contents)) printEscaped(line);
+  });
 }
 
 function contentsToJson({ head, logs, sections, fileBytes }: BackupContents) {

@@ -4,7 +4,11 @@
  */
 import { type AnyCommand, Argument, Option } from "../../options/commander.ts";
 import { hasDynamicValues, listValues } from "./completion_values.ts";
-import { defineCommand, rootCommand } from "../../options/options.ts";
+import {
+  defineCommand,
+  rootCommand,
+  visibleCommands,
+} from "../../options/options.ts";
 import { printEscaped, writeOut } from "../../terminal/output.ts";
 
 /** Creates the `proglog completion` command. */
@@ -80,11 +84,11 @@ function collectCandidates(
   command: AnyCommand,
   path: readonly string[] = [],
 ): CommandCandidates[] {
-  const subcommands = command.commands.map((child) => ({
+  const subcommands = visibleCommands(command).map((child) => ({
     word: child.name(),
     description: child.description(),
   }));
-  const options = command.options.flatMap(
+  const options = command.options.filter(({ hidden }) => !hidden).flatMap(
     ({ long, description, argChoices: values }) =>
       typeof long === "string" ? [{ word: long, description, values }] : [],
   );
@@ -102,7 +106,7 @@ function collectCandidates(
     options: [...options, help],
     dynamicArgument: isDynamic ? argument.name() : undefined,
   };
-  const nested = command.commands.flatMap((child) =>
+  const nested = visibleCommands(command).flatMap((child) =>
     collectCandidates(child, [...path, child.name()])
   );
   return [current, ...nested];

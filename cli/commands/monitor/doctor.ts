@@ -30,6 +30,7 @@ import {
   addClientOptions,
   type ClientOptions,
   defineCommand,
+  findOption,
   readClientOptions,
 } from "../../options/options.ts";
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
@@ -48,7 +49,8 @@ import {
 /** Creates the `proglog doctor` command. */
 export function doctorCommand(): AnyCommand {
   const command = defineCommand("doctor", {
-    summary: "diagnose this machine and all nodes, and suggest fixes",
+    summary:
+      "explain what is wrong, and suggest fixes: checks this machine and all nodes",
     examples: ["proglog doctor", "proglog doctor --dir /var/lib/proglog"],
   });
   return addClientOptions(command)
@@ -57,6 +59,7 @@ export function doctorCommand(): AnyCommand {
       "directory in which to measure disk sync latency",
       ".",
     )
+    .hook("preSubcommand", passOptionsOn)
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const localDiagnoses = [
@@ -80,6 +83,21 @@ export function doctorCommand(): AnyCommand {
       if (!isReachable) throw new ExitError(EXIT.failed);
       if (!diagnoses.every(isOk)) throw new ExitError(EXIT.needsAttention);
     });
+}
+
+/**
+ * Passes the flags of `doctor` to its subcommand. Commander gives a flag that both
+ * declare to the parent, wherever it is on the command line.
+ */
+function passOptionsOn(parent: AnyCommand, subcommand: AnyCommand): void {
+  for (const option of parent.options) {
+    const key = option.attributeName();
+    if (parent.getOptionValueSource(key) !== "cli") continue;
+    if (findOption(subcommand, option.name()) === undefined) {
+      subcommand.error(`unknown option '${option.long}'`);
+    }
+    subcommand.setOptionValueWithSource(key, parent.getOptionValue(key), "cli");
+  }
 }
 
 async function checkCluster(

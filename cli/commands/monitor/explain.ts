@@ -24,8 +24,8 @@ import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
 
 /** Creates the `proglog explain` command. */
-export function explainCommand(): AnyCommand {
-  const command = defineCommand("explain", {
+export function historyCommand(): AnyCommand {
+  const command = defineCommand("history", {
     summary: "explain leader changes and rejected writes",
     examples: ["proglog explain", "proglog explain --since 10m --events"],
   });

@@ -1,10 +1,16 @@
 /**
- * `proglog health`: checks the health of the cluster. Exits with 0 if it is
+ * `proglog status --check`: checks the health of the cluster. Exits with 0 if it is
  * healthy, 1 if writes fail or no agent responds, and 3 if it works but needs
  * attention. With --live it checks only that one agent is running, which suits
  * container health checks.
  */
-import { type AnyCommand, optionSource } from "../../options/commander.ts";
+import {
+  type AnyCommand,
+  type Command,
+  type CommandWith,
+  type OptionsOf,
+  optionSource,
+} from "../../options/commander.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { timeoutSignal } from "../../../net/os/clock.ts";
@@ -64,7 +70,7 @@ interface Health {
   readonly snapshot: ClusterSnapshot | undefined;
 }
 
-/** Creates the `proglog health` command. */
+/** Creates the former `health` command, which is `status --check`. */
 export function healthCommand(): AnyCommand {
   const command = defineCommand("health", {
     summary:
@@ -76,6 +82,11 @@ export function healthCommand(): AnyCommand {
       "proglog health --live",
     ],
   });
+  return addCheckOptions(command).action((_, cmd) => runCheck(cmd));
+}
+
+/** Adds the connection options and the options of the check. */
+export function addCheckOptions(command: Command) {
   return addClientOptions(command)
     .option(
       "--wait",
@@ -95,31 +106,35 @@ export function healthCommand(): AnyCommand {
         parseHostPort,
       )
         .default(DEFAULT_HTTP_ADDRESS, formatEndpoint(DEFAULT_HTTP_ADDRESS)),
-    )
-    .action(async (_, cmd) => {
-      const { wait, watch: isWatching, live, httpAddr, timeout } = cmd.opts();
-      if (live) return await checkLiveness(httpAddr, timeout);
-      if (isWatching) {
-        return await watch(
-          readClientOptions(cmd),
-          async (options) => {
-            const health = await checkHealthOrDown(options);
-            return {
-              snapshot: health.snapshot,
-              lines: formatHealth(health, options),
-            };
-          },
-        );
-      }
-      const health = wait
-        ? await waitUntilHealthy(cmd)
-        : await checkHealth(readClientOptions(cmd));
-      printLines(formatHealth(health, cmd.opts()));
-      if (wait ? isReady(health) : health.status === "healthy") return;
-      throw new ExitError(
-        health.status === "down" ? EXIT.failed : EXIT.needsAttention,
-      );
-    });
+    );
+}
+
+/** Checks the cluster, prints the result, and exits with the matching code. */
+export async function runCheck(
+  cmd: CommandWith<OptionsOf<typeof addCheckOptions>>,
+): Promise<void> {
+  const { wait, watch: isWatching, live, httpAddr, timeout } = cmd.opts();
+  if (live) return await checkLiveness(httpAddr, timeout);
+  if (isWatching) {
+    return await watch(
+      readClientOptions(cmd),
+      async (options) => {
+        const health = await checkHealthOrDown(options);
+        return {
+          snapshot: health.snapshot,
+          lines: formatHealth(health, options),
+        };
+      },
+    );
+  }
+  const health = wait
+    ? await waitUntilHealthy(cmd)
+    : await checkHealth(readClientOptions(cmd));
+  printLines(formatHealth(health, cmd.opts()));
+  if (wait ? isReady(health) : health.status === "healthy") return;
+  throw new ExitError(
+    health.status === "down" ? EXIT.failed : EXIT.needsAttention,
+  );
 }
 
 async function checkLiveness(

@@ -4,7 +4,11 @@
  */
 import { DAY_MS } from "../../../core/timing/time.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
-import { type AnyCommand, optionSource } from "../../options/commander.ts";
+import {
+  type AnyCommand,
+  Option,
+  optionSource,
+} from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { getEnv } from "../../../net/os/process.ts";
@@ -23,11 +27,14 @@ import {
   takeClusterSnapshot,
   withNodeAddresses,
 } from "./cluster_snapshot.ts";
+import { addCheckOptions, runCheck } from "./health.ts";
 import { formatNodeStatus } from "./node_status.ts";
 import {
-  addClientOptions,
   type ClientOptions,
+  commandLineOnly,
   defineCommand,
+  findOption,
+  limitActiveOptions,
   readClientOptions,
 } from "../../options/options.ts";
 import { toPlainJson, toSafeJson } from "../../terminal/output.ts";
@@ -46,42 +53,58 @@ import { watch } from "./watch.ts";
 
 /** Creates the `proglog status` command. */
 export function statusCommand(): AnyCommand {
-  const command = defineCommand("status", {
-    summary: "show the state of the cluster, or of one node",
+  const command = addCheckOptions(defineCommand("status", {
+    summary:
+      "show whether the cluster is well: its nodes, logs and queues, or one node",
     examples: [
       "proglog status",
       "proglog status --watch",
       "proglog status log2 --addr 10.0.0.7:8400 --json",
+      "proglog status --check --wait --timeout 60s && ./after_the_start.sh",
     ],
-  });
-  return addClientOptions(command)
+  }))
     .argument("[node]", "name or ID of a node")
-    .option("--watch", "show every change until Ctrl-C", false)
-    .action(async (node: string | undefined, _, cmd) => {
-      const options = readClientOptions(cmd);
-      const render = async (options: ClientOptions, rows: number) => {
-        const snapshot = await takeClusterSnapshot(options);
-        const optionsWithAllNodes = withNodeAddresses(options, snapshot);
-        return {
-          snapshot,
-          lines: await renderStatus(snapshot, {
-            ...optionsWithAllNodes,
-            node,
-            rows,
-          }),
-        };
+    .addOption(commandLineOnly(new Option(
+      "--check",
+      "print only the health, and exit with 0 if healthy, 1 if down, or 3 if something needs attention; implied by --wait and --live",
+    ).default(false)));
+  findOption(command, "wait")?.implies({ check: true });
+  findOption(command, "live")?.implies({ check: true });
+  // A shared config file may have an --http-addr that only an agent accepts.
+  limitActiveOptions(
+    command,
+    (name) =>
+      command.opts().check || !["wait", "live", "http-addr"].includes(name),
+  );
+  return command.action(async (node, { check }, cmd) => {
+    if (check && node !== undefined) {
+      cmd.error("--check covers the whole cluster: omit the node");
+    }
+    if (check) return await runCheck(cmd);
+    const options = readClientOptions(cmd);
+    const render = async (options: ClientOptions, rows: number) => {
+      const snapshot = await takeClusterSnapshot(options);
+      const optionsWithAllNodes = withNodeAddresses(options, snapshot);
+      return {
+        snapshot,
+        lines: await renderStatus(snapshot, {
+          ...optionsWithAllNodes,
+          node,
+          rows,
+        }),
       };
-      try {
-        if (cmd.opts().watch) await watch(options, render);
-        else printLines((await render(options, Infinity)).lines);
-      } catch (error) {
-        const isLocal = optionSource(cmd, "addr") === "default";
-        if (isLocal && isProglogError(error, "unavailable")) {
-          checkDataFormat(getEnv);
-        }
-        throw error;
+    };
+    try {
+      if (cmd.opts().watch) await watch(options, render);
+      else printLines((await render(options, Infinity)).lines);
+    } catch (error) {
+      const isLocal = optionSource(cmd, "addr") === "default";
+      if (isLocal && isProglogError(error, "unavailable")) {
+        checkDataFormat(getEnv);
       }
-    });
+      throw error;
+    }
+  });
 }
 
 interface StatusOptions extends ClientOptions {

@@ -1,6 +1,6 @@
 /**
- * `proglog log`: verifies, repairs, dumps and upgrades the data files of a
- * stopped agent.
+ * The subcommands of `proglog repair` that verify, repair, dump and upgrade the
+ * data files of a stopped agent.
  */
 import { redactCommand } from "../../../core/cluster/access/redaction.ts";
 import { listNames } from "../../../net/os/files.ts";
@@ -35,27 +35,12 @@ import {
 } from "../../../core/node/inspect_packs.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { findLogDirectories } from "./log_directories.ts";
-import { discardedCommand } from "./log_discarded.ts";
 
-/** Creates the `proglog log` command. */
-export function logCommand(): AnyCommand {
-  return defineCommand("log", {
-    summary: "check, print, repair or upgrade the files of a stopped agent",
-    examples: [
-      "proglog log verify ~/.local/state/proglog",
-      "proglog log dump ~/.local/state/proglog/groups/0 | head",
-    ],
-  })
-    .addCommand(verifyCommand())
-    .addCommand(repairCommand())
-    .addCommand(dumpCommand())
-    .addCommand(discardedCommand())
-    .addCommand(upgradeCommand());
-}
-
-function verifyCommand(): AnyCommand {
+/** Creates the `proglog repair verify` command. */
+export function verifyCommand(): AnyCommand {
   return defineCommand("verify", {
-    summary: "check all data and print a JSON report; exit 1 if it is damaged",
+    summary:
+      "check the files of a stopped agent and print a JSON report; exit code 1 if it is damaged",
     examples: ["proglog log verify ~/.local/state/proglog"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
@@ -75,12 +60,13 @@ function verifyCommand(): AnyCommand {
     });
 }
 
-function repairCommand(): AnyCommand {
+/** Creates the `proglog repair log` command. */
+export function repairCommand(): AnyCommand {
   return declareRepairCommand().action(repair);
 }
 
 function declareRepairCommand() {
-  return defineCommand("repair", {
+  return defineCommand("log", {
     summary: "replace damaged entries with those from a copy of the log",
     examples: [
       "proglog log repair ~/.local/state/proglog",
@@ -133,7 +119,8 @@ async function repair(
   );
 }
 
-function dumpCommand(): AnyCommand {
+/** Creates the `proglog repair dump` command. */
+export function dumpCommand(): AnyCommand {
   return defineCommand("dump", {
     summary: "print every segment, entry and record as a line of JSON",
     examples: ["proglog log dump ~/.local/state/proglog | head"],
@@ -246,7 +233,8 @@ interface UpgradeReport extends UpgradeResult {
  * legacy format 1 to the current format. The old files are left unchanged, so
  * the older version can still open them.
  */
-function upgradeCommand(): AnyCommand {
+/** Creates the `proglog repair upgrade` command. */
+export function upgradeCommand(): AnyCommand {
   return declareUpgradeCommand().action(upgrade);
 }
 

@@ -21,10 +21,6 @@ import {
   type WrittenFile,
 } from "../../../net/auth/security_files.ts";
 import { ifNotExistsOption } from "../../options/if_not_exists.ts";
-import {
-  registerCertificateCommand,
-  revokeCertificateCommand,
-} from "../access/certificates.ts";
 import { rotateCommand } from "./certs_rotate.ts";
 import { reconcileWithDefaultCluster } from "./renewed_keys.ts";
 import {
@@ -44,20 +40,17 @@ import { parseWholeNumber } from "../../text/units.ts";
 /** Creates the `proglog certs` command. */
 export function certsCommand(): AnyCommand {
   return defineCommand("certs", {
-    summary: "create and show certificates, permissions and the gossip key",
+    summary: "create, show and renew the CA and certificates",
     examples: [
       "proglog certs init",
       "proglog certs show",
-      "proglog certs issue alice",
     ],
   })
     .addCommand(initCommand())
     .addCommand(showCommand())
-    .addCommand(issueCommand())
+    .addCommand(issueCommand(), { hidden: true })
     .addCommand(renewCommand())
-    .addCommand(registerCertificateCommand())
-    .addCommand(revokeCertificateCommand())
-    .addCommand(bundleCommand())
+    .addCommand(bundleCommand(), { hidden: true })
     .addCommand(rotateCommand());
 }
 

@@ -1,4 +1,4 @@
-/** `proglog storage`: shows and manages packs, the archive and erasure. */
+/** `proglog backup enable` and `proglog backup set`: configure the archive and erasure. */
 import { parseStorageSettings } from "../../../core/cluster/storage/storage_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseArchiveAddress } from "../../../net/store/address.ts";
@@ -25,34 +25,12 @@ import {
   toPlainJson,
 } from "../../terminal/output.ts";
 import { parseDurationMs } from "../../text/units.ts";
-import { acceptLossCommand } from "./accept_loss.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
-import { claimCommand, forkCommand } from "./ownership.ts";
-import { packCommand } from "./pack.ts";
 import { describeLostHistory, previewSettings } from "./preview_settings.ts";
-import { resetBackupCommand } from "./reset_backup.ts";
-import { formatSettings, statusCommand } from "./storage_status.ts";
-import { verifyCommand } from "./verify.ts";
+import { formatSettings } from "./storage_status.ts";
 
-/** Creates the `proglog storage` command. */
-export function storageCommand(): AnyCommand {
-  return defineCommand("storage", {
-    summary: "show and manage packs, the archive and erasure",
-    examples: [
-      "proglog storage",
-      "proglog storage enable --archive s3://my-bucket/proglog",
-      "proglog storage pack",
-    ],
-  }).addCommand(statusCommand(), { isDefault: true })
-    .addCommand(enableCommand()).addCommand(setCommand())
-    .addCommand(packCommand()).addCommand(verifyCommand()).addCommand(
-      forkCommand(),
-    ).addCommand(claimCommand()).addCommand(acceptLossCommand()).addCommand(
-      resetBackupCommand(),
-    );
-}
-
-function enableCommand(): AnyCommand {
+/** Creates the `proglog backup enable` command. */
+export function enableCommand(): AnyCommand {
   const command = defineCommand("enable", {
     summary:
       "keep old records and a continuous backup in an archive; this cannot be undone",
@@ -94,7 +72,8 @@ function enableCommand(): AnyCommand {
     });
 }
 
-function setCommand(): AnyCommand {
+/** Creates the `proglog backup set` command. */
+export function setCommand(): AnyCommand {
   const command = defineCommand("set", {
     summary: "change the storage settings of the cluster",
     examples: [

@@ -1,7 +1,7 @@
-/** `proglog storage verify`: checks that the archive can restore the cluster. */
+/** `proglog backup verify` without a file: checks that the archive can restore the cluster. */
 import { formatSize } from "../../../core/text/units.ts";
 import type { AcceptedLoss, ArchiveReport } from "../../../net/client/mod.ts";
-import type { AnyCommand } from "../../options/commander.ts";
+import type { AnyCommand, Command } from "../../options/commander.ts";
 import {
   addClientOptions,
   type ClientOptions,
@@ -19,19 +19,29 @@ import {
 import { StatusLine } from "../../terminal/status_line.ts";
 import { formatRestorableRange } from "./storage_status.ts";
 
-/** Creates the `proglog storage verify` command. */
+/** Creates the former `storage verify` command, which takes no file. */
 export function verifyCommand(): AnyCommand {
   const command = defineCommand("verify", {
     summary:
       "check that the archive has every object that it needs; exit code 1 if not",
     examples: ["proglog storage verify", "proglog storage verify --deep"],
   });
-  return addClientOptions(command)
-    .option("--deep", "also read every object and check its checksums", false)
-    .action((_, cmd) => verify(readClientOptions(cmd), cmd.opts()));
+  return addVerifyOptions(command)
+    .action((_, cmd) => verifyArchive(readClientOptions(cmd), cmd.opts()));
 }
 
-async function verify(
+/** Adds the connection options and --deep. */
+export function addVerifyOptions(command: Command) {
+  return addClientOptions(command)
+    .option(
+      "--deep",
+      "also read every object of the archive and check its checksums",
+      false,
+    );
+}
+
+/** Verifies the archive and prints the report. Exits with 1 if it has a problem. */
+export async function verifyArchive(
   options: ClientOptions,
   { deep }: { readonly deep: boolean },
 ): Promise<void> {

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import type { Argument, Command, Option } from "commander";
 import { buildProgram } from "../../../cli/main.ts";
+import { resolveAlias } from "../../../cli/options/former_commands.ts";
 import { CONNECTION_HEADING } from "../../../cli/options/help_format.ts";
 import {
   DESTRUCTIVE_OPTIONS,
@@ -18,6 +19,7 @@ import {
   isCommandLineOnly,
   isRepeatable,
   readClientOptions,
+  visibleCommands,
 } from "../../../cli/options/options.ts";
 import { collectOptionNames } from "../../../cli/options/settings.ts";
 import { toVariableName } from "../../../net/settings/sources.ts";
@@ -62,7 +64,7 @@ const TEXT_PLACEHOLDER =
 const MAY_BE_EMPTY = ["--key", "--reason", "--kafka-rack"];
 /** The commands that always delete, recognized independently of their options. */
 const DELETING_VERB =
-  /\b(delete|trim|discard|reset|abort|accept-loss|release)$|^(remove|leave)$/;
+  /\b(delete|trim|discard|reset|abort|accept-loss|release)$|^(cluster )?(remove|leave)$/;
 const TARGET_FLAG =
   /^--(log|topic|prefix|owner|context|addr|cluster-id|config-file)$/;
 
@@ -70,9 +72,13 @@ const PROGRAM = await buildProgram();
 const COMMANDS = listCommands(PROGRAM);
 // `completion` prints no warnings, because a shell runs it. `help` is a shorthand.
 const LEAVES = COMMANDS.filter((command) =>
-  command.commands.length === 0 &&
+  hasAction(command) &&
   !["completion", "help"].includes(command.name())
 );
+
+function hasAction(command: Command): boolean {
+  return command.commands.length === 0 || command.name() === "doctor";
+}
 
 function listCommands(command: Command): Command[] {
   return command.commands.flatMap((child) => [child, ...listCommands(child)]);
@@ -133,7 +139,7 @@ async function parse(args: string[], env: Record<string, string>) {
   const build = async () => {
     const program = await buildProgram(args[0]);
     for (const command of listCommands(program)) {
-      if (command.commands.length > 0) continue;
+      if (!hasAction(command)) continue;
       command.action(() =>
         void (logged = command.opts().startupWarnings ?? [])
       );
@@ -248,7 +254,9 @@ testEach(
       ];
       if (isCommandLineOnly(option) || option.mandatory) continue;
       const name = toVariableName(option.name());
-      yield [toLine(command, []), ["refused"], name, { [name]: "?!:x" }];
+      // Without --check, `status` does not read the variables of the check.
+      const mode = findOption(command, "check") ? ["--check"] : [];
+      yield [toLine(command, mode), ["refused"], name, { [name]: "?!:x" }];
     }
   },
 );
@@ -305,7 +313,9 @@ testEach(
 testEach(
   "every command reports an option that takes the next flag as its value",
   function* (command) {
-    const flag = (findOption(command, "dry-run") ?? command.options[0])?.long;
+    const flag =
+      (findOption(command, "dry-run") ?? findOption(command, "json") ??
+        command.options[0])?.long;
     const outcomes: Outcome[] = DELETING_VERB.test(commandPath(command))
       ? ["refused"]
       : ["warned", "refused"];
@@ -340,7 +350,7 @@ testEach(
       const { command: path = "servers", options, when, others }
         of INEFFECTIVE_RULES
     ) {
-      if (path !== commandPath(command)) continue;
+      if (resolveAlias(path) !== resolveAlias(commandPath(command))) continue;
       const [other] = others.map((name) => toWords(findOption(command, name)));
       for (const name of options) {
         const alone = toWords(findOption(command, name));
@@ -365,7 +375,7 @@ testEach(
   "every group of commands names the subcommand that was misspelled",
   function* (group) {
     const path = commandPath(group).split(" ");
-    for (const child of group.commands) {
+    for (const child of visibleCommands(group)) {
       const advice = `Did you mean \`proglog ${commandPath(child)}\`?`;
       yield [[...path, `${child.name()}x`], ["warned", "refused"], advice];
     }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { completionScript } from "../../../../cli/commands/help/completion.ts";
 import { filterShellSafe } from "../../../../cli/commands/help/completion_values.ts";
+import { visibleCommands } from "../../../../cli/options/options.ts";
 import { buildProgram } from "../../../../cli/main.ts";
 
 /** Returns the completions that bash offers for the last word. */
@@ -23,7 +24,7 @@ async function complete(...words: string[]): Promise<string[]> {
 Deno.test("completionScript() completes commands, subcommands and options in bash", async () => {
   assert.ok((await complete("proglog", "")).includes("certs"));
   assert.deepEqual(await complete("proglog", "cer"), ["certs"]);
-  assert.deepEqual(await complete("proglog", "certs", "i"), ["init", "issue"]);
+  assert.deepEqual(await complete("proglog", "certs", "i"), ["init"]);
   assert.deepEqual(await complete("proglog", "certs", "init", "--fo"), [
     "--force",
   ]);
@@ -37,7 +38,7 @@ Deno.test("completionScript() includes every command for every shell", async () 
   const program = await buildProgram();
   for (const shell of ["bash", "zsh", "fish"] as const) {
     const script = completionScript(program, shell);
-    for (const command of program.commands) {
+    for (const command of visibleCommands(program)) {
       assert.ok(script.includes(command.name()), shell);
     }
   }

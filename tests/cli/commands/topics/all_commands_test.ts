@@ -3,6 +3,7 @@
  * A command must cover all of them, or say on stderr that it does not.
  */
 import assert from "node:assert/strict";
+import { resolveAlias } from "../../../../cli/options/former_commands.ts";
 import { buildProgram } from "../../../../cli/main.ts";
 import type { AnyCommand } from "../../../../cli/options/commander.ts";
 import { TestCluster } from "../../support/cluster.ts";
@@ -202,8 +203,8 @@ const OFFLINE_COMMANDS = ["log repair", "log discarded"];
 
 Deno.test("the table has a row for every command that takes a log or a topic", async () => {
   assert.deepEqual(
-    listCommands(await buildProgram(), []).sort(),
-    [...Object.keys(TABLE), ...OFFLINE_COMMANDS].sort(),
+    new Set(listCommands(await buildProgram(), []).map(resolveAlias)),
+    new Set([...Object.keys(TABLE), ...OFFLINE_COMMANDS].map(resolveAlias)),
   );
 });
 

@@ -57,7 +57,7 @@ export interface ConsoleOptions {
   readonly host: string;
   readonly port: number;
   readonly isReadOnly: boolean;
-  /** Returns the report of `proglog explain` as JSON. */
+  /** Returns the report of `proglog doctor history` as JSON. */
   readonly explain: () => Promise<string>;
 }
 

@@ -1,4 +1,4 @@
-/** Recognizes `proglog restore URL`, which contacts no agent. */
+/** Recognizes `proglog backup restore URL`, which contacts no agent. */
 import type { AnyCommand } from "../options/commander.ts";
 
 /** Matches the URL of an archive, as opposed to the path of a file. */

@@ -89,7 +89,9 @@ function getRemedy({ kind, id, subject }: ExpiringCredential): string {
   const run = (name: string, argument: string): string =>
     `\`${formatCommand(name, [argument])}\``;
   if (kind === "certificate") {
-    const revoke = formatCommand("certs revoke", [subject], { "key-id": id });
+    const revoke = formatCommand("users cert revoke", [subject], {
+      "key-id": id,
+    });
     return `Give its clients a new one from ${
       run("invite client", subject)
     }, \`proglog certs renew\` or your own CA, or retire it with \`${revoke}\``;

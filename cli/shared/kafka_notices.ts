@@ -1,6 +1,6 @@
 /**
  * Describes waiting Kafka clients, and nodes that disagree on --kafka-defaults, for
- * `proglog health` and the console. These notices do not affect the cluster's status:
+ * `proglog status` and the console. These notices do not affect the cluster's status:
  * any client can cause a wait, and nodes disagree during a rolling restart.
  */
 import {

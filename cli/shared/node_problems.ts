@@ -1,5 +1,5 @@
 /**
- * Derives the problems of one node from its status. `proglog health` and the
+ * Derives the problems of one node from its status. `proglog status` and the
  * console's header both use these checks, so this file must run in a browser.
  */
 import { quoteName } from "../../core/names.ts";

@@ -1,4 +1,4 @@
-/** Finds the problems of work queues for `doctor`, `health` and `queues`. */
+/** Finds the problems of work queues for `doctor`, `status` and `queues`. */
 import { isProglogError } from "../../core/errors.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
 import { formatDuration } from "../../core/text/units.ts";

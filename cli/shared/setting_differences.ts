@@ -1,6 +1,6 @@
 /**
  * Compares the access settings that each node reads from its own files and options.
- * `proglog health` and the console both use it, so this file must run in a browser.
+ * `proglog status` and the console both use it, so this file must run in a browser.
  */
 
 const SETTINGS = {

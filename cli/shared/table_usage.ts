@@ -95,6 +95,6 @@ export function getTableRemedy(name: string | undefined): string {
   }
   const known = TABLE_NAMES.find((candidate) => candidate === name);
   const advice =
-    "`proglog usage` shows who holds what, and --limit sets quotas";
+    "`proglog cluster usage` shows who holds what, and `proglog access quotas set` sets quotas";
   return known === undefined ? advice : `${TABLE_REMEDIES[known]}. ${advice}`;
 }

@@ -7,6 +7,6 @@ export function printWithheldNotice(name: string, count: number): void {
   printNotice(
     `stopped before the end of ${name}: ${
       formatWithheld(count)
-    }; see \`proglog transactions\``,
+    }; see \`proglog cluster transactions\``,
   );
 }

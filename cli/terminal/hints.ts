@@ -25,7 +25,7 @@ export function findHint(error: ProglogError, commandName = ""): string {
     return HINTS_BY_CODE.outcome_unknown;
   }
   if (error.code === "corrupt" && "pack" in error.details) {
-    return "`proglog storage` shows the damaged packs, and what to do";
+    return "`proglog backup status` shows the damaged packs, and what to do";
   }
   if (error.code === "permission_denied") {
     const hint = findAccessHint(error);
@@ -56,16 +56,14 @@ function findCommandHint(path: string, code: ErrorCode): string | undefined {
 function findAccessHint(
   { message, details }: ProglogError,
 ): string | undefined {
-  const { rule, grant, node } = details;
+  const { rule, grant } = details;
   if (rule !== undefined) {
     return "A denial overrides all grants. An administrator can remove it with `proglog access revoke --denial`";
   }
   if (grant === undefined) return undefined;
   const command = `\`proglog access grant ${grant}\``;
   if (message.includes(command)) return "";
-  return `As an administrator, run ${command}, or add a line to policy.csv on ${
-    node ? `node ${node} and all others` : "all nodes"
-  }`;
+  return `As an administrator, run ${command}`;
 }
 
 /**
@@ -74,7 +72,7 @@ function findAccessHint(
  */
 const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   access_unconfirmed:
-    "Use another node, or run `proglog health` for the cause and the remedy",
+    "Use another node, or run `proglog doctor` for the cause and the remedy",
   access_change: "Ask an administrator who has this access to make the change",
   access_lockout:
     "Nothing was changed. After a forced change, `proglog access recover` restores access",
@@ -83,12 +81,12 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   advertised_host:
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
   archive:
-    "Check the archive with `proglog storage`; appends and recent records do not depend on it",
+    "Check the archive with `proglog backup status`; appends and recent records do not depend on it",
   ...ARCHIVE_REMEDIES,
   archive_probe:
     "Nothing was changed. Check the address, and the credentials or the mount on these nodes",
   withheld:
-    "Try again when the transaction has ended; `proglog transactions` lists and aborts open ones",
+    "Try again when the transaction has ended; `proglog cluster transactions` lists and aborts open ones",
   key_lost: "`proglog consume` still prints the older records",
   records_lost:
     "Read on from that offset with --offset, or move a cursor there with `proglog cursors reset`",
@@ -96,9 +94,9 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restore_ambiguous: "Select one of these entries with --to-entry",
   restore_cluster: "Select one with --cluster ID; the newest is listed last",
   restore_directory: "Use an empty directory",
-  restore_incomplete: "Run the same `proglog restore` command again",
+  restore_incomplete: "Run the same `proglog backup restore` command again",
   restore_nothing:
-    "Check the URL; `proglog storage` shows the archive of a running cluster",
+    "Check the URL; `proglog backup status` shows the archive of a running cluster",
   restore_packs:
     "Put the packs back, or add --allow-missing-packs to restore all other records",
   restore_time: "Select one of these times with --to",
@@ -146,19 +144,19 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   exec_output: "Make the command print less, or lower --exec-batch",
   translate: "Fix the command of --translate, or inspect the record without it",
   feature_label:
-    "Use `proglog feature-level pin` or `proglog feature-level unpin`",
+    "Use `proglog cluster feature-level pin` or `proglog cluster feature-level unpin`",
   feature_pin_flag:
     "Restart these agents without the flag, its variable and its config key",
   feature_pin_range:
-    "`proglog feature-level` shows the level, and what each node supports",
+    "`proglog cluster feature-level` shows the level, and what each node supports",
   feature_pinned:
-    "If you no longer need to roll back, remove the pin: run `proglog feature-level unpin`, or restart the agents that have --feature-level-pin without it",
+    "If you no longer need to roll back, remove the pin: run `proglog cluster feature-level unpin`, or restart the agents that have --feature-level-pin without it",
   feature_raise_declined:
-    "Enter y to confirm, or run `proglog feature-level raise` first",
+    "Enter y to confirm, or run `proglog cluster feature-level raise` first",
   feature_unconfirmed:
-    "Start these nodes, or remove them with `proglog remove NODE`",
+    "Start these nodes, or remove them with `proglog cluster remove NODE`",
   feature_unsupported:
-    "Upgrade these nodes, or remove them with `proglog remove NODE`",
+    "Upgrade these nodes, or remove them with `proglog cluster remove NODE`",
   "follow locked": "Stop the other process first",
   follow_directory: "Specify a single file, and run one command per file",
   follow_pipe: "Read it without --follow: `proglog produce < FILE`",
@@ -171,11 +169,11 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Move that file to another directory, and try again: the log is not damaged",
   discarded_file:
     "Keep the file: only the records before the damage were printed",
-  diverged: "`proglog log dump` prints the entries of a data directory",
+  diverged: "`proglog repair dump` prints the entries of a data directory",
   overruled_commit:
-    "Start the agent again: it saves its entries, rejoins, and reports them in `proglog health`. If it stops again, move the data directory away and start with an empty one and --join; `proglog log dump` prints the old entries",
+    "Start the agent again: it saves its entries, rejoins, and reports them in `proglog doctor`. If it stops again, move the data directory away and start with an empty one and --join; `proglog repair dump` prints the old entries",
   unsaved_entries:
-    "Copy and delete earlier saved entries with `proglog log discarded`, or move the data directory away and start with an empty one and --join; `proglog log dump` prints the old entries",
+    "Copy and delete earlier saved entries with `proglog repair discarded`, or move the data directory away and start with an empty one and --join; `proglog repair dump` prints the old entries",
   directory: "Specify a file, or pass several with `cat FILE... |`",
   gossip_key:
     "Copy it to this machine from another node, or run `proglog invite node HOST` on the machine that has ca-key.pem; --gossip-key-file none disables gossip encryption",
@@ -201,16 +199,16 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   newer_format:
     "Run the newer version again; if no newer version has run here, the file is damaged",
   older_format:
-    "Convert the data with `proglog log upgrade DIR`; the old files are kept",
+    "Convert the data with `proglog repair upgrade DIR`; the old files are kept",
   majority:
     "Start their agents as usual: they form a majority, and other nodes can join them",
   memory_budget:
-    "An operator can see the tables and pools with `proglog usage`",
+    "An operator can see the tables and pools with `proglog cluster usage`",
   missing_key: "Give every record a key, with --key or --key-separator",
   not_compacted:
     "Enable compaction with `proglog logs set NAME --compact`, or scan the log with `proglog consume --key KEY`",
   no_archive:
-    "Enable one with `proglog storage enable`; nodes check their local packs in the background",
+    "Enable one with `proglog backup enable`; nodes check their local packs in the background",
   no_match: "List the logs with `proglog logs`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
@@ -226,7 +224,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   older_agent:
     "Upgrade the agents; `proglog status --json` prints their versions",
   older_leader:
-    "Upgrade one node, and make it the leader with `proglog transfer-leader --to NODE`",
+    "Upgrade one node, and make it the leader with `proglog cluster transfer-leader --to NODE`",
   output: "Free some disk space, or write to another destination",
   own_certificate: `${RENEWAL_REMEDY}. Or select others with the --tls flags`,
   recover: "Specify only directories that belong to the same cluster",
@@ -243,7 +241,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
   table_limit:
-    "An operator can see who holds what with `proglog usage`, and set quotas with --limit on the agents",
+    "An operator can see who holds what with `proglog cluster usage`, and set quotas with `proglog access quotas set`",
   temporary_file:
     "Set TMPDIR to a directory with enough space, or use an uncompressed file",
   too_old: "Install that version and try again; the data is intact",
@@ -280,7 +278,7 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "Check who holds it with `proglog cursors` or `proglog queues jobs`",
   "transact too_large": "Split it into smaller transactions",
   "cluster transactions not_found":
-    "List the open transactions with `proglog transactions`",
+    "List the open transactions with `proglog cluster transactions`",
   "trim offset_out_of_range":
     "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",
 };
@@ -290,7 +288,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   already_exists: "Choose another name or remove it first",
   cancelled: "Run the command again",
   conflict: "Check the current state, then try again",
-  corrupt: "First examine the damage with `proglog log verify DIR`",
+  corrupt: "First examine the damage with `proglog repair verify DIR`",
   deadline_exceeded:
     "Try again, raise --timeout, or check the cluster with `proglog status`",
   disk_full:
@@ -301,7 +299,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   locked: "Stop the other process first, or use another --data-dir",
   not_found: "Check the name",
   not_leader:
-    "Try again: the cluster is electing a leader; `proglog health` shows whether it has a quorum",
+    "Try again: the cluster is electing a leader; `proglog status` shows whether it has a quorum",
   offset_out_of_range:
     "Use `earliest` or `latest`, or see the range with `proglog status`",
   out_of_order: "Use a new producer ID: this one skipped a sequence number",
@@ -309,7 +307,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
     "Before resending, check with `proglog consume --offset -10` whether the records were appended",
   overloaded: "Try again with smaller requests",
   permission_denied:
-    "Grant the permission in the agent's policy.csv, or use another certificate with --tls-cert-file",
+    "Ask an administrator for the permission (`proglog access grant`), or use another certificate with --tls-cert-file",
   too_large:
     "Send smaller requests, or raise --message-bytes-max or --record-bytes-max on the agents",
   unauthenticated:

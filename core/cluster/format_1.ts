@@ -1,6 +1,6 @@
 /**
  * Decodes the base snapshot of a log in format version 1 and converts it to the
- * current format. This format is never written; only `proglog log upgrade`
+ * current format. This format is never written; only `proglog repair upgrade`
  * reads it.
  *
  *    0  4  magic "pls", version 1

@@ -199,7 +199,7 @@ function decideRemoval(
     return NO_CHANGE;
   }
   const keepReason = mayHaveOnlyCopy(raft.possibleLoss, node)
-    ? "it may have the only copy of records that a forced election has lost; see `proglog health`"
+    ? "it may have the only copy of records that a forced election has lost; see `proglog doctor`"
     : checkAutomaticRemoval(plan, state);
   if (keepReason === undefined) {
     return { change: { kind: "remove", id: member.id }, reason };

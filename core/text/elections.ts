@@ -32,7 +32,7 @@ export function describeBlockedElection(
 export function getBlockedElectionRemedy({ absent }: BlockingMembers): string {
   return `Start or repair ${
     absent.join(", ")
-  }, or give up those records with \`proglog force-election\``;
+  }, or give up those records with \`proglog repair force-election\``;
 }
 
 /** Describes a possible loss. */

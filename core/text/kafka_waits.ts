@@ -1,4 +1,4 @@
-/** Describes a waiting Kafka client for the agent's log, `health` and the console. */
+/** Describes a waiting Kafka client for the agent's log, `status` and the console. */
 import { quoteName } from "../names.ts";
 
 /** The fields of the message KafkaWait, which admin.proto documents. */
@@ -31,7 +31,7 @@ export function getWaitRemedy(
       ? `${create}, or start the agents with --kafka-defaults to create topics on first use`
       : `${create}. With --kafka-defaults, only a client that allows automatic creation creates it`;
   }
-  const inspect = "See `proglog transactions`";
+  const inspect = "See `proglog cluster transactions`";
   return needsDefaults
     ? `${inspect}, or start the agents with --kafka-defaults to serve open transactions to read_uncommitted consumers`
     : `${inspect}. A read_committed consumer waits even with --kafka-defaults`;

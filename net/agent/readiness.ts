@@ -275,7 +275,7 @@ export class Readiness implements Part {
   #describeDrain(): string | undefined {
     if (this.#phase === "stopping") return "the agent is stopping";
     return this.#options.isDraining()
-      ? "the node is drained; run `proglog drain --end` to resume"
+      ? "the node is drained; run `proglog cluster drain --end` to resume"
       : undefined;
   }
 

@@ -1,5 +1,5 @@
 /**
- * The client side of the RPCs behind `proglog backup` and `proglog restore`. An
+ * The client side of the RPCs behind `proglog backup` and `proglog backup restore`. An
  * interrupted record stream resumes after the last record received, on another
  * agent if one is available.
  */

@@ -144,6 +144,6 @@ function checkToken(value: unknown, name: string): string {
   throw invalidArgumentError(name, {
     actual: token === undefined ? describeType(value) : "the string",
     expected:
-      "one word of printable ASCII, as `proglog tokens issue` prints it",
+      "one word of printable ASCII, as `proglog users token create` prints it",
   });
 }

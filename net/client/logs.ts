@@ -331,7 +331,7 @@ export class Logs {
   }
 
   /**
-   * Makes existing logs the partitions of a topic. `proglog restore` uses it.
+   * Makes existing logs the partitions of a topic. `proglog backup restore` uses it.
    * @internal
    */
   async adoptTopic(

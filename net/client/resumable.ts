@@ -50,8 +50,7 @@ export interface ResumableStoreOptions<
    */
   readonly url: Url;
   /**
-   * A bearer token from `proglog tokens issue`, for agents started with
-   * --tokens-file. Defaults to none.
+   * A bearer token from `proglog users token create`. Defaults to none.
    */
   readonly token?: string | undefined;
   /**

@@ -1,7 +1,7 @@
 /** Defines the log messages that tools match by their text. */
 
 /**
- * The log messages that `proglog explain` and the console recognize.
+ * The log messages that `proglog doctor history` and the console recognize.
  *
  * The values are a protocol between versions: they are matched against the logs
  * of other nodes, which may run an older release. Do not change them.
@@ -25,7 +25,7 @@ export const LOG_MESSAGES = {
   packRepaired: "repaired a pack",
   backupFailed: "cannot back up to the archive",
   ownerCheckFailed: "cannot check who owns the archive",
-  archiveDenied: "stopped using the archive; run `proglog health`",
+  archiveDenied: "stopped using the archive; run `proglog doctor`",
   sweepFailed: "cannot delete expired objects from the archive",
   transferringForArchive:
     "transferring leadership to a node that can use the archive",

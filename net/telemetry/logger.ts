@@ -3,7 +3,7 @@
  * here, never individual records.
  *
  * The most recent lines at level info and above are also kept in memory for
- * `proglog explain`, regardless of the configured level.
+ * `proglog doctor history`, regardless of the configured level.
  */
 import { tryWriteStderr } from "../os/terminal.ts";
 import { type Logger as Pino, pino } from "pino";

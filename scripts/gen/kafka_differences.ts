@@ -593,7 +593,7 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     cases: ["unknown topic"],
     fields: { errorCode: [3, 44] },
     reason:
-      "A transaction cannot end in single partitions. Use `proglog transactions abort`.",
+      "A transaction cannot end in single partitions. Use `proglog cluster transactions abort`.",
   },
   {
     apis: ["DescribeTransactions"],

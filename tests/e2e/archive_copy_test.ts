@@ -35,7 +35,7 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
           ...copy.addresses,
         ]);
         return code !== 0 &&
-          /copied or moved.*storage fork.*storage claim/.test(stdout);
+          /copied or moved.*repair fork.*repair claim/.test(stdout);
       });
       const { stdout } = await workspace.run(["explain", ...copy.addresses]);
       assert.match(stdout, /stopped using the archive[^]*copied or moved/);
@@ -88,7 +88,7 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
     const { stdout } = await workspace.run(["recover", directory]);
     assert.ok(
       stdout.includes(
-        `proglog restore ${archive.url} --cluster ${previous_prefix} --dry-run`,
+        `proglog backup restore ${archive.url} --cluster ${previous_prefix} --dry-run`,
       ),
       stdout,
     );

@@ -221,7 +221,7 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
         name: "not permitted",
         args: ["produce", "x", ...nobody, ...address],
         code: 1,
-        expected: /nobody not permitted to produce to default.*policy\.csv/,
+        expected: /nobody not permitted to produce to default.*access grant/,
       },
       {
         name: "unknown log",

@@ -28,7 +28,12 @@ await Workspace.use(async (workspace) => {
   }));
   const addresses = [...agents.flatMap((agent) => agent.address), ...TIMEOUT];
   const servers = async () => {
-    const listed = await workspace.run(["servers", "--json", ...addresses]);
+    const listed = await workspace.run([
+      "cluster",
+      "servers",
+      "--json",
+      ...addresses,
+    ]);
     return listed.code === 0 ? JSON.parse(listed.stdout).servers : [];
   };
   const findLeader = async () =>
@@ -36,8 +41,8 @@ await Workspace.use(async (workspace) => {
   await until("the three nodes have elected a leader", async () => {
     return (await servers()).length === 3 && await findLeader() !== undefined;
   });
-  printCommand("proglog servers");
-  printOutput(await workspace.run(["servers", ...addresses]));
+  printCommand("proglog cluster servers");
+  printOutput(await workspace.run(["cluster", "servers", ...addresses]));
 
   const file = await Deno.readTextFile(join(root, "README.md"));
   printCommand("proglog produce < README.md");
@@ -79,11 +84,11 @@ await Workspace.use(async (workspace) => {
     throw new Error(`the output differs from the input: ${consumed.stderr}`);
   }
   await until("the old leader is reported as failed", async () => {
-    const { stdout } = await workspace.run(["servers", ...survivor]);
+    const { stdout } = await workspace.run(["cluster", "servers", ...survivor]);
     return stdout.includes("FAILED") && stdout.includes("leader");
   });
-  printCommand("proglog servers");
-  printOutput(await workspace.run(["servers", ...survivor]));
+  printCommand("proglog cluster servers");
+  printOutput(await workspace.run(["cluster", "servers", ...survivor]));
   console.log(
     `\n${
       consumed.stdout.split("\n").length - 1

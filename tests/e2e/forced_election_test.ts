@@ -46,7 +46,9 @@ Deno.test("docs/runbook.md: an operator forces a blocked election, and recovers 
     await cluster.agent(damaged).untilLogged(
       `the election waits for ${intact}`,
     );
-    const waiting = new RegExp(`waits for ${intact}.*proglog force-election`);
+    const waiting = new RegExp(
+      `waits for ${intact}.*proglog repair force-election`,
+    );
     assert.match(
       await run("force-election", "--dry-run"),
       /at risk: every record.*repeat recent revocations/s,
@@ -63,7 +65,7 @@ Deno.test("docs/runbook.md: an operator forces a blocked election, and recovers 
     ) {
       const output = await run(...args);
       assert.match(output, loss);
-      assert.doesNotMatch(output, /proglog remove/);
+      assert.doesNotMatch(output, /proglog cluster remove/);
     }
 
     await cluster.launch(intact);

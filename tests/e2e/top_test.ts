@@ -56,7 +56,7 @@ testWith(
         ...address,
       ]);
       assert.equal(piped.code, 0, piped.stderr);
-      assert.match(piped.stdout, /^ proglog top .* node1 leads/);
+      assert.match(piped.stdout, /^ proglog .* node1 leads/);
       assert.ok(!piped.stdout.includes("\x1b"));
       await inTerminal(
         workspace,

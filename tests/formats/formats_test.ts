@@ -25,7 +25,7 @@
  *            a cluster whose leader was killed while a worker held jobs
  *   57cd8a5  version 0.1.0: a single node with 305 logs, deleted segments and
  *            relocated records, its backup, and a cluster of which n2 was killed
- *   6fc65b7  the first format, which `proglog log upgrade` converts: a single node,
+ *   6fc65b7  the first format, which `proglog repair upgrade` converts: a single node,
  *            and a cluster whose log starts at offset 880
  */
 import assert from "node:assert/strict";
@@ -126,7 +126,10 @@ async function startAgents(
     ]);
     assert.equal(code, 1);
     assert.match(stderr, /an older proglog wrote it \(format 1\)/);
-    assert.ok(stderr.includes(`\`proglog log upgrade ${firstPath}\``), stderr);
+    assert.ok(
+      stderr.includes(`\`proglog repair upgrade ${firstPath}\``),
+      stderr,
+    );
   }
   const upgraded = await workspace.run(["log", "upgrade", ...paths]);
   assert.equal(upgraded.code, 0, upgraded.stderr);

@@ -18,7 +18,7 @@ import { rolesCommand } from "./roles.ts";
 /** Creates the `proglog access` command. */
 export function accessCommand(): AnyCommand {
   return defineCommand("access", {
-    summary: "manage and explain grants, roles and quotas",
+    summary: "manage and explain permissions: grants, roles and quotas",
     examples: [
       "proglog access grant shop produce:orders",
       "proglog access explain shop produce:orders",

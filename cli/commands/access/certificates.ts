@@ -1,4 +1,4 @@
-/** `proglog certs register` and `proglog certs revoke`. */
+/** `proglog users cert add` and `proglog users cert revoke`. */
 import type { X509Certificate } from "node:crypto";
 import { parseCertificates } from "../../../certs/pem.ts";
 import {
@@ -28,14 +28,14 @@ import { listEntries } from "./entries.ts";
 type CertificateInput = Extract<AccessInput, { kind: "certificate" }>;
 
 const NAME_HELP =
-  "a name from `proglog certs issue`, or the path of a certificate file";
+  "the NAME of a file NAME-client.pem in the config directory, or the path of a certificate file";
 
 /** Creates the `users cert add` command. */
 export function addCertificateCommand(): AnyCommand {
   return defineChange("add", {
     summary:
       "register a client certificate; a user with a deleted user's name needs this",
-    examples: ["proglog certs register alice"],
+    examples: ["proglog users cert add alice"],
   }).argument("<name>", NAME_HELP).action((name, _, command) =>
     runChange(command, toChanges("put", [readCertificateEntry(toPath(name))]))
   );
@@ -46,8 +46,8 @@ export function revokeCertificateCommand(): AnyCommand {
   return defineRemoval("revoke", {
     summary: "permanently reject one client certificate on all nodes",
     examples: [
-      "proglog certs revoke alice",
-      "proglog certs revoke ./stolen.pem",
+      "proglog users cert revoke alice",
+      "proglog users cert revoke ./stolen.pem",
     ],
   })
     .argument("<name>", `a user, ${NAME_HELP}`)

@@ -36,7 +36,8 @@ const NAME_HELP = "name of the user";
 /** Creates the `proglog users` command. */
 export function usersCommand(): AnyCommand {
   return defineCommand("users", {
-    summary: "manage users, their tokens and their passwords",
+    summary:
+      "manage identities and their credentials: tokens, passwords and certificates",
     examples: [
       "proglog users create shop --grant consume:orders",
       "proglog users disable shop",

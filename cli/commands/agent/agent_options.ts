@@ -368,7 +368,7 @@ function securityOptions(env: Environment) {
     .addOption(
       new Option(
         "--tokens-file <path>",
-        "accept bearer tokens from this file instead of client certificates (see proglog tokens)",
+        "accept bearer tokens from this file instead of client certificates; `proglog users token` needs no file",
       ),
     )
     .addOption(

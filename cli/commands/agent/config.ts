@@ -26,7 +26,7 @@ import { environmentVariableName } from "../../options/environment.ts";
 /** Creates the `proglog config` command. */
 export function configCommand(): AnyCommand {
   return defineCommand("config", {
-    summary: "show options and their sources, and check config files",
+    summary: "show options, check config files and select contexts",
     examples: [
       "proglog config show agent",
       "proglog config check /etc/proglog/config.yaml",

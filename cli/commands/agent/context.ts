@@ -1,4 +1,4 @@
-/** `proglog context`: lists, shows, adds, changes, selects and removes contexts. */
+/** `proglog config context`: lists, shows, adds, changes, selects and removes contexts. */
 import { resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -40,13 +40,13 @@ const NAME_HELP = "name of the context";
 const SETTINGS_HELP =
   "KEY=VALUE, where KEY is an option without its dashes, such as addr, as or tls-ca-file";
 
-/** Creates the `proglog context` command. */
+/** Creates the `proglog config context` command. */
 export function contextCommand(): AnyCommand {
   return defineCommand("context", {
     summary: "list, add and select contexts: named clusters in the config file",
     examples: [
-      "proglog context add prod addr=log1.example.net:8400 as=alice",
-      "proglog context use prod",
+      "proglog config context add prod addr=log1.example.net:8400 as=alice",
+      "proglog config context use prod",
     ],
   })
     .addCommand(listCommand(), { isDefault: true })
@@ -60,7 +60,7 @@ export function contextCommand(): AnyCommand {
 function listCommand(): AnyCommand {
   return defineFileCommand("list", {
     summary: "list the contexts; * marks the current one",
-    examples: ["proglog context list"],
+    examples: ["proglog config context list"],
   }).option("--json", "print JSON", false).action((values) => {
     const file = readConfigOrEmpty(findPath(values));
     const current = findCurrent(file);
@@ -88,7 +88,7 @@ function listCommand(): AnyCommand {
 function showCommand(): AnyCommand {
   return defineFileCommand("show", {
     summary: "show the settings of a context",
-    examples: ["proglog context show prod"],
+    examples: ["proglog config context show prod"],
   }).argument("[name]", `${NAME_HELP} (default: the current one)`)
     .option("--json", "print JSON", false).action((given, values, cmd) => {
       const file = readConfigOrEmpty(findPath(values));
@@ -106,8 +106,8 @@ function addCommand(): AnyCommand {
   return defineFileCommand("add", {
     summary: "add a context",
     examples: [
-      "proglog context add prod addr=10.0.0.1:8400,10.0.0.2:8400 as=alice",
-      "proglog context add local addr=127.0.0.1:8400 insecure=true",
+      "proglog config context add prod addr=10.0.0.1:8400,10.0.0.2:8400 as=alice",
+      "proglog config context add local addr=127.0.0.1:8400 insecure=true",
     ],
   }).argument("<name>", NAME_HELP).argument("<settings...>", SETTINGS_HELP)
     .addOption(ifNotExistsOption("the context exists"))
@@ -134,7 +134,7 @@ function addCommand(): AnyCommand {
       }
       throw new ProglogError(
         "already_exists",
-        `Context "${name}" already exists: change it with \`proglog context set\``,
+        `Context "${name}" already exists: change it with \`proglog config context set\``,
       );
     });
 }
@@ -142,7 +142,7 @@ function addCommand(): AnyCommand {
 function setCommand(): AnyCommand {
   return defineFileCommand("set", {
     summary: "change the settings of a context",
-    examples: ["proglog context set prod timeout=30s --unset as"],
+    examples: ["proglog config context set prod timeout=30s --unset as"],
   }).argument("<name>", NAME_HELP).argument("[settings...]", SETTINGS_HELP)
     .addOption(
       commandLineOnly(
@@ -170,7 +170,10 @@ function setCommand(): AnyCommand {
 function useCommand(): AnyCommand {
   return defineFileCommand("use", {
     summary: "select the context of commands that have no --context",
-    examples: ["proglog context use prod", "proglog context use --none"],
+    examples: [
+      "proglog config context use prod",
+      "proglog config context use --none",
+    ],
   }).argument("[name]", NAME_HELP)
     .addOption(commandLineOnly(new Option("--none", "use no context")))
     .action(async (name, { none = false, ...values }, cmd) => {
@@ -193,7 +196,7 @@ function useCommand(): AnyCommand {
 function removeCommand(): AnyCommand {
   return defineFileCommand("remove", {
     summary: "remove a context from the config file",
-    examples: ["proglog context remove test"],
+    examples: ["proglog config context remove test"],
   }).argument("<name>", NAME_HELP).action(async (name, values) => {
     await changeContexts(findPath(values), (file) => {
       selectContext(file, name, getEnv);
@@ -203,7 +206,7 @@ function removeCommand(): AnyCommand {
         "invalid_argument",
         `Cannot remove context ${
           quoteName(name)
-        }: it is in use; first run \`proglog context use\` with another context or with --none`,
+        }: it is in use; first run \`proglog config context use\` with another context or with --none`,
       );
     });
     printEscaped(`removed context ${name}`);

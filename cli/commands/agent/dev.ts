@@ -299,7 +299,7 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
   export ${variable}=${resolve(directory, "config")}${addrVariable}
   proglog produce hello world
   proglog consume --follow
-  proglog top
+  proglog cluster top
   proglog console
   curl http://127.0.0.1:${httpPort(basePort, 1)}/metrics
 

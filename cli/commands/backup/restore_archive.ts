@@ -1,5 +1,5 @@
 /**
- * `proglog restore URL --data-dir DIR`: builds the data directory of a new
+ * `proglog backup restore URL --data-dir DIR`: builds the data directory of a new
  * single-node cluster from an archive. It contacts no agent.
  */
 import { resolve } from "node:path";
@@ -243,7 +243,7 @@ function* formatResult(
   yield* formatRetention(toRetentionReport(result));
   yield getClusterPause(sections.logs) === undefined
     ? "warning: retention is not paused, because the log default has no room for another label"
-    : "the agent also pauses any log from which its default limits would delete records; `proglog health` names them";
+    : "the agent also pauses any log from which its default limits would delete records; `proglog doctor` names them";
   if (destination !== undefined) {
     const size = formatSize(result.copiedPackBytes);
     yield `its archive is ${address.url}, which has ${
@@ -253,11 +253,11 @@ function* formatResult(
     }`;
   }
   if (packBytes === 0) return;
-  yield `keep the old cluster's objects until \`proglog storage\` shows that ${
+  yield `keep the old cluster's objects until \`proglog backup status\` shows that ${
     formatSize(packBytes)
   } of packs have moved`;
   if (result.holdError !== undefined) return;
-  yield "these packs are held; if you discard this directory, remove the hold with `proglog storage claim` on the old cluster";
+  yield "these packs are held; if you discard this directory, remove the hold with `proglog repair claim` on the old cluster";
 }
 
 function toRetentionReport(

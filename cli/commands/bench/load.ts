@@ -1,5 +1,5 @@
 /**
- * The workloads of `proglog bench`. They use the regular client, and each is
+ * The workloads of `proglog cluster bench`. They use the regular client, and each is
  * bounded by a record count or a duration.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";

@@ -1,5 +1,5 @@
 /**
- * `proglog drain`: prepares an agent for a short downtime. The agent gives up
+ * `proglog cluster drain`: prepares an agent for a short downtime. The agent gives up
  * leadership and fails its readiness check, so that load balancers stop sending
  * it requests.
  */
@@ -14,13 +14,13 @@ import {
 import { printEscaped, printNotice } from "../../terminal/output.ts";
 import { addDryRunOption, printPlan, readMode } from "../../shared/plan.ts";
 
-/** Creates the `proglog drain` command. */
+/** Creates the `proglog cluster drain` command. */
 export function drainCommand(): AnyCommand {
   const command = defineCommand("drain", {
     summary: "prepare the agent at --addr to stop without disrupting clients",
     examples: [
-      "proglog drain --addr log2:8400",
-      "proglog drain --addr log2:8400 --end",
+      "proglog cluster drain --addr log2:8400",
+      "proglog cluster drain --addr log2:8400 --end",
     ],
   });
   return addDryRunOption(addClientOptions(command))

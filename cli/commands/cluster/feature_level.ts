@@ -1,5 +1,5 @@
 /**
- * `proglog feature-level`: shows, pins, unpins and raises the feature level of
+ * `proglog cluster feature-level`: shows, pins, unpins and raises the feature level of
  * the cluster. The level rises when a newer feature is first used, and determines
  * the oldest version that can run the cluster. A pin keeps it from rising.
  */
@@ -40,15 +40,18 @@ import {
 import { formatTable } from "../../text/table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
-/** Creates the `proglog feature-level` command. */
+/** Creates the `proglog cluster feature-level` command. */
 export function featureLevelCommand(): AnyCommand {
   const showCommand = defineCommand("show", {
     summary: "show the level, the pin, and the level that each node supports",
-    examples: ["proglog feature-level show --json"],
+    examples: ["proglog cluster feature-level show --json"],
   });
   const pinCommand = defineCommand("pin", {
     summary: "reject features above a level, so that rollback stays possible",
-    examples: ["proglog feature-level pin", "proglog feature-level pin 2"],
+    examples: [
+      "proglog cluster feature-level pin",
+      "proglog cluster feature-level pin 2",
+    ],
   }).argument(
     "[level]",
     "level to pin (default: the current level)",
@@ -56,7 +59,7 @@ export function featureLevelCommand(): AnyCommand {
   );
   const unpinCommand = defineCommand("unpin", {
     summary: "allow the level to rise when a new feature is used",
-    examples: ["proglog feature-level unpin"],
+    examples: ["proglog cluster feature-level unpin"],
   });
   addClientOptions(showCommand).action((_, cmd) =>
     showLevel(readClientOptions(cmd))
@@ -75,10 +78,10 @@ export function featureLevelCommand(): AnyCommand {
     summary:
       "show, pin or raise the feature level; it limits how far you can roll back",
     examples: [
-      "proglog feature-level",
-      "proglog feature-level pin",
-      "proglog feature-level unpin",
-      "proglog feature-level raise",
+      "proglog cluster feature-level",
+      "proglog cluster feature-level pin",
+      "proglog cluster feature-level unpin",
+      "proglog cluster feature-level raise",
     ],
   }).addCommand(showCommand, { isDefault: true }).addCommand(pinCommand)
     .addCommand(unpinCommand).addCommand(raiseCommand());
@@ -88,8 +91,8 @@ function raiseCommand(): AnyCommand {
   const command = defineCommand("raise", {
     summary: "raise the level now; this ends rollback to older versions",
     examples: [
-      "proglog feature-level raise --dry-run",
-      "proglog feature-level raise",
+      "proglog cluster feature-level raise --dry-run",
+      "proglog cluster feature-level raise",
     ],
   }).argument(
     "[level]",

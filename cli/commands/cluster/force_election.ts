@@ -1,5 +1,5 @@
 /**
- * `proglog force-election` and `proglog dismiss-loss`: elect a leader without the
+ * `proglog repair force-election` and `proglog repair dismiss-loss`: elect a leader without the
  * voters that may have the only copy of some records, and end the report of that.
  */
 import type { AnyCommand } from "../../options/commander.ts";
@@ -16,12 +16,15 @@ import {
   readMode,
 } from "../../shared/plan.ts";
 
-/** Creates the `proglog force-election` command. */
+/** Creates the `proglog repair force-election` command. */
 export function forceElectionCommand(): AnyCommand {
   const command = defineCommand("force-election", {
     summary:
       "elect a leader without the voters that the cluster waits for; may lose acknowledged records",
-    examples: ["proglog force-election --dry-run", "proglog force-election"],
+    examples: [
+      "proglog repair force-election --dry-run",
+      "proglog repair force-election",
+    ],
   });
   return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
@@ -37,11 +40,14 @@ export function forceElectionCommand(): AnyCommand {
   });
 }
 
-/** Creates the `proglog dismiss-loss` command. */
+/** Creates the `proglog repair dismiss-loss` command. */
 export function dismissLossCommand(): AnyCommand {
   const command = defineCommand("dismiss-loss", {
     summary: "stop reporting that a forced election may have lost records",
-    examples: ["proglog dismiss-loss --dry-run", "proglog dismiss-loss"],
+    examples: [
+      "proglog repair dismiss-loss --dry-run",
+      "proglog repair dismiss-loss",
+    ],
   });
   return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
     const options = readClientOptions(cmd);

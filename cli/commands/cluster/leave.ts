@@ -1,5 +1,5 @@
 /**
- * `proglog leave`: makes the agent at --addr remove itself from the cluster and
+ * `proglog cluster leave`: makes the agent at --addr remove itself from the cluster and
  * exit.
  */
 import type { AnyCommand } from "../../options/commander.ts";
@@ -18,11 +18,14 @@ import {
   readMode,
 } from "../../shared/plan.ts";
 
-/** Creates the `proglog leave` command. */
+/** Creates the `proglog cluster leave` command. */
 export function leaveCommand(): AnyCommand {
   const command = defineCommand("leave", {
     summary: "remove the agent at --addr from the cluster and stop it",
-    examples: ["proglog leave --dry-run", "proglog leave --addr 10.0.0.7:8400"],
+    examples: [
+      "proglog cluster leave --dry-run",
+      "proglog cluster leave --addr 10.0.0.7:8400",
+    ],
   });
   return addPlanOptions(addClientOptions(command)).action(
     async (_, cmd) => {

@@ -1,4 +1,4 @@
-/** `proglog log-level`: shows or changes the log level of a running agent. */
+/** `proglog cluster log-level`: shows or changes the log level of a running agent. */
 import { type AnyCommand, Argument } from "../../options/commander.ts";
 import { LOG_LEVELS } from "../../../net/telemetry/logger.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -9,11 +9,11 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
-/** Creates the `proglog log-level` command. */
+/** Creates the `proglog cluster log-level` command. */
 export function logLevelCommand(): AnyCommand {
   const command = defineCommand("log-level", {
     summary: "show or change the log level of the agent at --addr",
-    examples: ["proglog log-level", "proglog log-level debug"],
+    examples: ["proglog cluster log-level", "proglog cluster log-level debug"],
   });
   return addClientOptions(command)
     .addArgument(

@@ -1,5 +1,5 @@
 /**
- * `proglog members`: lists the nodes known to gossip, including those that have
+ * `proglog cluster members`: lists the nodes known to gossip, including those that have
  * left or failed.
  */
 import { formatDuration } from "../../../core/text/units.ts";
@@ -18,11 +18,11 @@ import { pause } from "../../terminal/lines.ts";
 import { toSafeJson, writeOut } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 
-/** Creates the `proglog members` command. */
+/** Creates the `proglog cluster members` command. */
 export function membersCommand(): AnyCommand {
   const command = defineCommand("members", {
     summary: "list all nodes known to gossip, including stopped ones",
-    examples: ["proglog members", "proglog members --watch"],
+    examples: ["proglog cluster members", "proglog cluster members --watch"],
   });
   return addClientOptions(command)
     .option("--watch", "show every change until Ctrl-C", false)

@@ -1,5 +1,5 @@
 /**
- * `proglog remove NODE`: permanently removes a node from the cluster, and shows
+ * `proglog cluster remove NODE`: permanently removes a node from the cluster, and shows
  * the voters before and after the change.
  */
 import type { AnyCommand } from "../../options/commander.ts";
@@ -16,11 +16,14 @@ import {
   readMode,
 } from "../../shared/plan.ts";
 
-/** Creates the `proglog remove` command. */
+/** Creates the `proglog cluster remove` command. */
 export function removeCommand(): AnyCommand {
   const command = defineCommand("remove", {
     summary: "remove a dead node from the cluster",
-    examples: ["proglog remove node-3 --dry-run", "proglog remove node-3"],
+    examples: [
+      "proglog cluster remove node-3 --dry-run",
+      "proglog cluster remove node-3",
+    ],
   }).argument("<node>", "name or ID of the node");
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)

@@ -1,4 +1,4 @@
-/** `proglog servers`: lists the servers of the cluster and marks the leader. */
+/** `proglog cluster servers`: lists the servers of the cluster and marks the leader. */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -10,13 +10,13 @@ import {
 } from "../../options/options.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 
-/** Creates the `proglog servers` command. */
+/** Creates the `proglog cluster servers` command. */
 export function serversCommand(): AnyCommand {
   const command = defineCommand("servers", {
     summary: "list the servers of the cluster",
     examples: [
-      "proglog servers",
-      "proglog servers --addr 10.0.0.7:8400 --json",
+      "proglog cluster servers",
+      "proglog cluster servers --addr 10.0.0.7:8400 --json",
     ],
   });
   return addClientOptions(command).action(async (_, cmd) => {
@@ -39,7 +39,7 @@ export function serversCommand(): AnyCommand {
     if (servers.length === 0) {
       printNotice("this agent has not joined a cluster yet");
     } else if (!servers.some(({ isLeader }) => isLeader)) {
-      printNotice("no leader: `proglog health` lists the missing nodes");
+      printNotice("no leader: `proglog status` lists the missing nodes");
     }
     for (const server of servers) {
       const state = getGossipState(server.id) ?? ALIVE;

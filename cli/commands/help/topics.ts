@@ -42,7 +42,7 @@ when the leader appended it, by the leader's clock. A producer can add its own
 timestamp: --json prints it as timestamp_ms; --since and --until ignore it.
 
   $ proglog consume --since 08:00 --until 08:30 --format '%t %v\\n'
-  $ proglog explain --since 1h`,
+  $ proglog doctor history --since 1h`,
   }],
   ["consistency", {
     summary: "what a read can miss, and what an acknowledgement means",
@@ -88,6 +88,9 @@ all other bytes; --file appends a whole file as one record.
   ["permissions", {
     summary: "users, grants and roles, and the form ACTION:RESOURCE",
     text: `
+\`proglog invite\` sets up a machine, \`proglog users\` manages identities and their
+credentials, and \`proglog access\` decides what they may do.
+
 A grant or denial applies to a user, to role:NAME, or to * for everyone. Its
 permission has the form ACTION:RESOURCE, and a name that ends in * is a prefix.
 
@@ -112,23 +115,13 @@ override the agents' files.`,
 peer) and clients (root, nobody), in ~/.proglog or $CONFIG_DIR. The common name
 of a client certificate is its subject: see \`proglog help permissions\`.
 
-  $ proglog certs issue alice        # create a certificate for alice
-  $ proglog produce hi --as alice    # use it
   $ proglog invite node 10.0.0.2     # set up or renew another node
   $ proglog invite client bob        # set up or renew a client elsewhere
   $ proglog certs show               # show the days until they expire
   $ proglog certs renew              # agents reload the files automatically
+  $ proglog users cert revoke bob    # reject a certificate on all nodes
 
-Keep ca-key.pem away from the agents: its holder can act as anyone.
-
-A line of policy.csv grants an action on logs, groups, cursors, queues or
-transactional IDs. Here alice has the role shop, whose subjects share some:
-
-  p, shop, orders, consume
-  p, shop, group:shop-*, *
-  p, shop, transaction:shop-*, *
-  p, shop, cursor:orders:billing, consume
-  g, alice, shop`,
+Keep ca-key.pem away from the agents: its holder can act as anyone.`,
   }],
   ["contexts", {
     summary:
@@ -143,8 +136,8 @@ or $CONFIG_DIR. A context in that file names a cluster and a user:
     dev:  { addr: "127.0.0.1:8400" }
     prod: { addr: ["10.0.0.1:8400", "10.0.0.2:8400"], as: alice }
 
-  $ proglog context add test addr=10.0.1.1:8400 as=bob
-  $ proglog context use test
+  $ proglog config context add test addr=10.0.1.1:8400 as=bob
+  $ proglog config context use test
   $ proglog status --context prod
   $ proglog copy --from prod/orders --to dev/orders
   $ proglog config show status        # the options in use, and their sources
@@ -168,11 +161,11 @@ orders, and partition 1 is the log orders/1. --topic covers all partitions.
   0          success
   1          failure; stderr has the reason and a suggested fix
   2          usage error: an unknown option, or an invalid value
-  3          health, doctor: the cluster works, but something needs attention;
+  3          status --check, doctor: the cluster works, but needs attention;
              access explain: denied; a revocation: a node has not confirmed it
   130, 143   interrupted by Ctrl-C or SIGTERM; everything reported until then
              was completed
 
-  $ proglog health --wait --timeout 60s && ./after_the_start.sh`,
+  $ proglog status --check --wait --timeout 60s && ./after_the_start.sh`,
   }],
 ]);

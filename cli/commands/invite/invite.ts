@@ -56,7 +56,8 @@ import { inviteError } from "./survey.ts";
 /** Creates the `proglog invite` command. */
 export function inviteCommand(): AnyCommand {
   return defineCommand("invite", {
-    summary: "set up another node, an application or a laptop with one file",
+    summary:
+      "set up another machine with one file: a node, an application or a laptop",
     examples: [
       "proglog invite node log2.example.net",
       "proglog invite client shop --grant produce:orders",
@@ -242,7 +243,7 @@ function acceptCommand(): AnyCommand {
         ...target,
         name,
       });
-      const use = formatCommand("context use", [name]);
+      const use = formatCommand("config context use", [name]);
       print({ current: isDefault, files: paths }, [
         `Saved the context ${name} in ${configFile}.`,
         isDefault

@@ -28,7 +28,7 @@ export async function registerClient(
   }
   const certificate = toCertificateEntry(subject, new X509Certificate(cert));
   const revocation =
-    `To withdraw the invitation, run \`proglog certs revoke ${subject} --key-id ${certificate.keyId}\` on this machine.`;
+    `To withdraw the invitation, run \`proglog users cert revoke ${subject} --key-id ${certificate.keyId}\` on this machine.`;
   return await withClient(connection, async ({ access }) => {
     const { entries } = await access.listPage({ kinds: ["user"], subject });
     const state = entries.find((entry) => entry.kind === "user")?.state;

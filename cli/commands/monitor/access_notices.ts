@@ -1,4 +1,4 @@
-/** Fetches the leader's warnings about the rules of access, for `health`. */
+/** Fetches the leader's warnings about the rules of access, for `status`. */
 import { isProglogError } from "../../../core/errors.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { ClientOptions } from "../../options/options.ts";

@@ -114,7 +114,8 @@ function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
     node: "",
     problem:
       `the feature level is ${level} despite the pin at ${pinnedLevel}: an older version ignored the pin`,
-    remedy: "Run `proglog feature-level pin` or `proglog feature-level unpin`",
+    remedy:
+      "Run `proglog cluster feature-level pin` or `proglog cluster feature-level unpin`",
   }];
 }
 
@@ -186,5 +187,5 @@ function suggestRemoval(name: string, snapshot: ClusterSnapshot): string {
     (snapshot.leader === undefined && checkElection(snapshot).length > 0);
   return isNeeded
     ? ", and keep its data directory: it may have the only copy of acknowledged records"
-    : `, or remove it with \`${formatCommand("remove", [name])}\``;
+    : `, or remove it with \`${formatCommand("cluster remove", [name])}\``;
 }

@@ -1,5 +1,5 @@
 /**
- * The checks that `proglog doctor` runs in addition to those of `health`: local
+ * The checks that `proglog doctor` runs in addition to those of `status`: local
  * certificates, limits and disk, and the version, clock and ports of each node.
  */
 import {

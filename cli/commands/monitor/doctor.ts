@@ -161,7 +161,7 @@ function checkCredentials({ nodes }: ClusterSnapshot): Diagnosis[] {
     }));
 }
 
-/** Reports the subjects that are near their quota. They do not affect `health`. */
+/** Reports the subjects that are near their quota. They do not affect `status`. */
 function checkQuotas(table: NodeTable): Diagnosis[] {
   return table.holders
     .filter(({ used, quota }) => isNearLimit({ used, limit: quota }))

@@ -63,7 +63,7 @@ export function checkPossibleLoss(snapshot: ClusterSnapshot): Finding[] {
     node: "",
     problem: describePossibleLoss(loss),
     remedy: accessNote +
-      "A node that returns with them saves them. When you have recovered them or given them up, run `proglog dismiss-loss`",
+      "A node that returns with them saves them. When you have recovered them or given them up, run `proglog repair dismiss-loss`",
     loss: true,
   }];
 }

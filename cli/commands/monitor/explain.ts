@@ -1,5 +1,5 @@
 /**
- * `proglog explain`: reports the probable causes of leader changes, rejected
+ * `proglog doctor history`: reports the probable causes of leader changes, rejected
  * writes and stalls, based on the recent diagnostic messages (events) that each
  * node keeps in memory.
  */
@@ -23,11 +23,14 @@ import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
 
-/** Creates the `proglog explain` command. */
+/** Creates the `proglog doctor history` command. */
 export function historyCommand(): AnyCommand {
   const command = defineCommand("history", {
     summary: "explain leader changes and rejected writes",
-    examples: ["proglog explain", "proglog explain --since 10m --events"],
+    examples: [
+      "proglog doctor history",
+      "proglog doctor history --since 10m --events",
+    ],
   });
   return addClientOptions(command)
     .addOption(
@@ -86,7 +89,7 @@ async function buildReport(
 }
 
 /**
- * Returns the output of `explain --events --json` for the last 24 hours. Used
+ * Returns the output of `doctor history --events --json` for the last 24 hours. Used
  * by the console.
  */
 export async function explainAsJson(options: ClientOptions): Promise<string> {

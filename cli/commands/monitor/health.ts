@@ -76,10 +76,10 @@ export function healthCommand(): AnyCommand {
     summary:
       "check the health of the cluster: exit code 0 if healthy, 1 if down, 3 if something needs attention",
     examples: [
-      "proglog health",
-      "proglog health --wait --timeout 60s && ./after_the_start.sh",
-      "proglog health --watch",
-      "proglog health --live",
+      "proglog status --check",
+      "proglog status --check --wait --timeout 60s && ./after_the_start.sh",
+      "proglog status --check --watch",
+      "proglog status --check --live",
     ],
   });
   return addCheckOptions(command).action((_, cmd) => runCheck(cmd));

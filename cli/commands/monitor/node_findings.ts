@@ -40,7 +40,7 @@ function getRemedy(
     case "low_disk":
       return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
     case "low_memory":
-      return "Restart it with a higher memory limit or --memory-budget; `proglog usage` shows its tables and pools";
+      return "Restart it with a higher memory limit or --memory-budget; `proglog cluster usage` shows its tables and pools";
     case "retention_paused":
       return "Read the records or raise the limits, and then run `proglog logs release --all`; --dry-run shows what that deletes";
     case "full_table":
@@ -61,22 +61,22 @@ function getRemedy(
       return "Let it finish its repair before you restart it";
     case "discarded":
       return `On its machine, print them with \`${
-        formatCommand("log discarded", [dataDirectory])
+        formatCommand("repair discarded", [dataDirectory])
       }\` and produce again those that you need; then add --delete to dismiss this report`;
     case "late_erasure":
-      return "Run `proglog storage pack`, which shows what blocks the erasure";
+      return "Run `proglog cluster pack`, which shows what blocks the erasure";
     case "feature_level":
-      return "Upgrade and start all nodes, and remove a pin with `proglog feature-level unpin`";
+      return "Upgrade and start all nodes, and remove a pin with `proglog cluster feature-level unpin`";
     case "packing":
       return "Packing resumes automatically when the cause is fixed; until then the segments grow";
     case "throttled":
       return "The throttle ends when packing catches up. Check that node's CPU, disk and connection to the archive; a larger --local-bytes absorbs longer bursts";
     case "open_transaction":
-      return "Restart its producer, or discard its records with `proglog transactions abort ID`; `proglog transactions` lists all open ones";
+      return "Restart its producer, or discard its records with `proglog cluster transactions abort ID`; `proglog cluster transactions` lists all open ones";
     case "damaged_pack":
       return storage?.archive === undefined
-        ? "It copies packs from nodes that have them. If every node lacks one, run `proglog storage accept-loss`"
-        : "Run `proglog storage verify` to list the affected records, then restore the objects or run `proglog storage accept-loss`";
+        ? "It copies packs from nodes that have them. If every node lacks one, run `proglog repair accept-loss`"
+        : "Run `proglog backup verify` to list the affected records, then restore the objects or run `proglog repair accept-loss`";
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
         "The backup resumes automatically when the cause is fixed";

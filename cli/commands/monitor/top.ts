@@ -1,5 +1,5 @@
 /**
- * `proglog top`: a live view of nodes, sync latency, throughput, the busiest
+ * `proglog cluster top`: a live view of nodes, sync latency, throughput, the busiest
  * logs and consumer lag. If stdout is not a terminal, it prints the view once.
  */
 import type { AnyCommand } from "../../options/commander.ts";
@@ -38,15 +38,15 @@ const TIMEOUT_MS = 3_000;
 /** Maximum number of past rates kept for the sparkline. */
 const HISTORY_MAX = 500;
 
-/** Creates the `proglog top` command. */
+/** Creates the `proglog cluster top` command. */
 export function topCommand(): AnyCommand {
   const command = defineCommand("top", {
     summary:
       "show live cluster activity: nodes, rates, busiest logs, consumer lag",
     examples: [
-      "proglog top",
-      "proglog top --interval 5s",
-      "proglog top | head",
+      "proglog cluster top",
+      "proglog cluster top --interval 5s",
+      "proglog cluster top | head",
     ],
   });
   return addClientOptions(command)

@@ -1,5 +1,5 @@
 /**
- * Samples a cluster for `proglog top`, and computes rates and latencies from
+ * Samples a cluster for `proglog cluster top`, and computes rates and latencies from
  * two consecutive samples.
  */
 import type {

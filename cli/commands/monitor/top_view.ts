@@ -1,5 +1,5 @@
 /**
- * Renders the screen of `proglog top`: the cluster, its nodes, the busiest logs
+ * Renders the screen of `proglog cluster top`: the cluster, its nodes, the busiest logs
  * and the cursors with the most lag, fitted to the terminal.
  */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
@@ -85,7 +85,11 @@ function formatHeadline(
     ? "NO LEADER"
     : `${leader} leads for ${leadershipDuration}`;
   const time = `${new Date(nowMs).toTimeString().slice(0, 8)} `;
-  const parts = ["proglog top", `cluster ${clusterId.slice(0, 8)}`, leadership];
+  const parts = [
+    "proglog",
+    `cluster ${clusterId.slice(0, 8)}`,
+    leadership,
+  ];
   while (parts.length > 1 && joinedWidth(parts) + time.length >= columns) {
     parts.shift();
   }

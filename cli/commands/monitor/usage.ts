@@ -1,4 +1,4 @@
-/** `proglog usage`: shows how full the shared tables are, and who holds their entries. */
+/** `proglog cluster usage`: shows how full the shared tables are, and who holds their entries. */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -44,11 +44,11 @@ interface NodeMemory extends MemoryRow {
   readonly pools: readonly MemoryRow[];
 }
 
-/** Creates the `proglog usage` command. */
+/** Creates the `proglog cluster usage` command. */
 export function usageCommand(): AnyCommand {
   const command = defineCommand("usage", {
     summary: "show the limits that subjects share, and who holds what",
-    examples: ["proglog usage", "proglog usage --json"],
+    examples: ["proglog cluster usage", "proglog cluster usage --json"],
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);

@@ -41,7 +41,7 @@ export function verifyCommand(): AnyCommand {
   return defineCommand("verify", {
     summary:
       "check the files of a stopped agent and print a JSON report; exit code 1 if it is damaged",
-    examples: ["proglog log verify ~/.local/state/proglog"],
+    examples: ["proglog repair verify ~/.local/state/proglog"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
     .action(async (directory: string) => {
@@ -69,9 +69,9 @@ function declareRepairCommand() {
   return defineCommand("log", {
     summary: "replace damaged entries with those from a copy of the log",
     examples: [
-      "proglog log repair ~/.local/state/proglog",
-      "proglog log repair ~/.local/state/proglog --from /backup --dry-run",
-      "proglog log repair ~/.local/state/proglog --from /backup",
+      "proglog repair log ~/.local/state/proglog",
+      "proglog repair log ~/.local/state/proglog --from /backup --dry-run",
+      "proglog repair log ~/.local/state/proglog --from /backup",
     ],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
@@ -107,7 +107,7 @@ async function repair(
     if (!isIntact) damaged.push(log);
     if (listNames(join(dirname(log), "packs")) !== undefined) {
       printNotice(
-        "packs were not checked: `proglog log verify` checks them, and a running agent copies a damaged one from another node",
+        "packs were not checked: `proglog repair verify` checks them, and a running agent copies a damaged one from another node",
       );
     }
   }
@@ -123,7 +123,7 @@ async function repair(
 export function dumpCommand(): AnyCommand {
   return defineCommand("dump", {
     summary: "print every segment, entry and record as a line of JSON",
-    examples: ["proglog log dump ~/.local/state/proglog | head"],
+    examples: ["proglog repair dump ~/.local/state/proglog | head"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
     .action(async (directory: string) => {
@@ -153,7 +153,7 @@ async function verifyLog(
   write(JSON.stringify({ ok, ...summary, packs }));
   if (packs !== undefined && packs.archived > 0) {
     printNotice(
-      "the packs in the archive were not checked: `proglog storage verify` checks them",
+      "the packs in the archive were not checked: `proglog backup verify` checks them",
     );
   }
   return ok;
@@ -229,7 +229,7 @@ interface UpgradeReport extends UpgradeResult {
 }
 
 /**
- * Creates the `log upgrade` command, which converts a data directory from the
+ * Creates the `repair upgrade` command, which converts a data directory from the
  * legacy format 1 to the current format. The old files are left unchanged, so
  * the older version can still open them.
  */
@@ -242,8 +242,8 @@ function declareUpgradeCommand() {
   return defineCommand("upgrade", {
     summary: "convert the data of an older version; the old files are kept",
     examples: [
-      "proglog log upgrade ~/.proglog/data",
-      "proglog log upgrade /old/data --to /var/lib/proglog",
+      "proglog repair upgrade ~/.proglog/data",
+      "proglog repair upgrade /old/data --to /var/lib/proglog",
     ],
   })
     .argument(

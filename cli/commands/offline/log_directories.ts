@@ -1,4 +1,4 @@
-/** Locates the logs that the subcommands of `proglog log` work on. */
+/** Locates the logs that the subcommands of `proglog repair` work on. */
 import { join } from "node:path";
 import { FORMAT_1_LOG_DIRECTORY } from "../../../core/node/node_file.ts";
 import { isSystemName } from "../../../core/disk/system_files.ts";
@@ -17,7 +17,7 @@ export function findLogDirectories(directory: string): string[] {
     return names.map((name) => join(groups, name, "log"));
   }
   // Also try the directory of the legacy data format 1, so that the command
-  // fails with a hint to run `log upgrade`.
+  // fails with a hint to run `repair upgrade`.
   const legacy = join(directory, FORMAT_1_LOG_DIRECTORY, "log");
   const current = join(directory, "log");
   return [

@@ -1,5 +1,5 @@
 /**
- * `proglog recover DIR...`: recovers a cluster that has permanently lost its
+ * `proglog repair recover DIR...`: recovers a cluster that has permanently lost its
  * majority. It compares the data directories of the surviving agents, which
  * must be stopped. With --yes, it turns the most up-to-date directory into a
  * new single-node cluster.
@@ -39,13 +39,13 @@ import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { canRequestFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { describeLevelRaise } from "../../../core/cluster/features/level_raise.ts";
 
-/** Creates the `proglog recover` command. */
+/** Creates the `proglog repair recover` command. */
 export function recoverCommand(): AnyCommand {
   const command = defineCommand("recover", {
     summary: "start a new cluster from one node after a majority is lost",
     examples: [
-      "proglog recover /mnt/log1 /mnt/log2",
-      "proglog recover /mnt/log1 /mnt/log2 --yes",
+      "proglog repair recover /mnt/log1 /mnt/log2",
+      "proglog repair recover /mnt/log1 /mnt/log2 --yes",
     ],
   })
     .argument(
@@ -135,7 +135,7 @@ async function holdArchivedPacks(
       holder,
     });
     if (length === 0) return undefined;
-    return `the archive lacks ${length} of this node's packs; run \`proglog storage verify\` after the start, or restore from the archive instead`;
+    return `the archive lacks ${length} of this node's packs; run \`proglog backup verify\` after the start, or restore from the archive instead`;
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return `the packs are not held (${error.message}); keep the old nodes stopped until the agent has started`;
@@ -236,7 +236,7 @@ function* formatArchive({ clusterId, sections: { storage } }: Survivor) {
     region && ` --region ${region}`
   }`;
   yield "the archive may have later entries, and may no longer have the packs of a node that is behind";
-  yield `restore from it instead if this shows a later entry: proglog restore ${url}${flags} --cluster ${
+  yield `restore from it instead if this shows a later entry: proglog backup restore ${url}${flags} --cluster ${
     storage.getPrefix(clusterId)
   } --dry-run`;
 }
@@ -255,7 +255,7 @@ function* formatResult(
   if (storage.archive === undefined) return;
   yield `delete ${
     storage.getPrefix(oldId)
-  }/ in the archive once \`proglog storage\` shows no packs to move; until then it keeps records that the new cluster erases`;
+  }/ in the archive once \`proglog backup status\` shows no packs to move; until then it keeps records that the new cluster erases`;
 }
 
 function survivorsToJson(

@@ -1,5 +1,5 @@
 /**
- * `proglog gossip keys`: lists and rotates the gossip encryption keys on all
+ * `proglog cluster gossip keys`: lists and rotates the gossip encryption keys on all
  * nodes, without a restart. A rotation consists of `add` and `use` with the new
  * key, followed by `remove` with the old one.
  */
@@ -60,19 +60,19 @@ const SUBCOMMANDS: readonly KeySubcommand[] = [
   },
 ];
 
-/** Creates the `proglog gossip` command. */
+/** Creates the `proglog cluster gossip` command. */
 export function gossipCommand(): AnyCommand {
   const keys = defineCommand("keys", {
     summary: "list and rotate gossip encryption keys",
     examples: [
-      "proglog gossip keys list",
-      "proglog gossip keys add > new.key && proglog gossip keys use - < new.key",
+      "proglog cluster gossip keys list",
+      "proglog cluster gossip keys add > new.key && proglog cluster gossip keys use - < new.key",
     ],
   });
   for (const subcommand of SUBCOMMANDS) keys.addCommand(keyCommand(subcommand));
   return defineCommand("gossip", {
     summary: "manage gossip encryption keys",
-    examples: ["proglog gossip keys list"],
+    examples: ["proglog cluster gossip keys list"],
   }).addCommand(keys);
 }
 
@@ -81,7 +81,7 @@ function keyCommand(subcommand: KeySubcommand): AnyCommand {
   const command = defineCommand(name, {
     summary,
     examples: [
-      `proglog gossip keys ${name}${
+      `proglog cluster gossip keys ${name}${
         subcommand.keyArgument === "required" ? " - < file" : ""
       }`,
     ],

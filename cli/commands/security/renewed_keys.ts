@@ -47,7 +47,7 @@ export async function reconcileKeys(
     if (stored.some(({ isRevoked }) => isRevoked)) {
       skippedPaths.add(path).add(path.replace(/\.pem$/, "-key.pem"));
       printNotice(
-        `${path} is revoked, and is not renewed. Delete it, or replace it with \`proglog certs issue NAME --force\``,
+        `${path} is revoked, and is not renewed. Delete it; \`proglog invite client NAME\` creates a new one`,
       );
       continue;
     }
@@ -99,7 +99,7 @@ function warnUnchecked(error: unknown): undefined {
   if (!isProglogError(error)) throw error;
   printNotice(
     `warning: cannot check the client certificates with the cluster (${error.message}). ` +
-      "If one was revoked, run `proglog certs revoke NAME` again. If its user was deleted and " +
-      "recreated, run `proglog certs register NAME`, or `proglog access recover` for root",
+      "If one was revoked, run `proglog users cert revoke NAME` again. If its user was deleted and " +
+      "recreated, run `proglog users cert add NAME`, or `proglog access recover` for root",
   );
 }

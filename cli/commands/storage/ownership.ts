@@ -1,5 +1,5 @@
 /**
- * `proglog storage fork` and `proglog storage claim`: the operator's decisions when a
+ * `proglog repair fork` and `proglog repair claim`: the operator's decisions when a
  * cluster and a copy of it share a prefix in the archive.
  */
 import type { ClaimedArchive } from "../../../net/client/mod.ts";
@@ -15,12 +15,12 @@ import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatHold } from "./storage_status.ts";
 
-/** Creates the `proglog storage fork` command. */
+/** Creates the `proglog repair fork` command. */
 export function forkCommand(): AnyCommand {
   const command = defineCommand("fork", {
     summary:
       "continue under a new prefix, if another cluster may own this one's archive",
-    examples: ["proglog storage fork"],
+    examples: ["proglog repair fork"],
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = withArchiveTimeout(cmd, readClientOptions(cmd));
@@ -36,17 +36,17 @@ export function forkCommand(): AnyCommand {
       `the cluster continues under the prefix ${prefix}; restore it with --cluster ${prefix}`,
     );
     printEscaped(
-      `keep the objects under ${previousPrefix}/ until \`proglog storage\` shows no packs to move`,
+      `keep the objects under ${previousPrefix}/ until \`proglog backup status\` shows no packs to move`,
     );
   });
 }
 
-/** Creates the `proglog storage claim` command. */
+/** Creates the `proglog repair claim` command. */
 export function claimCommand(): AnyCommand {
   const command = defineCommand("claim", {
     summary:
       "declare that no other cluster uses this one's prefix in the archive",
-    examples: ["proglog storage claim --dry-run", "proglog storage claim"],
+    examples: ["proglog repair claim --dry-run", "proglog repair claim"],
   });
   return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
     const options = withArchiveTimeout(cmd, readClientOptions(cmd));

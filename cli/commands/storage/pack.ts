@@ -1,5 +1,5 @@
 /**
- * `proglog storage pack`: packs all records now, and waits until the deleted
+ * `proglog cluster pack`: packs all records now, and waits until the deleted
  * ones have left the disks.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -38,12 +38,12 @@ type Node = ClusterSnapshot["nodes"][number];
 const POLL_INTERVAL_MIN_MS = 100;
 const POLL_INTERVAL_MAX_MS = 1_000;
 
-/** Creates the `proglog storage pack` command. */
+/** Creates the `proglog cluster pack` command. */
 export function packCommand(): AnyCommand {
   const command = defineCommand("pack", {
     summary:
       "pack all records now, and erase the deleted ones from the disks; exit code 3 if a node has not confirmed",
-    examples: ["proglog storage pack"],
+    examples: ["proglog cluster pack"],
   });
   return addClientOptions(command).action((_, cmd) =>
     pack(readClientOptions(cmd))
@@ -64,7 +64,7 @@ async function pack(options: ClientOptions): Promise<void> {
     onTransaction: (id) => {
       statusLine.clear();
       printNotice(
-        `waiting for the open transaction "${id}" to end: \`proglog transactions list\` shows its owner and age`,
+        `waiting for the open transaction "${id}" to end: \`proglog cluster transactions list\` shows its owner and age`,
       );
     },
   }).finally(() => statusLine.clear());

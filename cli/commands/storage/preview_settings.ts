@@ -1,4 +1,4 @@
-/** The effect of `proglog storage set`, for --dry-run and the confirmation prompt. */
+/** The effect of `proglog backup set`, for --dry-run and the confirmation prompt. */
 import type { StorageSettings } from "../../../net/client/mod.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";

@@ -1,4 +1,4 @@
-/** `proglog storage reset-backup`: frees a full archive by starting its backup again. */
+/** `proglog repair reset-backup`: frees a full archive by starting its backup again. */
 import { formatSize } from "../../../core/text/units.ts";
 import type { ResetBackup } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -12,14 +12,14 @@ import { addPlanOptions, confirmChange } from "../../shared/plan.ts";
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 
-/** Creates the `proglog storage reset-backup` command. */
+/** Creates the `proglog repair reset-backup` command. */
 export function resetBackupCommand(): AnyCommand {
   const command = defineCommand("reset-backup", {
     summary:
       "delete the continuous backup from a full archive, and upload the current state again",
     examples: [
-      "proglog storage reset-backup --dry-run",
-      "proglog storage reset-backup",
+      "proglog repair reset-backup --dry-run",
+      "proglog repair reset-backup",
     ],
   });
   return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
@@ -41,7 +41,7 @@ export function resetBackupCommand(): AnyCommand {
     if (dryRun) return printLine(`would delete ${describe(reset)}`);
     printLine(`deleted ${describe(reset)}`);
     printLine(
-      "nothing can be restored until `proglog storage` shows a new backup",
+      "nothing can be restored until `proglog backup status` shows a new backup",
     );
   });
 }

@@ -35,9 +35,9 @@ export function enableCommand(): AnyCommand {
     summary:
       "keep old records and a continuous backup in an archive; this cannot be undone",
     examples: [
-      "proglog storage enable --archive s3://my-bucket/proglog --region eu-west-1",
-      "proglog storage enable --archive s3://logs/prod --endpoint https://minio.example.net:9000",
-      "proglog storage enable --archive file:///mnt/shared/proglog",
+      "proglog backup enable --archive s3://my-bucket/proglog --region eu-west-1",
+      "proglog backup enable --archive s3://logs/prod --endpoint https://minio.example.net:9000",
+      "proglog backup enable --archive file:///mnt/shared/proglog",
     ],
   });
   return addDryRunOption(addClientOptions(command))
@@ -77,8 +77,8 @@ export function setCommand(): AnyCommand {
   const command = defineCommand("set", {
     summary: "change the storage settings of the cluster",
     examples: [
-      "proglog storage set --erase-within 6h",
-      "proglog storage set --backup-every 30s --archive-keep 7d",
+      "proglog backup set --erase-within 6h",
+      "proglog backup set --backup-every 30s --archive-keep 7d",
     ],
   });
   return addPlanOptions(addClientOptions(command))

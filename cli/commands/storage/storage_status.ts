@@ -1,4 +1,4 @@
-/** `proglog storage status`: shows the segments, packs and archive of all nodes. */
+/** `proglog backup status`: shows the segments, packs and archive of all nodes. */
 import { ProglogError } from "../../../core/errors.ts";
 import {
   DAY_MS,
@@ -38,11 +38,11 @@ const DURATION_UNITS = [
 
 type Milliseconds = number | bigint | undefined;
 
-/** Creates the `proglog storage status` command. */
+/** Creates the `proglog backup status` command. */
 export function statusCommand(): AnyCommand {
   const command = defineCommand("status", {
     summary: "show the archive, the settings, and the storage of each node",
-    examples: ["proglog storage status", "proglog storage status --json"],
+    examples: ["proglog backup status", "proglog backup status --json"],
   });
   return addClientOptions(command).action((_, cmd) =>
     showStatus(readClientOptions(cmd))
@@ -131,7 +131,7 @@ export function formatHold(
 function formatBackup({ backup }: StorageStatus): string {
   if (backup === undefined) return "unknown without a leader";
   if (["archive_copy", "archive_foreign"].includes(backup.problem)) {
-    return "stopped; `proglog restore URL --dry-run` shows what the prefix can restore";
+    return "stopped; `proglog backup restore URL --dry-run` shows what the prefix can restore";
   }
   const lag = backup.pendingEntries === 0n
     ? "up to date"
@@ -192,7 +192,7 @@ function formatDeadline(storage: StorageStatus, nowMs: number): string {
     : `deleted records leave the disks within ${formatDuration(remainingMs)}`;
 }
 
-/** Formats the settings as the flags of `proglog storage set`. */
+/** Formats the settings as the flags of `proglog backup set`. */
 export function formatSettings(settings: {
   readonly backupIntervalMs?: Milliseconds;
   readonly archiveKeepMs?: Milliseconds;

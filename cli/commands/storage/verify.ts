@@ -24,7 +24,7 @@ export function verifyCommand(): AnyCommand {
   const command = defineCommand("verify", {
     summary:
       "check that the archive has every object that it needs; exit code 1 if not",
-    examples: ["proglog storage verify", "proglog storage verify --deep"],
+    examples: ["proglog backup verify", "proglog backup verify --deep"],
   });
   return addVerifyOptions(command)
     .action((_, cmd) => verifyArchive(readClientOptions(cmd), cmd.opts()));

@@ -1,4 +1,4 @@
-/** `proglog transactions`: lists and aborts the open transactions of Kafka producers. */
+/** `proglog cluster transactions`: lists and aborts the open transactions of Kafka producers. */
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import type { OpenTransactionInfo } from "../../../net/client/mod.ts";
@@ -20,13 +20,13 @@ import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { formatNames } from "../../text/names.ts";
 import { formatTable } from "../../text/table.ts";
 
-/** Creates the `proglog transactions` command. */
+/** Creates the `proglog cluster transactions` command. */
 export function transactionsCommand(): AnyCommand {
   return defineCommand("transactions", {
     summary: "list and abort open Kafka transactions",
     examples: [
-      "proglog transactions",
-      "proglog transactions abort billing-1 --dry-run",
+      "proglog cluster transactions",
+      "proglog cluster transactions abort billing-1 --dry-run",
     ],
   })
     .addCommand(listCommand(), { isDefault: true })
@@ -37,7 +37,7 @@ function listCommand(): AnyCommand {
   const command = defineCommand("list", {
     summary:
       "list open transactions, oldest first: WITHHELD counts the records that readers cannot see yet",
-    examples: ["proglog transactions list --json"],
+    examples: ["proglog cluster transactions list --json"],
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
@@ -54,7 +54,7 @@ function abortCommand(): AnyCommand {
   const command = defineCommand("abort", {
     summary:
       "abort an open transaction: its records are discarded, and its commit fails",
-    examples: ["proglog transactions abort billing-1 --dry-run"],
+    examples: ["proglog cluster transactions abort billing-1 --dry-run"],
   }).argument("<transaction>", "transactional.id of the producer");
   return addPlanOptions(addClientOptions(command)).action(
     async (id, _, cmd) => {

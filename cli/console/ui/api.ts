@@ -182,7 +182,7 @@ export function isDenied(error: unknown): boolean {
   return error instanceof CallError && error.code === "permission_denied";
 }
 
-/** Fetches the report of `proglog explain` from the console server. */
+/** Fetches the report of `proglog doctor history` from the console server. */
 export async function fetchReport<Result>(): Promise<Result> {
   const response = await fetch("/explain");
   if (response.ok) return await response.json();

@@ -1,5 +1,5 @@
 /**
- * The History page: the incidents and events of `proglog explain`, newest
+ * The History page: the incidents and events of `proglog doctor history`, newest
  * first.
  */
 import { useMemo, useState } from "preact/hooks";

@@ -1,4 +1,4 @@
-/** Renders one incident from `proglog explain`, such as a leader change. */
+/** Renders one incident from `proglog doctor history`, such as a leader change. */
 import { describeEvent } from "./event_text.ts";
 import type { Explanation } from "./report.ts";
 import { html } from "./view.ts";

@@ -1,4 +1,4 @@
-/** Polls the report of `proglog explain` for the past day. */
+/** Polls the report of `proglog doctor history` for the past day. */
 import { fetchReport } from "./api.ts";
 import type { LogEvent } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";

@@ -8,7 +8,7 @@ import { TOMBSTONE_FLAG } from "../record/record.ts";
 import { decodeRecords } from "../record/record_walk.ts";
 import { type LogFinding, walkLog } from "./verify.ts";
 
-/** One line of `proglog log dump`. */
+/** One line of `proglog repair dump`. */
 export type DumpLine = Readonly<Record<string, unknown>>;
 
 const decoder = new TextDecoder();

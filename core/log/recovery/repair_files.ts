@@ -1,5 +1,5 @@
 /**
- * Offline repair for `proglog log repair`. It replaces the damaged entries of a
+ * Offline repair for `proglog repair log`. It replaces the damaged entries of a
  * closed log with entries from a copy: a directory of segments of the same log,
  * from this node or another.
  */

@@ -1,6 +1,6 @@
 /**
  * Reads and verifies every entry in a log directory without modifying it. It is
- * used by `proglog log verify` and `proglog log dump`.
+ * used by `proglog repair verify` and `proglog repair dump`.
  */
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { Disk } from "../../env.ts";

@@ -450,7 +450,7 @@ export class Claim {
     const kind = getOwnerErrorKind(error);
     if (kind === undefined || !isProglogError(error)) return;
     if (this.denial === undefined) {
-      watcher.warn?.("stopped using the archive; run `proglog health`", error);
+      watcher.warn?.("stopped using the archive; run `proglog doctor`", error);
     }
     this.denial = error;
     this.#claimedAtMs = undefined;

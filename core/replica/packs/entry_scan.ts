@@ -152,7 +152,7 @@ export class EntryScan {
     if (isKnown || onDamage === "skip") return isKnown;
     throw new ProglogError(
       "unavailable",
-      `Cannot pack entry ${index}: only a manifest that this node lacks tells which of its records were aborted; run "proglog transfer-leader" to let another node try`,
+      `Cannot pack entry ${index}: only a manifest that this node lacks tells which of its records were aborted; run "proglog cluster transfer-leader" to let another node try`,
     );
   }
 

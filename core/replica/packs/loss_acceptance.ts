@@ -139,7 +139,7 @@ export class LossAcceptance {
     if (member === undefined) return;
     throw new ProglogError(
       "conflict",
-      `Cannot accept the loss of pack ${pack.name}: ${member.name} may still have its records; run "proglog transfer-leader --to ${member.name}" to let it pack them again`,
+      `Cannot accept the loss of pack ${pack.name}: ${member.name} may still have its records; run "proglog cluster transfer-leader --to ${member.name}" to let it pack them again`,
       { details: { kind: "records_not_lost" } },
     );
   }

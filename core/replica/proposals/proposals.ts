@@ -595,7 +595,7 @@ function restoreStateError(isRestoring: boolean): ProglogError {
   return isRestoring
     ? new ProglogError(
       "unavailable",
-      "Cannot append now: a backup is being restored; `proglog restore` continues or ends it",
+      "Cannot append now: a backup is being restored; `proglog backup restore` continues or ends it",
       { outcome: "not_done" },
     )
     : new ProglogError(

@@ -117,7 +117,7 @@ export class DiscardedEntries {
       await disk.syncDirectory(discardedDirectory(directory));
       this.#files = listDiscardedFiles(disk, directory);
       watcher.warn?.(
-        "saved entries that the leader lacks and that may have been acknowledged; `proglog log discarded` prints them",
+        "saved entries that the leader lacks and that may have been acknowledged; `proglog repair discarded` prints them",
         undefined,
         { file: path, records: String(recordCount) },
       );

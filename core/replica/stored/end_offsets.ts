@@ -49,7 +49,7 @@ export class EndOffsetTracker {
     const damage = describeDamage(this.#unindexedRange);
     return new ProglogError(
       "unavailable",
-      `Cannot append to the log "${name}": its last records may be in damaged entries, so its next offset is unknown; wait for another node to repair them, run "proglog log repair", or trim them (${damage})`,
+      `Cannot append to the log "${name}": its last records may be in damaged entries, so its next offset is unknown; wait for another node to repair them, run "proglog repair log", or trim them (${damage})`,
       { outcome: "not_done" },
     );
   }

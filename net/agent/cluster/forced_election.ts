@@ -72,7 +72,7 @@ export async function forceElection(
   }
   throw new ProglogError(
     "unavailable",
-    "The election was forced, but no leader is known yet; run `proglog health`",
+    "The election was forced, but no leader is known yet; run `proglog doctor`",
     { outcome: "unknown" },
   );
 }
@@ -83,7 +83,7 @@ const REVOCATION_REMARK =
 const NOT_BLOCKED: PlanRejection = {
   reason: "not_blocked",
   explanation: "the election does not wait for an absent voter",
-  remedy: "run `proglog health`",
+  remedy: "run `proglog doctor`",
 };
 
 function planForcedElection(
@@ -103,7 +103,7 @@ function planForcedElection(
     remarks: [
       describeBlockedElection(members),
       `at risk: every record and change after entry ${members.lastIndex}, in any log; only ${absent} can tell how many there are`,
-      "new records reuse their offsets, and a node that returns with them saves them for `proglog log discarded`",
+      "new records reuse their offsets, and a node that returns with them saves them for `proglog repair discarded`",
       // This node cannot tell whether access is in use: its first change may be at risk too.
       REVOCATION_REMARK,
       "open Kafka transactions are aborted, and transactional producers are fenced",
@@ -131,7 +131,8 @@ function explainRejection(
   }
   const explanation = describeMissingQuorum(configuration, isConnected);
   if (explanation === undefined) return NOT_BLOCKED;
-  const remedy = "start them, or use `proglog recover` if their disks are lost";
+  const remedy =
+    "start them, or use `proglog repair recover` if their disks are lost";
   return { reason: "no_quorum", explanation, remedy };
 }
 

@@ -29,7 +29,8 @@ const UNKNOWN_PARTITION: ErrorFields = {
 };
 const NOT_NEEDED: ErrorFields = {
   errorCode: KAFKA_ERROR.ELECTION_NOT_NEEDED,
-  errorMessage: "One node leads all partitions: use `proglog transfer-leader`",
+  errorMessage:
+    "One node leads all partitions: use `proglog cluster transfer-leader`",
 };
 
 /** Returns the routes of the requests about replicas and their leader. */

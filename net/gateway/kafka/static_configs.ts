@@ -44,7 +44,7 @@ const READ_ONLY_REASONS: Readonly<Record<number, string>> = {
   [RESOURCE.broker]:
     "Cannot change the settings of a broker: restart the agent with other options",
   [RESOURCE.brokerLogger]:
-    "Cannot change the loggers of a broker: use `proglog log-level`",
+    "Cannot change the loggers of a broker: use `proglog cluster log-level`",
   [RESOURCE.clientMetrics]:
     "Cannot subscribe to client metrics: client telemetry is not supported",
   [RESOURCE.group]:

@@ -26,11 +26,11 @@ const ERRORS = {
   ],
   markers: [
     "POLICY_VIOLATION",
-    "Cannot end a transaction in single partitions: use `proglog transactions abort`",
+    "Cannot end a transaction in single partitions: use `proglog cluster transactions abort`",
   ],
   membership: [
     "POLICY_VIOLATION",
-    "Cannot change the members with a Kafka request: start an agent, or use `proglog remove`",
+    "Cannot change the members with a Kafka request: start an agent, or use `proglog cluster remove`",
   ],
   reassignment: [
     "POLICY_VIOLATION",

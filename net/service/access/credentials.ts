@@ -118,7 +118,7 @@ function findCertificateRejection(
   if (!isRecreated || entry !== undefined) return undefined;
   return `The certificate is not registered for ${
     quoteName(subject)
-  }, which reuses the name of a deleted user: an administrator must run \`proglog certs register FILE\``;
+  }, which reuses the name of a deleted user: an administrator must run \`proglog users cert add FILE\``;
 }
 
 /** The form of a token's ID. */

@@ -24,7 +24,7 @@ import {
 
 const NO_ADDRESS: ArchiveAddress = { url: "", endpoint: "", region: "" };
 const UNCONDITIONAL_WARNING =
-  "The store does not honour conditional writes. The archive is safe, but if a copy of this cluster starts, both may stop their backups until `proglog storage fork` is run on each";
+  "The store does not honour conditional writes. The archive is safe, but if a copy of this cluster starts, both may stop their backups until `proglog repair fork` is run on each";
 
 /** The node that handles a storage request, and the request's call. */
 export interface StorageContext {

@@ -41,7 +41,7 @@ export function addTransactionRemarks(
   if (affected.size > 0) {
     const noun = affected.size === 1 ? "transaction" : "transactions";
     remarks.push(
-      `this deletes records of ${affected.size} open ${noun}, whose other records can still be committed; \`proglog transactions abort\` prevents that`,
+      `this deletes records of ${affected.size} open ${noun}, whose other records can still be committed; \`proglog cluster transactions abort\` prevents that`,
     );
   }
   if (stopsAtTransaction) {

@@ -32,7 +32,7 @@ Deno.test("describeFailure() returns the error and a hint on one line", () => {
         "permission_denied",
         "nobody not permitted to produce to default",
       ),
-      /^proglog: nobody not permitted to produce to default\. Grant the permission in the agent's policy\.csv/,
+      /^proglog: nobody not permitted to produce to default\. Ask an administrator for the permission/,
     ],
   ];
   for (const [name, error, text] of rows) {

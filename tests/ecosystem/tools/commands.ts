@@ -145,7 +145,7 @@ export const COMMANDS: readonly Command[] = [
   ["features @ upgrade --feature transaction.version=2", /levels are fixed/, 1],
   ["cluster cluster-id @", /Cluster ID: \S+/],
   ["cluster list-endpoints @ --include-fenced-brokers", /(unfenced.*){3}/s],
-  ["cluster unregister @ --id 1", /proglog remove/, 1],
+  ["cluster unregister @ --id 1", /proglog cluster remove/, 1],
   ["broker-api-versions @", /DescribeQuorum\(55\): 0 to 2/],
   ["log-dirs @ --describe --topic-list orders", /"orders-0","size":[1-9]/],
   [

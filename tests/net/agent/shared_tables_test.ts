@@ -359,7 +359,7 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
       },
     );
     const { err } = await run("logs create b");
-    assert.match(err, /proglog usage/);
+    assert.match(err, /proglog cluster usage/);
     assert.doesNotMatch(err, /bytes-max/);
   }));
 

@@ -508,7 +508,7 @@ export class Coordinator {
     if (!group.isAtLimit || wasAtLimit) return;
     const remedy = this.#options.allowsSharedLists?.()
       ? "divide its topics among several groups"
-      : "run `proglog feature-level raise`, or divide its topics among several groups";
+      : "run `proglog cluster feature-level raise`, or divide its topics among several groups";
     this.#options.warn?.(
       `a consumer group is at its size limit, and may not consume new topics and partitions; ${remedy}`,
       { group: id },

@@ -20,7 +20,7 @@ Deno.test("findProblems() reports discarded entries with the command that prints
   const discarded = { entryCount: 1n, recordCount: 2n };
   const [finding] = findInNode({ discarded }, "n1");
   assert.match(finding!.problem, /^saved 2 records in 1 entry/);
-  assert.match(finding!.remedy, /`proglog log discarded '\/srv\/my data'`/);
+  assert.match(finding!.remedy, /`proglog repair discarded '\/srv\/my data'`/);
   assert.match(finding!.remedy, /--delete/);
 });
 

@@ -1,4 +1,4 @@
-/** Tests the end of `proglog health --wait`. */
+/** Tests the end of `proglog status --check --wait`. */
 import assert from "node:assert/strict";
 import { createServer, type Socket } from "node:net";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-// Tests of the merged event timeline of `proglog explain`.
+// Tests of the merged event timeline of `proglog doctor history`.
 
 import assert from "node:assert/strict";
 import { replaceIdsWithNames } from "../../../../cli/commands/monitor/timeline.ts";

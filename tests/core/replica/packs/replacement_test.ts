@@ -56,7 +56,9 @@ for (const [lagCount, partBytes] of [[1, 64_000], [2, 64_000], [1, 20]]) {
       await createWithLostJob(lagCount, { partBytes });
     await using _ = cluster;
     await cluster.time.run(20_000);
-    const command = new RegExp(`"proglog transfer-leader --to ${next.id}"`);
+    const command = new RegExp(
+      `"proglog cluster transfer-leader --to ${next.id}"`,
+    );
     assert.match(`${next.replica.packStatus.lastError}`, command);
     await assert.rejects(
       cluster.time.settled(leader.replica.acceptLoss({ dryRun: false })),

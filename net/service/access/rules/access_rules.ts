@@ -265,6 +265,7 @@ export class AccessRules {
   /**
    * Returns the member of `denials` that denies an action on a log. A request for a
    * topic can reach any partition, so a denial of one partition covers the topic's name.
+   * holds.ts applies the same steps to patterns, and must change with this method.
    */
   findLogDenial(
     denials: GrantSet,

@@ -14,6 +14,7 @@ import { convertPolicy } from "../../../../net/auth/policy_import.ts";
 import { AclGuard } from "../../../../net/service/access/guard.ts";
 import { decideAccess } from "../../../../net/service/access/ownership.ts";
 import { explain } from "../../../../net/service/access_admin/explain.ts";
+import { AccessRules } from "../../../../net/service/access/rules/access_rules.ts";
 import { holds } from "../../../../net/service/access/rules/holds.ts";
 import { TopicGuard } from "../../../../net/service/access/topic_guard.ts";
 import { fakeGroup } from "../../../support/fake_cluster.ts";
@@ -198,6 +199,77 @@ Deno.test("holds() requires the whole selector, without an overlapping denial", 
     });
     assert.equal(actual.join(" "), held, `${lines}`);
   }
+});
+
+Deno.test("holds() refuses exactly the selectors that reach a denied log", async () => {
+  const shortened = deadLetterLogName(LONG);
+  // Each row has a denial, the selectors that reach it, and some that do not.
+  const cases = [
+    [
+      "a",
+      "a a* a/* a/2 a/1* a.* a.de* a.dead a.dead.dead a/2.dead a/2.*",
+      "ab* a/x* a.d a.x* a.deadly a.dead/1 a/1/2 b.dead",
+    ],
+    [
+      "a/1",
+      "a a/* a/1 a/1.dead a.* a.dead a.dead* a.dead.dead",
+      "a/2 a/2.dead a/10 a/10* a.deadly",
+    ],
+    ["a/*", "a a/2 a/x a.dead a/2.dead", "ab a.x"],
+    ["a.dead/1", "a.* a.dead a.dead.dead", "a a/1"],
+    [
+      LONG,
+      [1, 5, 6, 13, 14, 15].map((cut) => `${shortened.slice(0, -cut)}*`)
+        .concat(shortened).join(" "),
+      `${shortened.slice(0, -13)}z* ${shortened.slice(0, -5)}`,
+    ],
+  ];
+  for (const [denied, reaching, others] of cases) {
+    const { rules } = await build([ALL, `deny al consume:${denied}`]);
+    const held = `${reaching} ${others}`.split(" ").filter((selector) => {
+      const [{ resource, action }] = parseRule(`allow al consume:${selector}`);
+      return holds(rules, "al", resource, action);
+    });
+    assert.deepEqual(held, others.split(" "), `deny ${denied}`);
+  }
+});
+
+Deno.test("holds() accepts no selector of a log on which decide() denies the action", async () => {
+  const extend = (names: string[]) =>
+    names.flatMap((name) => ["/1", "/2", ".dead"].map((end) => name + end));
+  const names = ["a", ...extend(["a"]), ...extend(extend(["a"]))];
+  // Every name, and every prefix of a name.
+  const selectors = new Set(names.flatMap((name) => [
+    name,
+    ...Array.from(name, (_, at) => `${name.slice(0, at + 1)}*`),
+  ]));
+  // The logs "a" and "a.dead" are topics with three partitions.
+  const topics = {
+    find: (name: string) =>
+      ["a", "a.dead"].includes(name) ? { logIds: [1, 2, 3] } : undefined,
+  };
+  const logs = { findId: () => undefined };
+  const escalations: string[] = [];
+  for (const action of ["consume", "produce"] as const) {
+    for (const denied of selectors) {
+      const built = await build([ALL, `deny al ${action}:${denied}`]);
+      const { access, rules: { policy } } = built;
+      const rules = new AccessRules(policy, { logs, topics, access });
+      for (const selector of selectors) {
+        const [{ resource }] = parseRule(`allow al ${action}:${selector}`);
+        const reached = names.find((name) =>
+          (resource.isPrefix
+            ? name.startsWith(resource.name)
+            : name === resource.name) &&
+          !rules.decide("al", name, action).isAllowed
+        );
+        if (reached && holds(rules, "al", resource, action)) {
+          escalations.push(`${action}: ${denied}, ${selector}, ${reached}`);
+        }
+      }
+    }
+  }
+  assert.deepEqual(escalations, []);
 });
 
 Deno.test("GrantIndex finds the same grants as a scan, also after a snapshot", () => {

@@ -7,7 +7,13 @@
  * on its own: it revokes what its target lacks, advances to that epoch, and receives
  * each partition of its target once no other member holds it.
  *
- * Every change belongs to a revision, which is the number of the next store.
+ * Every change belongs to a revision, which is the number of the next store. A store
+ * contains all revisions since the last confirmed one, so one comparison (`isStored`)
+ * tells whether a change is safe from a failover:
+ *
+ *   revision 6          revision 7         revision 8             revision 9
+ *   confirmed           its store failed   in flight, with 7      being made
+ *   #storedRevision                                               #revision
  *
  * Invariants:
  * 1. No partition is assigned while another member holds it.
@@ -82,10 +88,16 @@ import {
 export interface Consumer extends MemberRecord {
   /** The revisions in which the member was added and last changed. */
   readonly revisions: {
+    /** The member's join. If its store fails, the member is removed again. */
     readonly added: number;
+    /** The last change of `settings`. Until it is stored, a patch has the whole member. */
     settings: number;
+    /** The last change of `progress`. Until it is stored, no response may reveal it. */
     progress: number;
-    /** The last change that came from a request, which the client sends only once. */
+    /**
+     * The last change that came from a request, which the client sends only once.
+     * Until it is stored, a heartbeat fails if its store does.
+     */
     request: number;
   };
   /** The cached encodings of `settings` and `progress`. */
@@ -144,9 +156,11 @@ export class ConsumerGroup {
   #assignmentEpoch: number;
   /** The revision of the changes that are made now. The initial state has revision 0. */
   #revision = 0;
+  /** The last revision that has a change. */
   #changedRevision = 0;
   /** The last revision that needs a whole generation instead of a patch. */
   #baseRevision = 0;
+  /** The last revision that is known to be stored, or -1. */
   #storedRevision: number;
 
   constructor(
@@ -247,6 +261,11 @@ export class ConsumerGroup {
   /** Reports whether the changes of a revision are known to be stored. */
   isStored(revision: number): boolean {
     return revision <= this.#storedRevision;
+  }
+
+  /** Asserts that a response may reveal a member's epoch and assignment. */
+  assertProgressStored({ revisions }: Consumer): void {
+    assert(this.isStored(revisions.progress), "Cannot send unstored progress");
   }
 
   values(): MapIterator<Consumer> {
@@ -391,10 +410,7 @@ export class ConsumerGroup {
         (name) => topics.get(name),
       );
       if (!equalPartitions(target, member.progress.target)) {
-        this.#setProgress(
-          member,
-          { target },
-        );
+        this.#setProgress(member, { target });
       }
     }
   }
@@ -404,6 +420,7 @@ export class ConsumerGroup {
    * what the member has reported. The targets must be current.
    */
   reconcile(member: Consumer, owns: OwnershipTest, knownEpoch: number): void {
+    assert(this.#assignmentEpoch === this.#epoch, "The targets are stale");
     const { assigned, revoking, target, epoch } = member.progress;
     if (!this.canAdvance(member) || revoking.values().some(owns)) return;
     if (revoking.size > 0) {

@@ -1,6 +1,9 @@
 /** Mutants of the coordinator of the consumer protocol (KIP-848). */
 import type { Edit, Mutant } from "./mutant.ts";
 
+const BATCHER = "core/kafka/consumer/request_batcher.ts";
+const CLASSIC = "core/kafka/consumer/classic_requests.ts";
+const FENCING = "core/kafka/consumer/fencing.ts";
 const GROUP = "core/kafka/consumer/group.ts";
 const MACHINE = "core/kafka/consumer/machine.ts";
 
@@ -16,12 +19,12 @@ export const CONSUMER_COORDINATOR_MUTANTS: readonly Mutant[] = [
     replace: "true",
   }),
   tested("omit_the_changes_of_a_failed_patch", {
-    file: MACHINE,
+    file: BATCHER,
     find: 'if (result === "stored") this.#group.confirmChange();',
     replace: "this.#group.confirmChange();",
   }),
   tested("accept_an_old_commit_of_a_regained_partition", {
-    file: MACHINE,
+    file: FENCING,
     find: "each.epoch <= epoch",
     replace: "each.epoch >= 0",
   }),
@@ -36,12 +39,12 @@ export const CONSUMER_COORDINATOR_MUTANTS: readonly Mutant[] = [
     replace: "&&= true",
   }),
   tested("accept_any_commit_of_a_rebalancing_member", {
-    file: MACHINE,
+    file: FENCING,
     find: "isCurrent && !isRebalancing",
     replace: "isCurrent",
   }),
   tested("readmit_a_removed_owner", {
-    file: MACHINE,
+    file: CLASSIC,
     find: "if (isRemoved)",
     replace: "if (false)",
   }),

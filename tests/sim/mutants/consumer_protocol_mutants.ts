@@ -1,6 +1,7 @@
 /** Mutants of the consumer protocol (KIP-848) that the group simulator must kill. */
 import type { Edit, Mutant } from "./mutant.ts";
 
+const BATCHER = "core/kafka/consumer/request_batcher.ts";
 const GROUP = "core/kafka/consumer/group.ts";
 const MACHINE = "core/kafka/consumer/machine.ts";
 
@@ -26,7 +27,7 @@ export const CONSUMER_PROTOCOL_MUTANTS: readonly Mutant[] = [
     replace: "true",
   }),
   simulated("send_an_assignment_whose_store_failed", {
-    file: MACHINE,
+    file: BATCHER,
     find: 'if (result === "stored") request.accept(',
     replace: "if (result) request.accept(",
   }),

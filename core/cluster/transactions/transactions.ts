@@ -4,11 +4,36 @@
  * section tracks which offsets are open or aborted, and core/replica/reads/reader.ts hides
  * them. The leader checks permissions and timeouts before it proposes a command.
  *
+ * A transactional ID has these states. From each, `init` leads to "empty" and a new
+ * epoch, and aborts the open transaction, if any.
+ *
+ *                   +--end(commit)--------> committed --+
+ *   empty --add--> open                                 |
+ *                   +--end(abort), expire--> aborted ---+--add--> open
+ *
  * Invariants:
  * 1. A log that has been part of a transaction has the label that allows gaps.
  * 2. The outcome of a record below the first open offset of its log never changes.
- * 3. A commit stores all offsets of the transaction, except those of deleted logs.
+ * 3. A commit stores all pending offsets, except those of deleted logs, or it aborts.
+ * 4. Only an open transaction has logs and pending offsets, and it ends exactly once.
+ * 5. Only the current producer ID and epoch add to a transaction or commit it. An
+ *    abort without the producer increments the epoch, so that the producer cannot
+ *    commit the remainder. It must first abort too, or call `init`.
+ *
+ * The leader admits a batch before the entries ahead of it are applied, so a command
+ * can overtake it. Every replica therefore decides again when it applies the batch:
+ *
+ *   index  entry                           aborted offsets  stable offset
+ *   7      add, epoch 3                    none             100
+ *   8      batch at 100 to 104, epoch 3    none             100
+ *   9      init, which assigns epoch 4     100 to 104       105
+ *   10     batch at 105 to 109, epoch 3    100 to 109       110
+ *
+ * Entry 10 is aborted in the step that appends it, which keeps invariant 2. Commands
+ * come from clients and may follow lost entries, so a command that does not fit the
+ * state gets an error. The assertions check only this file's own transitions.
  */
+import { assert } from "../../assert.ts";
 import type { ByteWriter } from "../../bytes/byte_codec.ts";
 import type { LogId } from "../../ids.ts";
 import {
@@ -467,6 +492,10 @@ export class Transactions implements TableSection {
       transaction.ranges = new Map();
       this.#ids.setState(transaction, "open", appendTimeMs);
     }
+    assert(
+      transaction.ranges !== NOT_OPEN.ranges,
+      "An idle ID cannot have logs",
+    );
     for (const logId of added) this.#ranges.addMember(transaction, logId);
     return DONE;
   }
@@ -491,6 +520,7 @@ export class Transactions implements TableSection {
     const { consumerGroups } = this.#parts;
     if (outcome === "committed") {
       const commits = this.#offsets.list(transaction);
+      // Since the offsets were added, a table may have filled up or a name been taken.
       if (consumerGroups.checkCommits(commits) !== "done") {
         this.#abortAndFence(
           transaction,
@@ -512,6 +542,7 @@ export class Transactions implements TableSection {
     const transaction = this.#ids.byId.get(id);
     if (transaction?.state !== "open") return { status: "invalid_state" };
     if (transaction.openedIndex !== openedIndex) {
+      // The transaction that timed out has ended, and the producer has opened another.
       return { status: "invalid_state" };
     }
     this.#abortAndFence(transaction, cause, appendTimeMs);
@@ -537,7 +568,9 @@ export class Transactions implements TableSection {
     outcome: TransactionOutcome,
     timeMs: number,
   ): void {
+    assert(transaction.state === "open", "Only an open transaction can end");
     const state = outcome === "committed" ? "committed" : "aborted";
+    // The ranges are aborted before `release` advances the stable offsets over them.
     if (state === "aborted") {
       for (const [logId, ranges] of transaction.ranges) {
         this.#ranges.addAborted(logId, ranges);

@@ -114,6 +114,11 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
       find:
         "  if (quorumIndex <= state.commitIndex || quorumIndex < role.termStartIndex) {\n    return;\n  }\n",
       replace: "  if (quorumIndex <= state.commitIndex) return;\n",
+    }, {
+      // The simulator must detect the bug without the help of the assertion.
+      file: "core/raft/leader.ts",
+      find: "quorumTerm === state.term",
+      replace: "true",
     }],
     killers: [RAFT, { ...RAFT, preset: "figure_8", rules: "effects" }],
   },

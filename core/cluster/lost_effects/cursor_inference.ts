@@ -1,8 +1,36 @@
 /**
- * Infers the lost commands of cursors and queues. An epoch is the index of the entry
- * that assigned it, so a command shows whether a lost entry did. The publication of an
- * atomic write shows that all of its conditions held.
+ * Infers the lost commands of cursors and queues from the intact entries after them.
+ *
+ * An epoch is the index of the entry that assigned it (plus a constant after a
+ * restore), so a command shows whether a lost entry did. Suppose entry 20 is lost:
+ *
+ *   index  command                      original outcome   outcome in a plain replay
+ *   10     A acquires the cursor        epoch 10           epoch 10
+ *   20     B acquires the cursor        epoch 20           (lost)
+ *   30     commit 500 with epoch 20     done               fenced: B's commit is undone
+ *   40     commit 300 with epoch 10     fenced             done: A has the lease again
+ *
+ * Entry 30 names an epoch in the lost range, so the inference sets the epoch to 20
+ * before that entry is applied. Both commits then have their original outcomes. All
+ * rules have this form:
+ *
+ *   an intact entry                   shows that a lost one
+ *   uses an epoch in the lost range   assigned a lease, reset a cursor or opened a queue
+ *   acquires a missing cursor         created it
+ *   resets from an unknown offset     committed that offset
+ *   publishes an atomic write         made all conditions of the write true
+ *
+ * Invariants:
+ * 1. The inference sees the entries after the lost range in order, each before it is
+ *    applied. An intact entry that it has seen is thus newer than every lost one.
+ * 2. An inferred epoch is in the lost range and above the cursor's, so a command that
+ *    an intact entry has fenced stays fenced. Only a publication overrides this rule.
+ * 3. A late command does not revive a cursor that an intact entry has deleted.
+ *
+ * A lost command on which no later entry depends cannot be inferred. `LossCorrector`
+ * applies the corrections, and warns about the cursors that may lack a commit.
  */
+import { assert } from "../../assert.ts";
 import { isProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import {
@@ -61,6 +89,7 @@ export class CursorInference {
   /** Yields the corrections that an entry needs. The caller must apply each at once. */
   *infer(sections: Sections, entry: CommittedEntry): Generator<Correction> {
     const { command, index } = entry;
+    assert(index > this.#lost.lastIndex, "An entry must follow the lost range");
     if (command?.section === CURSORS) {
       yield* this.#inferFromCursorCommand(sections, command.bytes);
     } else if (command?.section === QUEUES) {
@@ -139,6 +168,7 @@ export class CursorInference {
   ): Generator<Correction> {
     if (!this.#isLost(sections, lease)) return;
     const { logId, name, epoch } = lease;
+    // The command is repeated at the lost index, which gives the queue the same epoch.
     const index = logIndex(epoch - sections.restored.restoredEpochMax);
     yield {
       subject: describeCursor(sections, lease),
@@ -156,7 +186,7 @@ export class CursorInference {
     };
   }
 
-  /** Reports whether a lost entry assigned an epoch that the cursor has not reached. */
+  /** Reports whether a lost entry assigned an epoch that the cursor has not reached (invariant 2). */
   #isLost(sections: Sections, lease: Lease): boolean {
     const index = lease.epoch - sections.restored.restoredEpochMax;
     return index >= this.#lost.firstIndex && index <= this.#lost.lastIndex &&
@@ -164,6 +194,7 @@ export class CursorInference {
       (sections.cursors.get(lease)?.epoch ?? 0) < lease.epoch;
   }
 
+  /** Reports whether no intact entry has deleted a cursor or its log (invariant 3). */
   #mayExist({ logs }: Sections, cursor: CursorRef): boolean {
     return logs.name(cursor.logId) !== undefined &&
       !this.#deleted.has(toKey(cursor));
@@ -177,6 +208,7 @@ function* inferSuccess(
   entry: CommittedEntry,
 ): Generator<Correction> {
   const { atomicWrites } = sections;
+  // First make the condition of each commit true, so that the write itself can succeed.
   for (const commit of write.commits) {
     const alone = { ...write, commits: [commit], jobs: [], appends: [] };
     if (atomicWrites.findFailure(alone) === undefined) continue;
@@ -188,11 +220,13 @@ function* inferSuccess(
   }
   if (atomicWrites.findFailure(write) === undefined) return;
   // The replay will reject the write, for example because a log lacks lost records.
+  // Its records are published, so the corrections must advance its cursors and jobs.
   for (const commit of write.commits) {
     yield changeCursor(sections, commit, { offset: commit.offset });
   }
   for (const job of write.jobs) {
-    if (sections.queues.get(job)?.finished.has(job.offset) ?? true) continue;
+    const queue = sections.queues.get(job);
+    if (queue === undefined || queue.finished.has(job.offset)) continue;
     yield {
       subject: describeCursor(sections, job),
       apply: ({ queues }) => {

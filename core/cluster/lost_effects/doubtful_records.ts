@@ -47,6 +47,8 @@ export class DoubtfulRecords {
   add({ transactions }: Sections, entry: CommittedEntry): void {
     const { logId, index, baseOffset, marks, isCarried } = entry;
     const command = entry.command && tryDecodeTransactionCommand(entry.command);
+    // The leader expires only an open transaction, so the `init` of an unknown ID is
+    // lost. Some doubtful records up to here were aborted, and a replay would show them.
     if (command?.kind === "expire" && !transactions.get(command.id)) {
       this.#expiredSpans = new Map(this.#spans);
     }

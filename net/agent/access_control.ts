@@ -19,22 +19,22 @@ export function createAuthenticator(
 ): Authenticator | undefined {
   const { security: { tls, tokens }, groups } = parts;
   if (tls === undefined) return undefined;
-  const replica = groups.group;
-  const groupZero = groups.groupZero!;
+  const { serviceReplica } = groups;
+  const replica = groups.replica!;
   // A restarted node has not applied the end of its log yet.
-  const hasUnappliedAccess = groupZero.featureGate.hasUnappliedUse(
+  const hasUnappliedAccess = replica.featureGate.hasUnappliedUse(
     FEATURES.access,
   );
   const age = new AccessAge({
     clock,
     scheduler,
-    replica,
+    replica: serviceReplica,
     ageMaxMs: accessAgeMaxMs,
-    readBarrier: (signal) => groupZero.readBarrier("linearizable", signal),
+    readBarrier: (signal) => replica.readBarrier("linearizable", signal),
     expectsAccess: () =>
       hasUnappliedAccess ||
-      groupZero.sections.hasSkippedAccessCommand ||
+      replica.sections.hasSkippedAccessCommand ||
       parts.gossip.members().some(({ tags }) => TAG_ACCESS in tags),
   });
-  return new Authenticator({ clock, replica, age, tokens });
+  return new Authenticator({ clock, replica: serviceReplica, age, tokens });
 }

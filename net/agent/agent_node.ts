@@ -128,21 +128,21 @@ export class AgentNode implements Node, LeaderFinder {
   constructor(options: AgentNodeOptions) {
     const { host, guard, groups } = options;
     this.#options = options;
-    const { groupZero } = groups;
+    const { replica } = groups;
     assert(
-      groupZero !== undefined,
+      replica !== undefined,
       "The node is served before its groups are open",
     );
-    this.#replica = groupZero;
-    this.nodeId = groupZero.nodeId;
+    this.#replica = replica;
+    this.nodeId = replica.nodeId;
     const dial = withClockProbe(options.dialLeader, {
       clock: host.clock,
       timeoutMs: LEADER_CONNECT_TIMEOUT_MS,
     });
     this.raftGroup = new RaftGroup({
       ...host,
-      replica: groups.group,
-      log: groupZero.findLog,
+      replica: groups.serviceReplica,
+      log: replica.findLog,
       guard,
       authenticator: options.authenticator,
       nodeName: options.nodeName,

@@ -55,7 +55,7 @@ export function assembleAgent(
 ): AssembledAgent {
   const { host, security, sockets } = platform;
   const drain: DrainState = new DrainState({
-    replica: () => groups.groupZero,
+    replica: () => groups.replica,
     onChange: () => readiness.update(),
   });
   const onWritten = (bytes: number): void => disk.recordWrite(bytes);
@@ -71,7 +71,7 @@ export function assembleAgent(
   const limits: SubjectLimits = new SubjectLimits({
     ...host,
     rules: options.limits ?? [],
-    getQuotas: () => groups.groupZero?.access,
+    getQuotas: () => groups.replica?.access,
   });
   const archives = new ArchiveAccess(logger, options.storeSettings, platform);
   const tables = (): Steps<TableReport[]> =>
@@ -107,7 +107,7 @@ export function assembleAgent(
     appendGate,
     getStorageSpace: platform.getStorageSpace,
     freeBytesMin: options.diskFreeMinBytes,
-    replica: () => groups.groupZero,
+    replica: () => groups.replica,
     members: () => gossip.members(),
     advertise: (tags) => updateTags({ disk: tags }),
     isDraining: () => drain.isDraining,
@@ -115,7 +115,7 @@ export function assembleAgent(
   const stalls = new StallMonitor(host, () => groups.set.replicas);
   const rates: RateHistory = new RateHistory({
     ...host,
-    measures: () => groups.groupZero?.stats.measures,
+    measures: () => groups.replica?.stats.measures,
   });
   const wiring = { ...shared, options, host, node, updateTags };
   const readiness: Readiness = createReadiness(wiring);
@@ -184,7 +184,7 @@ function createReadiness(
     nodeName: options.nodeName,
     members: () => node.gossip.members(),
     advertise: (tags) => updateTags({ readiness: tags }),
-    replica: () => node.groups.groupZero,
+    replica: () => node.groups.replica,
     accessAge: () => node.rpc.service?.authenticator?.age,
     waitReason: () => node.cluster.waitReason,
     certificateExpiryMs: () => security.expiryMs,

@@ -83,7 +83,7 @@ export class KafkaPart implements Part {
     this.#waits = new WaitTracker({
       clock: options.host.clock,
       logger: this.#waitLogger,
-      replica: () => options.node.groups.group,
+      replica: () => options.node.groups.serviceReplica,
     });
     this.stats = new RequestStats(options.host.clock);
   }
@@ -201,7 +201,7 @@ export class KafkaPart implements Part {
     const { limits, options, node, security } = this.#options;
     const passwords = new PasswordVerifier({
       ...context,
-      getAccess: () => node.groups.group.access,
+      getAccess: () => node.groups.serviceReplica.access,
       // The gossip key is the only secret that all nodes share.
       getDecoyKey: () =>
         new TextEncoder().encode(
@@ -289,7 +289,7 @@ export class KafkaPart implements Part {
 
   #readCluster(bound: Endpoint): RackSources {
     const { identity, groups, gossip, cluster } = this.#options.node;
-    const replica = groups.groupZero!;
+    const replica = groups.replica!;
     const { nodeId } = replica;
     const { leaderId, configuration, followers } = replica.status();
     const hasLeaderLink =

@@ -75,8 +75,8 @@ export async function getNodeStatus(
     },
     tables,
     kafka: sources.kafka,
-    evictionBounds: groups.groupZero?.sections.evictionBounds ?? [],
-    storage: groups.groupZero && getStorageStatus(groups.groupZero),
+    evictionBounds: groups.replica?.sections.evictionBounds ?? [],
+    storage: groups.replica && getStorageStatus(groups.replica),
     logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,
       ...replica.stats,

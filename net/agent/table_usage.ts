@@ -26,7 +26,7 @@ export type TableReport = Plain<TableUsage>;
 
 /** The state from which the usage is read. */
 export interface TableSources {
-  readonly groups: Pick<GroupPart, "group" | "groupZero" | "limitRules">;
+  readonly groups: Pick<GroupPart, "serviceReplica" | "replica" | "limitRules">;
   /** The client ports by name. A port that is not open has no counts. */
   readonly ports: Readonly<
     Record<string, { readonly connections: TableCounts | undefined }>
@@ -38,12 +38,12 @@ export function* reportTables(
   { groups, ports }: TableSources,
   nowMs: number,
 ): Steps<TableReport[]> {
-  if (groups.groupZero === undefined) return [];
+  if (groups.replica === undefined) return [];
   const {
-    group: { tables, transactions, idempotencyKeys, access },
+    serviceReplica: { tables, transactions, idempotencyKeys, access },
     limitRules,
   } = groups;
-  const limits = { rules: limitRules, quotas: groups.groupZero.access };
+  const limits = { rules: limitRules, quotas: groups.replica.access };
   const reports: TableReport[] = [];
   for (const name of REPLICATED_TABLES) {
     reports.push({

@@ -20,14 +20,14 @@ import type { RaftGroup } from "./raft_group.ts";
  * the call. Rejects with `not_leader` on a follower.
  */
 export async function leaderBarrier(
-  group: Pick<RaftGroup, "log" | "replica">,
+  raftGroup: Pick<RaftGroup, "log" | "replica">,
   { signal }: Pick<Call, "signal">,
 ): Promise<void> {
   // A leader is fenced if its identity is in use elsewhere. It skips the
   // barrier so that operators can inspect it. Writes and record reads are
   // rejected by other checks.
-  if (group.replica.isFencedLeader) return;
-  await group.log(DEFAULT_LOG)?.readBarrier("leader", signal)
+  if (raftGroup.replica.isFencedLeader) return;
+  await raftGroup.log(DEFAULT_LOG)?.readBarrier("leader", signal)
     .catch(throwNotDone);
 }
 
@@ -57,12 +57,12 @@ export async function readBarrier(
 
 /** Resolves when this node has applied every acknowledged change to a log's name. */
 export async function logNameBarrier(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   signal: AbortSignal,
 ): Promise<void> {
-  const defaultLog = group.log(DEFAULT_LOG);
+  const defaultLog = raftGroup.log(DEFAULT_LOG);
   if (defaultLog === undefined) return;
-  const { forwarder } = group;
+  const { forwarder } = raftGroup;
   await readBarrier(defaultLog, "linearizable", { forwarder, signal }).catch(
     throwNotDone,
   );

@@ -13,7 +13,7 @@ import type { Call } from "./types.ts";
  * leadership during a wait.
  */
 export async function repeatOnLeader<T>(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   attempt: () => T | Cold | Promise<T | Cold>,
 ): Promise<T> {
@@ -21,7 +21,7 @@ export async function repeatOnLeader<T>(
     const result = await attempt();
     if (!isCold(result)) return result;
     await waitForRead(result, call.signal, call.deadlineMs);
-    await leaderBarrier(group, call);
+    await leaderBarrier(raftGroup, call);
   }
 }
 
@@ -50,12 +50,12 @@ export function leaderContext(
  * under its name.
  */
 export function leaderAccessContext(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   logName: string,
   call: Call,
 ): Required<ReadContext> {
-  const { signal, recheck: checkLeader } = leaderContext(group, call);
-  const access = new ReadAccess(group, logName, call);
+  const { signal, recheck: checkLeader } = leaderContext(raftGroup, call);
+  const access = new ReadAccess(raftGroup, logName, call);
   const recheck = (): void => {
     checkLeader();
     access.check();

@@ -15,7 +15,7 @@ import type { RaftGroup } from "./raft_group.ts";
  * name of a log has changed.
  */
 export class ReadAccess {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #name: string;
   readonly #call: Call;
   /**
@@ -30,11 +30,11 @@ export class ReadAccess {
   #generation: number | undefined;
 
   /** @param name A log that the caller was authorized to read. */
-  constructor(group: RaftGroup, name: string, call: Call) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, name: string, call: Call) {
+    this.#raftGroup = raftGroup;
     this.#name = name;
     this.#call = call;
-    this.#logId = group.replica.logs.findId(name);
+    this.#logId = raftGroup.replica.logs.findId(name);
   }
 
   /**
@@ -44,11 +44,11 @@ export class ReadAccess {
   check(): void {
     const generation = this.#currentGeneration;
     if (generation === this.#generation) return;
-    const { guard, replica } = this.#group;
+    const { guard, replica } = this.#raftGroup;
     const caller = this.#call.peer;
     guard.authorize(caller, this.#name, "consume");
     this.#logId ??= replica.logs.findId(this.#name);
-    checkLogId(this.#group, { name: this.#name, id: this.#logId }, caller);
+    checkLogId(this.#raftGroup, { name: this.#name, id: this.#logId }, caller);
     this.#generation = generation;
   }
 
@@ -57,14 +57,14 @@ export class ReadAccess {
    * idle. Returns a function that stops the watch.
    */
   watch(onDenied: (error: ProglogError) => void): () => void {
-    const { accessWatcher, guard } = this.#group;
+    const { accessWatcher, guard } = this.#raftGroup;
     const { peer } = this.#call;
     const authorize = (): void => guard.authorize(peer, this.#name, "consume");
     return accessWatcher.watch(peer, { authorize, onDenied });
   }
 
   get #currentGeneration(): number {
-    const { guard, replica } = this.#group;
+    const { guard, replica } = this.#raftGroup;
     return guard.generation + replica.logs.nameChangeCount;
   }
 }
@@ -100,14 +100,14 @@ export function checkLogId(
 
 /** Like `checkLogId`, on a node that may not have applied the log's creation yet. */
 export async function confirmLogId(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   expected: ExpectedLog,
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<void> {
-  if (group.replica.logs.findId(expected.name) === expected.id) return;
-  await logNameBarrier(group, signal);
-  if (group.replica.isSkippingCommands) {
+  if (raftGroup.replica.logs.findId(expected.name) === expected.id) return;
+  await logNameBarrier(raftGroup, signal);
+  if (raftGroup.replica.isSkippingCommands) {
     throw possiblyHiddenLogError(expected.name);
   }
-  checkLogId(group, expected, peer);
+  checkLogId(raftGroup, expected, peer);
 }

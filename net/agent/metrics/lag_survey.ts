@@ -61,7 +61,7 @@ const NO_LAG: LagTimes = { ageMs: 0, timeToLossMs: undefined };
 export interface ConsumerSources {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  readonly groups: Pick<GroupPart, "group" | "groupZero">;
+  readonly groups: Pick<GroupPart, "serviceReplica" | "replica">;
 }
 
 /** The lag of a cursor or a consumer group. */
@@ -130,11 +130,13 @@ export class LagSurvey {
    */
   async measure(slicer: TimeSlicer): Promise<LagReport> {
     const { groups, scheduler } = this.#sources;
-    if (!groups.groupZero?.isLeader) return this.#report = EMPTY_REPORT;
+    if (!groups.replica?.isLeader) return this.#report = EMPTY_REPORT;
     this.#running ??= slicer.run(this.#update()).finally(() =>
       this.#running = undefined
     );
-    if (groups.group.cursors.size > AWAITED_CURSORS_MAX) return this.#report;
+    if (groups.serviceReplica.cursors.size > AWAITED_CURSORS_MAX) {
+      return this.#report;
+    }
     const timeout = Promise.withResolvers<void>();
     const cancelTimer = scheduler.after(WAIT_MAX_MS, timeout.resolve);
     await Promise.race([this.#running, timeout.promise]).finally(cancelTimer);
@@ -144,7 +146,7 @@ export class LagSurvey {
   /** Replaces the report. It abandons the survey if this node stops leading. */
   *#update(): Steps {
     const survey = this.#survey();
-    while (this.#sources.groups.groupZero?.isLeader) {
+    while (this.#sources.groups.replica?.isLeader) {
       const step = survey.next();
       if (step.done) {
         this.#report = step.value;
@@ -157,7 +159,7 @@ export class LagSurvey {
 
   /** Measures all cursors. */
   *#survey(): Steps<LagReport> {
-    const replica = this.#sources.groups.group;
+    const replica = this.#sources.groups.serviceReplica;
     this.#lastTimes.beginScrape();
     const all = yield* collectInSteps(
       [...replica.cursors.values()],
@@ -240,7 +242,7 @@ export class LagSurvey {
   #refreshTimes(lag: CursorLag): void {
     const { ref } = lag;
     lag.times = this.#lastTimes.get(toKey(ref), () => {
-      const input = this.#findInput(this.#sources.groups.group, ref);
+      const input = this.#findInput(this.#sources.groups.serviceReplica, ref);
       return input && computeLag(input);
     });
   }
@@ -250,14 +252,14 @@ export class LagSurvey {
     replica: GroupReplica,
     ref: CursorRef,
   ): LagInput | undefined {
-    const { clock, groups: { groupZero } } = this.#sources;
+    const { clock, groups } = this.#sources;
     if (ref.name === UNCOMMITTED) {
       return findUncommittedInput(replica, ref.logId, clock.wallMs());
     }
     const { cursors, queues, logs, retention } = replica;
     const cursor = cursors.get(ref);
     const state = logs.get(ref.logId);
-    const log = groupZero?.log(ref.logId);
+    const log = groups.replica?.log(ref.logId);
     if (!cursor || !state || !log) return undefined;
     const queue = queues.get(ref);
     return { cursor, queue, state, log, retention, nowMs: clock.wallMs() };

@@ -56,7 +56,7 @@ const MEMBER_STATUSES = ["alive", "leaving", "left", "failed"] as const;
 
 /** Returns all metrics of a node. */
 export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
-  const getReplica = () => sources.groups.groupZero;
+  const getReplica = () => sources.groups.replica;
   const pausedLogs = oncePerScrape(() => countPausedLogs(sources));
   const credentials = oncePerScrape(() => sampleCredentials(sources));
   return [
@@ -149,7 +149,10 @@ function* sampleCredentials(
 }
 
 function* countPausedLogs({ groups, clock }: MetricSources): Steps<Sample[]> {
-  if (groups.groupZero === undefined) return [];
-  const names = yield* listPausedLogs(groups.group.logs, clock.wallMs());
+  if (groups.replica === undefined) return [];
+  const names = yield* listPausedLogs(
+    groups.serviceReplica.logs,
+    clock.wallMs(),
+  );
   return [{ value: names.length }];
 }

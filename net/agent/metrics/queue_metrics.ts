@@ -40,7 +40,7 @@ interface NamedQueueStats extends JobCounts {
 /** The state from which queue metrics are read. */
 export interface QueueSources {
   readonly clock: Clock;
-  readonly groups: Pick<GroupPart, "group" | "groupZero">;
+  readonly groups: Pick<GroupPart, "serviceReplica" | "replica">;
   readonly queues: () => LeaderQueues | undefined;
 }
 
@@ -147,14 +147,14 @@ function* collectQueueStats(
 ): Steps<NamedQueueStats[]> {
   const { groups, queues } = sources;
   lastTimes.beginScrape();
-  if (!groups.groupZero?.isLeader) return [];
-  const { group } = groups;
+  if (!groups.replica?.isLeader) return [];
+  const { serviceReplica } = groups;
   // Start scanning queues without workers, so that the next scrape has their
   // complete statistics.
   queues()?.scanAll();
-  return yield* collectInSteps([...group.queues.values()], (state) => {
-    if (!groups.groupZero?.isLeader) return undefined;
-    const name = group.logs.get(state.logId)?.name;
+  return yield* collectInSteps([...serviceReplica.queues.values()], (state) => {
+    if (!groups.replica?.isLeader) return undefined;
+    const name = serviceReplica.logs.get(state.logId)?.name;
     const input = findQueueInput(sources, state);
     if (name === undefined || input === undefined || isInternalCursor(state)) {
       return undefined;
@@ -168,18 +168,18 @@ function* collectQueueStats(
       log: name,
       queue: state.name,
       times,
-      isPaused: group.queues.pauses.has(state),
+      isPaused: serviceReplica.queues.pauses.has(state),
     };
   });
 }
 
 /** Returns the current state of a queue, if it exists. */
 function findQueueInput(
-  { clock, groups: { group, groupZero }, queues }: QueueSources,
+  { clock, groups: { serviceReplica, replica }, queues }: QueueSources,
   ref: CursorRef,
 ): QueueStatsInput | undefined {
-  const state = group.queues.get(ref);
-  const log = groupZero?.log(ref.logId);
+  const state = serviceReplica.queues.get(ref);
+  const log = replica?.log(ref.logId);
   if (state === undefined || log === undefined) return undefined;
   return { state, log, queue: queues()?.get(state), nowMs: clock.wallMs() };
 }
@@ -196,7 +196,7 @@ function readQueueTimes(
   if (input === undefined) return undefined;
   const stats = computeQueueStats(input);
   if (isCold(stats)) return stats;
-  const heldMs = retentionHeldMs(sources.groups.group, input);
+  const heldMs = retentionHeldMs(sources.groups.serviceReplica, input);
   if (isCold(heldMs)) return heldMs;
   return { oldestJobAgeMs: stats.oldest?.ageMs ?? 0, retentionHeldMs: heldMs };
 }

@@ -14,7 +14,7 @@ import { isBlockedByFeatureLevel } from "../node_storage.ts";
 /** The state from which storage metrics are read. */
 export interface StorageSources {
   readonly clock: Clock;
-  readonly groups: { readonly groupZero: Replica | undefined };
+  readonly groups: { readonly replica: Replica | undefined };
   readonly archives: { readonly stats: ObjectStoreStats };
 }
 
@@ -207,15 +207,15 @@ export function createStorageMetrics(
   { clock, groups, archives }: StorageSources,
 ): readonly Metric[] {
   return [
-    ...bindMetrics(PACK_METRICS, clock, () => groups.groupZero?.packStatus),
-    ...bindMetrics(BACKUP_METRICS, clock, () => getBackup(groups.groupZero)),
+    ...bindMetrics(PACK_METRICS, clock, () => groups.replica?.packStatus),
+    ...bindMetrics(BACKUP_METRICS, clock, () => getBackup(groups.replica)),
     {
       name: "proglog_clock_jump_seconds",
       help:
         "Pending jump of the clock, which retention ignores for a day, or 0.",
       type: "gauge",
       read: () => [{
-        value: (groups.groupZero?.expiryClock.pendingJump?.sizeMs ?? 0) /
+        value: (groups.replica?.expiryClock.pendingJump?.sizeMs ?? 0) /
           1_000,
       }],
     },
@@ -225,7 +225,7 @@ export function createStorageMetrics(
         "Time since a long task last completed a pass on this node, or else started its first.",
       type: "gauge",
       read: () =>
-        (groups.groupZero?.stats.passes ?? []).map(({ task, ageMs }) => ({
+        (groups.replica?.stats.passes ?? []).map(({ task, ageMs }) => ({
           labels: { task },
           value: ageMs / 1_000,
         })),

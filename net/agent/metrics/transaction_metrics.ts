@@ -75,8 +75,8 @@ export function createTransactionMetrics(
   return METRICS.map((metric) => ({
     ...metric,
     read: () => {
-      if (groups.groupZero === undefined) return [];
-      const value = metric.read(groups.group, clock.wallMs());
+      if (groups.replica === undefined) return [];
+      const value = metric.read(groups.serviceReplica, clock.wallMs());
       return typeof value === "number" ? [{ value }] : value;
     },
   }));

@@ -111,13 +111,13 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
     list: onLeader<AccessPageRequest, AccessPage>(dispatcher, {
       method: method.list,
       authorize: (call, request) => authorizeRead(node.guard, call, request),
-      execute: async (group, _, request) => ({
+      execute: async (raftGroup, _, request) => ({
         ...await addExpiries(
           node,
           request,
-          listPage(group.replica.access, request),
+          listPage(raftGroup.replica.access, request),
         ),
-        notes: request.includeNotes ? await listStateNotes(group) : [],
+        notes: request.includeNotes ? await listStateNotes(raftGroup) : [],
       }),
     }),
     // The ID lets this node repeat a request that it has forwarded.
@@ -192,7 +192,7 @@ function authorizeRead(
 }
 
 async function explainQuery(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { peer }: Call,
   query: AccessExplainRequest,
 ): Promise<AccessExplainResponse> {
@@ -223,10 +223,10 @@ async function explainQuery(
       subject: "",
       isAllowed: false,
       reason: "",
-      ...await listHolders(group, resource),
+      ...await listHolders(raftGroup, resource),
     };
   }
-  const { isAllowed, reason, grant } = explain(group, {
+  const { isAllowed, reason, grant } = explain(raftGroup, {
     subject,
     resource,
     action: query.action,

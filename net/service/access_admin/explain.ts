@@ -36,24 +36,24 @@ export interface Explanation {
 }
 
 /** Reports whether a subject may perform an action. */
-export function permits(group: RaftGroup, question: Question): boolean {
-  const { rules } = group.guard;
-  return rules === undefined || decide(group, rules, question).isAllowed;
+export function permits(raftGroup: RaftGroup, question: Question): boolean {
+  const { rules } = raftGroup.guard;
+  return rules === undefined || decide(raftGroup, rules, question).isAllowed;
 }
 
 /** Returns whether a subject may perform an action, and why. The rules default to the current ones. */
 export function explain(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   question: Question,
-  rules = group.guard.rules,
+  rules = raftGroup.guard.rules,
 ): Explanation {
-  const { nodeName } = group.guard;
+  const { nodeName } = raftGroup.guard;
   if (rules === undefined) {
     const reason = "the agent runs without access control";
     return { isAllowed: true, source: "none", reason };
   }
   const { subject } = question;
-  const decision = decide(group, rules, question);
+  const decision = decide(raftGroup, rules, question);
   const file = nodeName ? `policy.csv on node ${nodeName}` : "policy.csv";
   if (decision.source === "grant") {
     return { ...decision, reason: `the rule "${formatGrant(decision.grant)}"` };
@@ -89,7 +89,7 @@ export function explain(
 
 /** Decides a question with the given rules. */
 export function decide(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   rules: AccessRules,
   question: Question,
 ): Decision {
@@ -100,19 +100,23 @@ export function decide(
       ? ["admin", "create", "produce", "consume"] as const
       : ["admin", "create"] as const;
     return requireAll(
-      actions.map((action) => decide(group, rules, { ...question, action })),
+      actions.map((action) =>
+        decide(raftGroup, rules, { ...question, action })
+      ),
     );
   }
   if (kind === "log" || kind === "cluster") {
     return rules.decide(subject, kind === "log" ? name : ANY_LOG, action);
   }
-  const decisions = findResources(group, { kind, name, log }).map((found) => {
-    const denial = rules.findDenial(subject, found, action);
-    if (denial !== undefined) return decideBy(denial);
-    const createdBy = action === "create" ? undefined : found.createdBy;
-    const access = toAccess(kind, action);
-    return decideAccess(rules, subject, { ...found, createdBy }, access);
-  });
+  const decisions = findResources(raftGroup, { kind, name, log }).map(
+    (found) => {
+      const denial = rules.findDenial(subject, found, action);
+      if (denial !== undefined) return decideBy(denial);
+      const createdBy = action === "create" ? undefined : found.createdBy;
+      const access = toAccess(kind, action);
+      return decideAccess(rules, subject, { ...found, createdBy }, access);
+    },
+  );
   if (log !== undefined) decisions.push(rules.decide(subject, log, "consume"));
   else if (!rules.hasAnyPermission(subject)) decisions.push(NO_RULE);
   return requireAll(decisions);
@@ -130,12 +134,12 @@ function toAccess(kind: string, action: Action): Access {
 
 /** Returns the resources whose rules apply to a name. */
 export function findResources(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   resource: Omit<Resource, "createdBy">,
 ): Resource[] {
   const { kind, name, log = "" } = resource;
-  const { logs, transactions, queues } = group.replica;
-  if (kind === "group") return [toGroupResource(group, name)];
+  const { logs, transactions, queues } = raftGroup.replica;
+  if (kind === "group") return [toGroupResource(raftGroup, name)];
   if (kind === "transaction") {
     return [{ kind, name, createdBy: transactions.get(name)?.owner }];
   }
@@ -143,8 +147,8 @@ export function findResources(
   if (logId === undefined) return [{ ...resource, createdBy: undefined }];
   const cursor = { logId, name };
   const found = kind === "queue" && queues.get(cursor) === undefined
-    ? resolveNewQueue(group, cursor)
-    : resolveResources(group, cursor);
+    ? resolveNewQueue(raftGroup, cursor)
+    : resolveResources(raftGroup, cursor);
   // The last resource is the most specific, so its rule is the reason.
   return found.reverse();
 }

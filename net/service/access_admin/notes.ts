@@ -64,30 +64,34 @@ export interface CheckedChange {
 
 /** Returns the warnings about the effect of a change. */
 export function listChangeNotes(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   change: CheckedChange,
 ): Promise<string[]> {
   return collectNotes(
-    group,
-    new Impact(group, change).scan(),
+    raftGroup,
+    new Impact(raftGroup, change).scan(),
     CHANGE_NOTES_MAX,
   );
 }
 
 /** Returns the warnings about the current state. */
-export async function listStateNotes(group: RaftGroup): Promise<string[]> {
-  const { rules } = group.guard;
+export async function listStateNotes(raftGroup: RaftGroup): Promise<string[]> {
+  const { rules } = raftGroup.guard;
   if (rules === undefined) return [];
   const snapshot = rules.over(rules.view.preview([]).view);
-  return await collectNotes(group, scanState(group, snapshot), STATE_NOTES_MAX);
+  return await collectNotes(
+    raftGroup,
+    scanState(raftGroup, snapshot),
+    STATE_NOTES_MAX,
+  );
 }
 
 async function collectNotes(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   search: Search<string>,
   countMax: number,
 ): Promise<string[]> {
-  const { items, isTruncated } = await runSearch(group, search, countMax);
+  const { items, isTruncated } = await runSearch(raftGroup, search, countMax);
   if (!isTruncated) return items;
   return [
     ...items,
@@ -95,7 +99,7 @@ async function collectNotes(
   ];
 }
 
-function* scanState(group: RaftGroup, rules: AccessRules): Search<string> {
+function* scanState(raftGroup: RaftGroup, rules: AccessRules): Search<string> {
   const imported: number[] = [];
   const claims: Grant[] = [];
   const { lines, roles } = rules.policy.resources.source;
@@ -109,7 +113,7 @@ function* scanState(group: RaftGroup, rules: AccessRules): Search<string> {
     yield;
   }
   if (imported.length > 0) {
-    yield `policy.csv on node ${group.guard.nodeName} repeats rules of the cluster's state, and would still allow them after a revocation. On every node, remove ${
+    yield `policy.csv on node ${raftGroup.guard.nodeName} repeats rules of the cluster's state, and would still allow them after a revocation. On every node, remove ${
       imported.length === 1 ? "line" : "lines"
     } ${formatList(imported)}`;
   }
@@ -117,7 +121,7 @@ function* scanState(group: RaftGroup, rules: AccessRules): Search<string> {
     if (isClaim(grant)) claims.push(grant);
     yield;
   }
-  yield* scanForeignOwners(group, rules, claims);
+  yield* scanForeignOwners(raftGroup, rules, claims);
 }
 
 /** Reports whether an entry grants the use of specific names that can have owners. */
@@ -130,7 +134,7 @@ function isClaim(entry: AccessEntry): entry is Grant {
 
 /** Names the owners that have no grant for a name that is granted to another subject. */
 function* scanForeignOwners(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   rules: AccessRules,
   claims: readonly Grant[],
 ): Search<string> {
@@ -143,7 +147,7 @@ function* scanForeignOwners(
   ) {
     const byName = Map.groupBy(grants, ({ resource }) => resource.name);
     const lengths = [...new Set(byName.keys().map(({ length }) => length))];
-    for (const resource of scanOwned(group, kind)) {
+    for (const resource of scanOwned(raftGroup, kind)) {
       yield;
       if (!resource?.createdBy) continue;
       const { name, createdBy: subject } = resource;
@@ -157,8 +161,8 @@ function* scanForeignOwners(
       const question = { subject, resource, action: getUseAction(kind) };
       if (
         claim !== undefined &&
-        decide(group, rules, question).source === "ownership" &&
-        !decide(group, strict, question).isAllowed
+        decide(raftGroup, rules, question).source === "ownership" &&
+        !decide(raftGroup, strict, question).isAllowed
       ) {
         yield `${subject} owns ${
           formatQuery(resource)
@@ -172,13 +176,13 @@ function* scanForeignOwners(
 
 /** Finds the consequences of one request. */
 class Impact {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #change: CheckedChange;
   readonly #before: AccessRules;
   readonly #after: AccessRules;
 
-  constructor(group: RaftGroup, change: CheckedChange) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, change: CheckedChange) {
+    this.#raftGroup = raftGroup;
     this.#change = change;
     this.#before = change.context.rules;
     this.#after = change.context.rules.over(change.plan.view);
@@ -205,7 +209,7 @@ class Impact {
       if (this.#mayReport(entry)) claims.push(entry);
       yield;
     }
-    yield* scanForeignOwners(this.#group, this.#after, claims);
+    yield* scanForeignOwners(this.#raftGroup, this.#after, claims);
   }
 
   *#scanRemoval(entry: AccessEntry): Search<string> {
@@ -259,7 +263,7 @@ class Impact {
       resource,
       subjects,
       (subject, sample) =>
-        explainActions(this.#group, this.#after, {
+        explainActions(this.#raftGroup, this.#after, {
           subject,
           resource: sample,
           actions,
@@ -294,11 +298,11 @@ class Impact {
   /** Names the access that the setting "grants-only" ends. */
   *#scanOwnerLosses(): Search<string> {
     const everyone = yield* listSubjects(this.#before, EVERYONE);
-    if (this.#group.replica.cursors.size > 0) {
+    if (this.#raftGroup.replica.cursors.size > 0) {
       yield "a reader of a log also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs";
     }
     for (const [kind, actions] of OWNER_ACTIONS) {
-      for (const resource of scanOwned(this.#group, kind)) {
+      for (const resource of scanOwned(this.#raftGroup, kind)) {
         yield;
         if (resource === undefined) continue;
         const { createdBy: owner = "" } = resource;
@@ -316,9 +320,10 @@ class Impact {
     actions: readonly Grant["action"][],
   ): string[] {
     const lost = actions.filter((action) =>
-      decide(this.#group, this.#before, { subject, resource, action })
+      decide(this.#raftGroup, this.#before, { subject, resource, action })
         .isAllowed &&
-      !decide(this.#group, this.#after, { subject, resource, action }).isAllowed
+      !decide(this.#raftGroup, this.#after, { subject, resource, action })
+        .isAllowed
     );
     return lost.length === 0
       ? []
@@ -335,7 +340,7 @@ class Impact {
     describe: (subject: string, resource: GrantQuery) => string[],
   ): Search<string> {
     const pending = new Set(subjects);
-    for (const sample of scanSelected(this.#group, selector)) {
+    for (const sample of scanSelected(this.#raftGroup, selector)) {
       if (pending.size === 0) return;
       yield;
       if (sample === undefined) continue;
@@ -391,18 +396,21 @@ class Impact {
 
 /** Yields the existing resources that a selector selects, and then one that need not exist. */
 function* scanSelected(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   selector: ResourceSelector,
 ): Search<GrantQuery> {
   const { kind, name, isPrefix, log } = selector;
   if (kind === "log" && isPrefix) {
     for (
-      const found of group.replica.logs.scanNames({ prefix: name, after: "" })
+      const found of raftGroup.replica.logs.scanNames({
+        prefix: name,
+        after: "",
+      })
     ) {
       yield found === undefined ? undefined : { kind, name: found };
     }
   } else if (isPrefix || log?.isPrefix) {
-    for (const resource of scanOwned(group, kind)) {
+    for (const resource of scanOwned(raftGroup, kind)) {
       yield resource && selects(selector, resource) ? resource : undefined;
     }
   }

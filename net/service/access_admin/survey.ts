@@ -78,10 +78,10 @@ export function* listSubjects(
 
 /** Yields the existing resources of a kind that has owners. */
 export function* scanOwned(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   kind: ResourceSelector["kind"],
 ): Search<KnownResource> {
-  const { consumerGroups, transactions, cursors } = group.replica;
+  const { consumerGroups, transactions, cursors } = raftGroup.replica;
   if (kind === "group" || kind === "transaction") {
     const tables = kind === "group"
       ? [[...consumerGroups.values()]]
@@ -93,7 +93,7 @@ export function* scanOwned(
     }
   } else if (kind === "cursor" || kind === "queue") {
     for (const cursor of [...cursors.values()]) {
-      const resource = resolveResources(group, cursor)[0]!;
+      const resource = resolveResources(raftGroup, cursor)[0]!;
       const exists = resource.kind === kind && resource.createdBy !== undefined;
       yield exists ? { ...resource, kind } : undefined;
     }
@@ -136,7 +136,7 @@ export function omitImplied(
 
 /** Explains a subject's actions on a resource, with one entry for each deciding rule. */
 export function explainActions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   rules: AccessRules,
   { subject, resource, actions }: {
     readonly subject: string;
@@ -146,7 +146,7 @@ export function explainActions(
 ): AccessHolder[] {
   const decisions = actions.map((action) => ({
     action,
-    ...explain(group, { subject, resource, action }, rules),
+    ...explain(raftGroup, { subject, resource, action }, rules),
   }));
   return Array.from(
     Map.groupBy(decisions, ({ reason }) => reason),
@@ -161,26 +161,30 @@ export function explainActions(
 
 /** Lists everyone who has access to a resource. */
 export async function listHolders(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   resource: GrantQuery,
 ): Promise<AccessHolders> {
-  const { rules } = group.guard;
+  const { rules } = raftGroup.guard;
   if (rules === undefined) {
     const question = { subject: ANY_SUBJECT, resource, action: "all" } as const;
-    const { isAllowed, reason } = explain(group, question);
+    const { isAllowed, reason } = explain(raftGroup, question);
     return {
       holders: [{ subject: ANY_SUBJECT, actions: ["all"], isAllowed, reason }],
       isTruncated: false,
     };
   }
   const snapshot = rules.over(rules.view.preview([]).view);
-  const search = scanHolders(group, snapshot, resource);
-  const { items, isTruncated } = await runSearch(group, search, HOLDERS_MAX);
+  const search = scanHolders(raftGroup, snapshot, resource);
+  const { items, isTruncated } = await runSearch(
+    raftGroup,
+    search,
+    HOLDERS_MAX,
+  );
   return { holders: items, isTruncated };
 }
 
 function* scanHolders(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   rules: AccessRules,
   resource: GrantQuery,
 ): Search<AccessHolder> {
@@ -188,7 +192,7 @@ function* scanHolders(
   const named = yield* listSubjects(rules, { kind: "everyone", name: "" });
   const owners = kind === "log" || kind === "cluster"
     ? []
-    : findResources(group, { ...resource, kind })
+    : findResources(raftGroup, { ...resource, kind })
       .flatMap(({ createdBy }) => createdBy || []);
   /** The actions that every subject has. */
   const common = new Set<GrantAction>();
@@ -196,7 +200,7 @@ function* scanHolders(
     yield;
     if (rules.view.findUser(subject)?.state === "deleted") continue;
     const question = { subject, resource, actions: listActions(kind) };
-    for (const holder of explainActions(group, rules, question)) {
+    for (const holder of explainActions(raftGroup, rules, question)) {
       const actions = holder.actions.filter((action) =>
         holder.isAllowed !== common.has(action)
       );

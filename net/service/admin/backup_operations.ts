@@ -80,17 +80,17 @@ export function backupOperations(
           "describe",
           "describe-configs",
         ]);
-        const group = node.raftGroup;
+        const { raftGroup } = node;
         // The heartbeat round of the barrier tells the leader of the lease.
-        let isNeeded = hasCompactedLogs(group);
-        using _lease = group.replica.backupLeases.acquire(
+        let isNeeded = hasCompactedLogs(raftGroup);
+        using _lease = raftGroup.replica.backupLeases.acquire(
           "first",
           () => isNeeded,
         );
-        await catchUp(group, call);
-        isNeeded ||= hasCompactedLogs(group);
+        await catchUp(raftGroup, call);
+        isNeeded ||= hasCompactedLogs(raftGroup);
         const { index, bytes } = await encodeState(
-          group,
+          raftGroup,
           featureLevel || inferClientLevel(call),
         );
         await send(sink, {
@@ -111,24 +111,24 @@ export function backupOperations(
       dispatcher,
       { method: method.readRecords },
       async (call, { ranges }, sink) => {
-        const group = node.raftGroup;
+        const { raftGroup } = node;
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
         // After a full request, the next one may have more compacted logs.
         const mayContinue = ranges.length === RANGES_MAX &&
-          hasCompactedLogs(group);
+          hasCompactedLogs(raftGroup);
         const remaining = new Set(ranges);
-        using _lease = group.replica.backupLeases.acquire(
+        using _lease = raftGroup.replica.backupLeases.acquire(
           "next",
           () =>
             mayContinue ||
             remaining.values().some(({ logId }) =>
-              isCompactedLog(group, logId as LogId)
+              isCompactedLog(raftGroup, logId as LogId)
             ),
         );
-        checkNoneOpen(group, ranges);
-        await catchUp(group, call);
+        checkNoneOpen(raftGroup, ranges);
+        await catchUp(raftGroup, call);
         for (const range of ranges) {
-          await sendRange(group, call, { node, range, sink });
+          await sendRange(raftGroup, call, { node, range, sink });
           remaining.delete(range);
         }
       },
@@ -211,8 +211,12 @@ function inferClientLevel({ metadata, peerWindowBytes }: Call): number {
 }
 
 /** Waits until this node has applied everything that was acknowledged before the call. */
-async function catchUp(group: RaftGroup, call: Call): Promise<void> {
-  const log = findLog(group, { name: DEFAULT_LOG, action: "admin" }, call.peer);
+async function catchUp(raftGroup: RaftGroup, call: Call): Promise<void> {
+  const log = findLog(
+    raftGroup,
+    { name: DEFAULT_LOG, action: "admin" },
+    call.peer,
+  );
   await log.readBarrier("linearizable", call.signal);
 }
 
@@ -222,7 +226,7 @@ async function catchUp(group: RaftGroup, call: Call): Promise<void> {
  * gaps can read a compacted log up to the first gap.
  */
 async function sendRange(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { node, range, sink }: {
     readonly node: Node;
@@ -234,13 +238,13 @@ async function sendRange(
   let end = offset(range.endOffset);
   let from = offset(range.fromOffset);
   for (;;) {
-    await group.timeSlicer.yieldIfDue();
-    const name = group.replica.logs.get(logId as LogId)?.name;
-    const log = name === undefined ? undefined : group.log(name);
+    await raftGroup.timeSlicer.yieldIfDue();
+    const name = raftGroup.replica.logs.get(logId as LogId)?.name;
+    const log = name === undefined ? undefined : raftGroup.log(name);
     if (name === undefined || log === undefined) return;
     from = offset(Math.max(from, log.lowestOffset));
     const updateEnd = (): Offset =>
-      range.acceptsGaps && !mayHaveTransactions(group, range)
+      range.acceptsGaps && !mayHaveTransactions(raftGroup, range)
         ? extendEnd(log, end)
         : end;
     end = updateEnd();
@@ -251,7 +255,7 @@ async function sendRange(
       (bytesMax) => {
         authorizeAdmin(node, call);
         authorizeExport(node.guard, call.peer, name);
-        checkTransactionsIntact(group, { log, name, range });
+        checkTransactionsIntact(raftGroup, { log, name, range });
         end = updateEnd();
         const limits = { bytesMax, endOffset: end, includesOpen: true };
         return log.read({
@@ -263,7 +267,7 @@ async function sendRange(
       },
     );
     if (batch === undefined) {
-      const exists = group.replica.logs.get(logId as LogId) !== undefined;
+      const exists = raftGroup.replica.logs.get(logId as LogId) !== undefined;
       if (exists && from >= log.lowestOffset) throw laggingError();
       // The records or their log were deleted while the read was waiting.
       continue;
@@ -274,7 +278,7 @@ async function sendRange(
     if (batch.count === 0) {
       // A restored log must end with a record, so a range cannot end in a gap.
       if (range.transactions?.isLastAborted) {
-        const timeMs = Math.floor(group.clock.wallMs());
+        const timeMs = Math.floor(raftGroup.clock.wallMs());
         const appends = [{ count: 1, timeMs, skipCount: end - 1 - from }];
         return await send(sink, {
           logId,
@@ -285,11 +289,11 @@ async function sendRange(
       }
       if (
         range.transactions === undefined &&
-        group.replica.transactions.hasLog(logId as LogId)
+        raftGroup.replica.transactions.hasLog(logId as LogId)
       ) {
         throw olderClientError(name);
       }
-      if (mayHaveTransactions(group, range)) throw overtakenError(name);
+      if (mayHaveTransactions(raftGroup, range)) throw overtakenError(name);
       if (end >= log.stableOffset) throw laggingError();
       end = log.stableOffset;
       continue;
@@ -314,14 +318,14 @@ function mayHaveTransactions(
 
 /** Throws unless the next read of a range leaves each transaction whole or absent. */
 function checkTransactionsIntact(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { log, name, range }: {
     readonly log: ServedLog;
     readonly name: string;
     readonly range: Range;
   },
 ): void {
-  if (!mayHaveTransactions(group, range)) return;
+  if (!mayHaveTransactions(raftGroup, range)) return;
   const { transactions: saved, endOffset } = range;
   const hasOpenRecords = log.stableOffset < Math.min(endOffset, log.endOffset);
   if (saved === undefined && hasOpenRecords) throw olderClientError(name);

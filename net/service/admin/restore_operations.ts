@@ -136,11 +136,11 @@ async function endRestore(
 }
 
 async function restoreRecords(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { backupId, records }: Plain<api.RestoreRecordsRequest>,
 ): Promise<Fields<api.RestoreRecordsResponse>> {
-  const { restored, logs } = group.replica;
+  const { restored, logs } = raftGroup.replica;
   const isInProgress = restored.isInProgress && restored.backup === backupId;
   if (!isInProgress || records === undefined) {
     throw new ProglogError(
@@ -149,14 +149,14 @@ async function restoreRecords(
     );
   }
   const name = logs.get(records.logId as LogId)?.name;
-  const log = name === undefined ? undefined : group.log(name);
+  const log = name === undefined ? undefined : raftGroup.log(name);
   if (name === undefined || log === undefined) {
     throw new ProglogError(
       "not_found",
       `The backup has no log ${records.logId}`,
     );
   }
-  authorizeRestoredRecords(group.guard, call.peer, name);
+  authorizeRestoredRecords(raftGroup.guard, call.peer, name);
   const proposals = toProposals(records);
   for (let start = 0; start < proposals.length; start += APPEND_RUNS_MAX) {
     await appendMissing(log, proposals.slice(start, start + APPEND_RUNS_MAX));

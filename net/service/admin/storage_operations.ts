@@ -124,7 +124,7 @@ export function storageOperations(
     forkArchive: dispatcher.onLeader({
       ...change,
       method: method.forkArchive,
-      execute: (group, call) => fork(group, getContext(call)),
+      execute: (raftGroup, call) => fork(raftGroup, getContext(call)),
     }),
     claimArchive: dispatcher.onLeader({
       ...change,
@@ -144,19 +144,19 @@ export function storageOperations(
       ...change,
       method: method.acceptLoss,
       isAudited: ({ dryRun }) => !dryRun,
-      execute: (group, call, request: Plain<api.AcceptLossRequest>) =>
-        acceptLoss(group, getContext(call), request),
+      execute: (raftGroup, call, request: Plain<api.AcceptLossRequest>) =>
+        acceptLoss(raftGroup, getContext(call), request),
     }),
     configure: dispatcher.onLeader({
       ...change,
       method: method.configure,
-      execute: (group, call, request: Plain<api.ConfigureRequest>) =>
-        configure(group, getContext(call), request),
+      execute: (raftGroup, call, request: Plain<api.ConfigureRequest>) =>
+        configure(raftGroup, getContext(call), request),
     }),
     erase: dispatcher.onLeader({
       ...change,
       method: method.erase,
-      execute: (group, call) => erase(group, getContext(call)),
+      execute: (raftGroup, call) => erase(raftGroup, getContext(call)),
     }),
     verify: adminStream(
       dispatcher,
@@ -199,15 +199,15 @@ async function erase(
 }
 
 async function acceptLoss(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { storage, call }: StorageContext,
   { log, dryRun }: Plain<api.AcceptLossRequest>,
 ): Promise<Fields<api.AcceptLossResponse>> {
-  const logId = log === "" ? undefined : group.replica.logs.findId(log);
+  const logId = log === "" ? undefined : raftGroup.replica.logs.findId(log);
   if (log !== "" && logId === undefined) {
-    throw noSuchLogError(group, log, call.peer);
+    throw noSuchLogError(raftGroup, log, call.peer);
   }
-  const scope = { replica: group.replica, call };
+  const scope = { replica: raftGroup.replica, call };
   const accept = () =>
     storage.acceptLoss({ logId, dryRun }).catch(rethrowStoreError);
   const lost =

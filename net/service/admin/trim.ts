@@ -46,8 +46,8 @@ export async function trim(
       node.guard.authorize(call.peer, name, "delete");
       return name;
     },
-    execute: async (group) => {
-      const response = await trimOnLeader(group, call, request);
+    execute: async (raftGroup) => {
+      const response = await trimOnLeader(raftGroup, call, request);
       ranLocally = !isCold(response);
       return response;
     },
@@ -58,19 +58,19 @@ export async function trim(
 }
 
 async function trimOnLeader(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse> | Cold> {
   const name = parseLogName(request.log);
   const log = await findLogAfterBarrier(
-    group,
+    raftGroup,
     { name, action: "delete" },
     call,
   );
-  const startOffset = resolveTrimOffset(group, log, request);
+  const startOffset = resolveTrimOffset(raftGroup, log, request);
   if (isCold(startOffset)) return startOffset;
-  const state = group.replica.logs.get(getLogId(log));
+  const state = raftGroup.replica.logs.get(getLogId(log));
   if (state === undefined) {
     throw new ProglogError(
       "not_found",
@@ -79,10 +79,13 @@ async function trimOnLeader(
   }
   checkTrim(state, startOffset);
   const change = `delete the records of ${name} before ${startOffset}`;
-  const effect = planTrim(withCursors(group, state), { change, startOffset });
+  const effect = planTrim(withCursors(raftGroup, state), {
+    change,
+    startOffset,
+  });
   const deletions = [{ logId: state.id, startOffset }];
   const plan = planReport(
-    addTransactionRemarks(group, effect, deletions),
+    addTransactionRemarks(raftGroup, effect, deletions),
     request,
   );
   if (request.dryRun) return { plan };
@@ -92,12 +95,12 @@ async function trimOnLeader(
 
 /** Returns the offset at which the log will start. Throws like `checkTrimTime`. */
 function resolveTrimOffset(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   log: ServedLog,
   { beforeOffset, beforeTimeMs }: Plain<TrimRequest>,
 ): Offset | Cold {
   if (beforeTimeMs === undefined) return offset(beforeOffset);
-  checkTrimTime(group, beforeTimeMs);
+  checkTrimTime(raftGroup, beforeTimeMs);
   return log.offsetAtTime(beforeTimeMs);
 }
 

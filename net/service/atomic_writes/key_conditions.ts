@@ -76,13 +76,13 @@ export function validateKeyConditions({ expectKeys }: TransactAppend): void {
 
 /** One evaluation of the key conditions of an authorized request. */
 export class KeyConditions {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #request: TransactRequest;
   #watch: KeyWatch | undefined;
 
-  constructor(group: RaftGroup, call: Call, request: TransactRequest) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, call: Call, request: TransactRequest) {
+    this.#raftGroup = raftGroup;
     this.#call = call;
     this.#request = request;
   }
@@ -95,7 +95,7 @@ export class KeyConditions {
   /** Returns the result for each append that has key conditions, by its position. */
   async evaluate(): Promise<Map<number, KeyEvaluation>> {
     const { appends } = this.#request;
-    const { replica } = this.#group;
+    const { replica } = this.#raftGroup;
     const { atomicWriter } = replica;
     const evaluations = new Map<number, KeyEvaluation>();
     const targets = mapParts(
@@ -118,7 +118,7 @@ export class KeyConditions {
     const logIds = [...new Set(targets.flatMap(({ logIds }) => logIds))];
     await raiseForRequest({ replica, call: this.#call }, FEATURES.atomicWrites);
     await atomicWriter.flush(logIds);
-    await waitForPublication(this.#group, logIds, this.#call);
+    await waitForPublication(this.#raftGroup, logIds, this.#call);
     for (const { position, ...scope } of targets) {
       const { expectKeys } = appends[position]!;
       evaluations.set(position, await this.#evaluateIn(scope, expectKeys));
@@ -127,16 +127,18 @@ export class KeyConditions {
   }
 
   #findScope({ log, topic: topicName }: TransactAppend): Scope {
-    const group = this.#group;
+    const raftGroup = this.#raftGroup;
     const name = parseLogName(topicName || log);
     const logId = getLogId(
-      findLog(group, { name, action: "consume" }, this.#call.peer),
+      findLog(raftGroup, { name, action: "consume" }, this.#call.peer),
     );
-    const { topic, partition } = group.replica.topics.findByLog(logId)!;
+    const { topic, partition } = raftGroup.replica.topics.findByLog(logId)!;
     const logIds = partition === 0 ? [...topic.logIds] : [logId];
-    const uncompactedId = logIds.find((id) => !isCompactedLog(group, id));
+    const uncompactedId = logIds.find((id) => !isCompactedLog(raftGroup, id));
     if (uncompactedId !== undefined) {
-      throw notCompactedError(group.replica.logs.name(uncompactedId) ?? name);
+      throw notCompactedError(
+        raftGroup.replica.logs.name(uncompactedId) ?? name,
+      );
     }
     return { name, logIds, firstPartition: partition };
   }
@@ -157,7 +159,7 @@ export class KeyConditions {
     }
     for (const [index, condition] of conditions.entries()) {
       const search = { topic: scope, key: condition.key };
-      const matches = await findKeyMatches(this.#group, this.#call, search);
+      const matches = await findKeyMatches(this.#raftGroup, this.#call, search);
       const newest = selectNewest(matches);
       const failure = checkCondition(scope, { index, condition, newest });
       if (failure !== undefined) return { logIds, placements, failure };
@@ -174,9 +176,9 @@ export class KeyConditions {
     keys: ReadonlySet<string>,
   ): Promise<string | undefined> {
     for (const logId of logIds) {
-      const log = this.#group.replica.logById(logId);
+      const log = this.#raftGroup.replica.logById(logId);
       const search = { log, keys, includesTombstones: true };
-      const [key] = await findWithheldKeys(this.#group, this.#call, search);
+      const [key] = await findWithheldKeys(this.#raftGroup, this.#call, search);
       if (key !== undefined) return key;
     }
     return undefined;

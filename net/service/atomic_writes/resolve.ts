@@ -76,7 +76,7 @@ export function getAppendAccess(
 
 /** Resolves the names of one authorized request, and validates its parts. */
 export class Resolver {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #request: TransactRequest;
   /** The batches of the appends to topics, by position. */
@@ -86,8 +86,8 @@ export class Resolver {
   /** The logs, cursors and jobs that have been resolved. */
   readonly #targets = new Set<LogId | string>();
 
-  constructor(group: RaftGroup, call: Call, request: TransactRequest) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, call: Call, request: TransactRequest) {
+    this.#raftGroup = raftGroup;
     this.#call = call;
     this.#request = request;
   }
@@ -143,7 +143,7 @@ export class Resolver {
     evaluation: KeyEvaluation | undefined,
   ): TopicBatches | undefined {
     if (append.topic === "" || append.records.length === 0) return undefined;
-    const topic = findLiveTopic(this.#group, append.topic);
+    const topic = findLiveTopic(this.#raftGroup, append.topic);
     if (topic === undefined) throw noSuchTopicError(append.topic);
     const { records } = this.#admit(topic.logIds[0]!, append.records);
     const placements = evaluation?.placements;
@@ -151,7 +151,7 @@ export class Resolver {
       placements,
       partition: undefined,
       partitionCount: topic.logIds.length,
-      keylessSeed: Math.floor(this.#group.clock.wallMs()),
+      keylessSeed: Math.floor(this.#raftGroup.clock.wallMs()),
     });
     return { topic, batches: new Map(batches), placements };
   }
@@ -160,7 +160,7 @@ export class Resolver {
   async #copyTombstones(
     { topic, batches, placements }: TopicBatches,
   ): Promise<void> {
-    const copies = await findTombstoneCopies(this.#group, this.#call, {
+    const copies = await findTombstoneCopies(this.#raftGroup, this.#call, {
       topic,
       batches,
       placedKeys: placements?.keys(),
@@ -184,8 +184,8 @@ export class Resolver {
 
   #toAppends(append: TransactAppend, position: number): AtomicAppend[] {
     const { peer } = this.#call;
-    const access = getAppendAccess(this.#group.guard, append, peer);
-    const namedId = getLogId(findLog(this.#group, access, peer));
+    const access = getAppendAccess(this.#raftGroup.guard, append, peer);
+    const namedId = getLogId(findLog(this.#raftGroup, access, peer));
     const partitioned = this.#topicBatches[position];
     const expectedId = partitioned?.topic.logIds[0] ??
       (append.expectLogId || namedId);
@@ -213,7 +213,9 @@ export class Resolver {
     namedId: LogId,
     { logIds, placements, failure }: KeyEvaluation,
   ): void {
-    const { topic, partition } = this.#group.replica.topics.findByLog(namedId)!;
+    const { topic, partition } = this.#raftGroup.replica.topics.findByLog(
+      namedId,
+    )!;
     const logCount = partition === 0 ? topic.logIds.length : 1;
     if (logIds[0] !== namedId || logIds.length !== logCount) {
       throw new ProglogError(
@@ -235,7 +237,7 @@ export class Resolver {
 
   /** Throws `conflict` if an expected offset lies after withheld records. */
   #checkCondition(logId: LogId, expectedOffset: number): void {
-    const { transactions, atomicWrites } = this.#group.replica;
+    const { transactions, atomicWrites } = this.#raftGroup.replica;
     const error = checkConditionReadable({
       stableOffset: transactions.getFirstOpenOffset(logId),
       endOffset: atomicWrites.getEndOffset(logId)!,
@@ -248,17 +250,17 @@ export class Resolver {
     if (encoded.length === 0) return { records: encoded, count: 0 };
     const { records, count } = toProposal(
       { log: "", records: encoded, producerId: 0n, sequence: 0 },
-      this.#group.getRecordBytesMax(logId),
+      this.#raftGroup.getRecordBytesMax(logId),
     );
-    const error = admitAppend(this.#group.replica, { logId, records });
+    const error = admitAppend(this.#raftGroup.replica, { logId, records });
     if (error !== undefined) throw error;
     return { records, count };
   }
 
   #toCommit(commit: TransactCommit): AtomicWrite["commits"][number] {
     const { cursor: name, epoch, from, nextOffset: offset } = commit;
-    const openedLog = openLog(this.#group, commit.log, this.#call);
-    const { logId } = admitCommit(this.#group, this.#call, {
+    const openedLog = openLog(this.#raftGroup, commit.log, this.#call);
+    const { logId } = admitCommit(this.#raftGroup, this.#call, {
       openedLog,
       name,
       offset,
@@ -268,15 +270,18 @@ export class Resolver {
   }
 
   #toJob(job: TransactJob): AtomicWrite["jobs"][number] {
-    const group = this.#group;
+    const raftGroup = this.#raftGroup;
     const worker = parseName(job.worker, { kind: "worker" });
     const state = findQueue(
-      group,
-      openLog(group, job.log, this.#call),
+      raftGroup,
+      openLog(raftGroup, job.log, this.#call),
       job.queue,
     );
-    authorizeCursor(group, this.#call.peer, { cursor: state, access: "use" });
-    if (!group.consumers.queues.open(state).mayComplete(worker, job)) {
+    authorizeCursor(raftGroup, this.#call.peer, {
+      cursor: state,
+      access: "use",
+    });
+    if (!raftGroup.consumers.queues.open(state).mayComplete(worker, job)) {
       throw jobLostError(job.offset);
     }
     const { logId, name, epoch } = state;

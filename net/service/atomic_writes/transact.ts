@@ -116,15 +116,15 @@ function transact(
 ): Promise<TransactResponse> {
   validate(request);
   const log = authorize(node.guard, call, request);
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   const method = Transactions.method[selectTransactMethod(request)];
-  return group.forwarder.unary(method, call, {
+  return raftGroup.forwarder.unary(method, call, {
     log,
     request,
     isRepeatable,
     execute: () =>
-      new Attempt(group, call, request).run().catch((error) => {
+      new Attempt(raftGroup, call, request).run().catch((error) => {
         throw isProglogError(error)
           ? toCallerError(error, isRepeatable)
           : error;
@@ -202,13 +202,13 @@ function authorize(guard: Guard, call: Call, request: TransactRequest): string {
 
 /** One attempt at a valid request on the leader. */
 class Attempt {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #request: TransactRequest;
   readonly #key: RequestKey;
 
-  constructor(group: RaftGroup, call: Call, request: TransactRequest) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, call: Call, request: TransactRequest) {
+    this.#raftGroup = raftGroup;
     this.#call = call;
     this.#request = request;
     this.#key = toRequestKey(request, call.peer.subject);
@@ -221,7 +221,7 @@ class Attempt {
   async run(): Promise<TransactResponse> {
     for (let count = 1;; count++) {
       const conditions = new KeyConditions(
-        this.#group,
+        this.#raftGroup,
         this.#call,
         this.#request,
       );
@@ -238,7 +238,7 @@ class Attempt {
   }
 
   async #runOnce(conditions: KeyConditions): Promise<TransactResponse> {
-    const { replica, leaderTerm, consumers } = this.#group;
+    const { replica, leaderTerm, consumers } = this.#raftGroup;
     const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
     const original = replica.atomicWrites.findResult(this.#key);
     if (original !== undefined) return await this.#respond(original);
@@ -273,7 +273,7 @@ class Attempt {
       this.#admitProducer();
       const command = await this.#createCommand(conditions);
       await raiseForRequest(
-        { replica: this.#group.replica, call: this.#call },
+        { replica: this.#raftGroup.replica, call: this.#call },
         this.#request.idempotencyKey === undefined
           ? FEATURES.atomicWrites
           : FEATURES.idempotencyKeys,
@@ -285,12 +285,12 @@ class Attempt {
   }
 
   async #createCommand(conditions: KeyConditions): Promise<AtomicCommand> {
-    const resolver = new Resolver(this.#group, this.#call, this.#request);
+    const resolver = new Resolver(this.#raftGroup, this.#call, this.#request);
     try {
       await this.#prepareTargets();
       await resolver.partition(await conditions.evaluate());
       // The policy may have changed during a wait.
-      authorize(this.#group.guard, this.#call, this.#request);
+      authorize(this.#raftGroup.guard, this.#call, this.#request);
       const parts = resolver.resolve();
       const idempotencyKey = this.#findIdempotencyKey();
       return { kind: "write", ...this.#key, ...parts, idempotencyKey };
@@ -302,35 +302,35 @@ class Attempt {
       const idempotencyKey = this.#findIdempotencyKey();
       if (idempotencyKey !== undefined) {
         // A permission on a partition was provisional until its log existed.
-        authorize(this.#group.guard, this.#call, this.#request);
+        authorize(this.#raftGroup.guard, this.#call, this.#request);
         return { kind: "reject_if_new", ...rejection, idempotencyKey };
       }
       if (this.#key.sequence > 0) return { kind: "reject", ...rejection };
-      await leaderBarrier(this.#group, this.#call);
+      await leaderBarrier(this.#raftGroup, this.#call);
       throw error;
     }
   }
 
   #findIdempotencyKey(): IdempotencyKey | undefined {
-    const { logs } = this.#group.replica;
+    const { logs } = this.#raftGroup.replica;
     return toIdempotencyKey(logs, this.#request, this.#call.peer.subject);
   }
 
   /** Throws if a new producer would exceed the quota of its subject. */
   #admitProducer(): void {
     if (this.#key.sequence === 0) return;
-    const error = this.#group.replica.tables.admitProducer({
+    const error = this.#raftGroup.replica.tables.admitProducer({
       logId: DEFAULT_LOG_ID,
       producerId: this.#key.producerId,
       subject: this.#call.peer.subject,
-      nowMs: this.#group.clock.wallMs(),
+      nowMs: this.#raftGroup.clock.wallMs(),
     });
     if (error !== undefined) throw error;
   }
 
   /** Creates missing logs, and waits for paused logs and for leases that are ending. */
   async #prepareTargets(): Promise<void> {
-    const { autoCreator, producePauses, consumers, replica } = this.#group;
+    const { autoCreator, producePauses, consumers, replica } = this.#raftGroup;
     const appends = this.#request.appends.filter(({ records }) =>
       records.length > 0
     );
@@ -355,17 +355,17 @@ class Attempt {
    */
   async #respond(
     encoded: Uint8Array,
-    logIds: readonly LogId[] = this.#group.replica.atomicWrites.listLogs(),
+    logIds: readonly LogId[] = this.#raftGroup.replica.atomicWrites.listLogs(),
   ): Promise<TransactResponse> {
     const result = decodeAtomicResult(encoded);
     if (result.kind === "duplicate") {
       // The original records may be in other partitions.
-      const allLogIds = this.#group.replica.atomicWrites.listLogs();
-      await waitForPublication(this.#group, allLogIds, this.#call);
+      const allLogIds = this.#raftGroup.replica.atomicWrites.listLogs();
+      await waitForPublication(this.#raftGroup, allLogIds, this.#call);
       return { offsets: result.offsets, duplicate: true };
     }
     if (result.kind !== "applied") throw toError(result, this.#request);
-    await waitForPublication(this.#group, logIds, this.#call);
+    await waitForPublication(this.#raftGroup, logIds, this.#call);
     return { offsets: result.offsets };
   }
 }

@@ -17,23 +17,23 @@ import { checkNotDenied } from "../access/rules/indirect_access.ts";
  * does not exist. The cursor of a queue or consumer group has the rules of that resource.
  */
 export function authorizeCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   caller: Caller,
   { cursor, access }: { readonly cursor: CursorRef; readonly access: Access },
 ): void {
-  for (const resource of resolveResources(group, cursor)) {
-    authorizeResource(group.guard, caller, { resource, access });
+  for (const resource of resolveResources(raftGroup, cursor)) {
+    authorizeResource(raftGroup.guard, caller, { resource, access });
   }
 }
 
 /** Throws `permission_denied` unless a caller may create a queue. */
 export function authorizeNewQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
 ): void {
-  for (const resource of resolveNewQueue(group, cursor)) {
-    authorizeResource(group.guard, caller, { resource, access: "use" });
+  for (const resource of resolveNewQueue(raftGroup, cursor)) {
+    authorizeResource(raftGroup.guard, caller, { resource, access: "use" });
   }
 }
 
@@ -42,15 +42,15 @@ export function authorizeNewQueue(
  * It takes over the cursor of the same name, so the rules of that cursor apply too.
  */
 export function resolveNewQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   cursor: CursorRef,
 ): Resource[] {
-  const taken = resolveResources(group, cursor).map((resource) => ({
+  const taken = resolveResources(raftGroup, cursor).map((resource) => ({
     ...resource,
     isImplied: resource.kind === "cursor" && resource.createdBy === undefined,
   }));
   return [...taken, {
-    ...toResource(group, cursor),
+    ...toResource(raftGroup, cursor),
     kind: "queue",
     createdBy: undefined,
   }];
@@ -61,47 +61,47 @@ export function resolveNewQueue(
  * cursor. With the setting "grants-only", no action is open, so it needs a grant.
  */
 export function checkCursorNotDenied(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
   action: "describe" | "consume",
 ): void {
-  for (const resource of resolveResources(group, cursor)) {
-    checkNotDenied(group.guard, caller, resource, action);
-    if (!group.guard.rules?.view.isGrantsOnly) continue;
+  for (const resource of resolveResources(raftGroup, cursor)) {
+    checkNotDenied(raftGroup.guard, caller, resource, action);
+    if (!raftGroup.guard.rules?.view.isGrantsOnly) continue;
     const access = action === "consume" ? "use" : action;
-    authorizeResource(group.guard, caller, { resource, access });
+    authorizeResource(raftGroup.guard, caller, { resource, access });
   }
 }
 
 /** Reports whether a denial, or the setting "grants-only", hides a cursor or queue from a caller. */
 export function isCursorHidden(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { subject = "" }: Caller,
   cursor: CursorRef,
 ): boolean {
-  const { rules } = group.guard;
+  const { rules } = raftGroup.guard;
   if (rules?.view.isGrantsOnly) {
-    return resolveResources(group, cursor).some((resource) =>
+    return resolveResources(raftGroup, cursor).some((resource) =>
       !decideAccess(rules, subject, resource, "describe").isAllowed
     );
   }
   if (!rules?.getSubject(subject).deny.length) return false;
-  return resolveResources(group, cursor).some((resource) =>
+  return resolveResources(raftGroup, cursor).some((resource) =>
     rules.findDenial(subject, resource, "describe")
   );
 }
 
 /** Returns the resources whose rules apply to a cursor. */
 export function resolveResources(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   cursor: CursorRef,
 ): Resource[] {
-  const resource = toResource(group, cursor);
-  if (group.replica.queues.get(cursor) !== undefined) {
+  const resource = toResource(raftGroup, cursor);
+  if (raftGroup.replica.queues.get(cursor) !== undefined) {
     return [{ ...resource, kind: "queue" }];
   }
-  const stored = findOwningGroup(group, cursor);
+  const stored = findOwningGroup(raftGroup, cursor);
   if (stored !== undefined) {
     const { id: name, owner: createdBy } = stored;
     return [{ ...resource, kind: "group", name, createdBy }];

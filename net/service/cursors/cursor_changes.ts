@@ -75,62 +75,68 @@ export interface CommitRequest {
  * number of unprocessed bytes that retention must keep for it.
  */
 export async function putCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<PutCursorRequest>,
 ): Promise<CursorInfo | Cold> {
-  const search = searchTailPosition(group, call, request);
+  const search = searchTailPosition(raftGroup, call, request);
   const position = search === undefined ? request : await search;
-  const openedLog = openLog(group, request.log, call);
+  const openedLog = openLog(raftGroup, request.log, call);
   const ref = cursorRef(openedLog, request.name);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const { holdBytesMax } = request;
   // A hold can fill the disk, so setting one requires "admin".
-  if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
-  const existing = group.replica.cursors.get(ref);
-  checkCursorNotDenied(group, call.peer, ref, "consume");
+  if (holdBytesMax) {
+    raftGroup.guard.authorize(call.peer, openedLog.name, "admin");
+  }
+  const existing = raftGroup.replica.cursors.get(ref);
+  checkCursorNotDenied(raftGroup, call.peer, ref, "consume");
   // Removing a hold lets retention delete records that the cursor's owner has
   // not processed.
   if (holdBytesMax === 0 ? existing?.holdBytesMax : holdBytesMax && existing) {
-    authorizeCursor(group, call.peer, { cursor: ref, access: "manage" });
+    authorizeCursor(raftGroup, call.peer, { cursor: ref, access: "manage" });
   } else if (existing === undefined) {
-    authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
+    authorizeCursor(raftGroup, call.peer, { cursor: ref, access: "use" });
   }
   const createdBy = existing === undefined
-    ? resolveCursorCreator(group, call.peer, ref)
+    ? resolveCursorCreator(raftGroup, call.peer, ref)
     : call.peer.subject;
-  await changeCursor(group, {
+  await changeCursor(raftGroup, {
     kind: "put",
     ...ref,
     offset,
     holdBytesMax,
     createdBy,
   });
-  const info = describeCursor(group, openedLog, request.name);
+  const info = describeCursor(raftGroup, openedLog, request.name);
   if (!isCold(info)) return info;
   // The change is already committed, so only the read of the description is
   // retried.
   return await repeatOnLeader(
-    group,
+    raftGroup,
     call,
     () =>
-      describeCursor(group, openLog(group, request.log, call), request.name),
+      describeCursor(
+        raftGroup,
+        openLog(raftGroup, request.log, call),
+        request.name,
+      ),
   );
 }
 
 /** Commits the position of a cursor. Throws `fenced` if another reader has the lease. */
 export async function commitCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { log, name, nextOffset: offset, epoch, durable }: CommitRequest,
 ): Promise<Record<never, never>> {
-  const openedLog = openLog(group, log, call);
-  const { commits, leases } = group.consumers;
+  const openedLog = openLog(raftGroup, log, call);
+  const { commits, leases } = raftGroup.consumers;
   const ref = cursorRef(openedLog, name);
   const release = epoch === 0 ? leases.pendingRelease(ref) : undefined;
   if (release !== undefined) await release;
-  const cursor = admitCommit(group, call, { openedLog, name, offset });
+  const cursor = admitCommit(raftGroup, call, { openedLog, name, offset });
   const isFenced = epoch !== cursor.epoch &&
     (epoch !== 0 || cursor.holder !== "");
   if (isFenced) throw commitError({ name, epoch }, "fenced");
@@ -144,7 +150,7 @@ export async function commitCursor(
 
 /** Returns a cursor, or throws unless the caller may commit it. It ignores the lease. */
 export function admitCommit(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { openedLog, name, offset }: {
     readonly openedLog: OpenedLog;
@@ -152,55 +158,55 @@ export function admitCommit(
     readonly offset: number;
   },
 ): CursorState {
-  const cursor = requireCursor(group, openedLog, name);
-  checkNotQueue(group, cursor);
-  authorizeCursor(group, call.peer, { cursor, access: "use" });
-  checkNoGroupMembers(group, cursor);
+  const cursor = requireCursor(raftGroup, openedLog, name);
+  checkNotQueue(raftGroup, cursor);
+  authorizeCursor(raftGroup, call.peer, { cursor, access: "use" });
+  checkNoGroupMembers(raftGroup, cursor);
   checkCommitOffset(openedLog, offset);
   return cursor;
 }
 
 /** Moves a cursor, which ends its lease. */
 export async function resetCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ResetRequest>,
 ): Promise<Fields<ResetResponse> | Cold> {
-  const search = searchTailPosition(group, call, request);
+  const search = searchTailPosition(raftGroup, call, request);
   const position = search === undefined ? request : await search;
-  const openedLog = openLog(group, request.log, call);
-  const cursor = requireCursor(group, openedLog, request.name);
-  admitMove(group, call, cursor);
+  const openedLog = openLog(raftGroup, request.log, call);
+  const cursor = requireCursor(raftGroup, openedLog, request.name);
+  admitMove(raftGroup, call, cursor);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const plan = planMove(cursor, toDestination(openedLog, position, offset));
   if (!request.dryRun) {
     const ref = cursorRef(openedLog, request.name);
-    await changeCursor(group, { kind: "reset", ...ref, offset });
+    await changeCursor(raftGroup, { kind: "reset", ...ref, offset });
   }
   return { plan: planReport(plan, request) };
 }
 
 /** Moves a cursor relative to its committed offset, which ends its lease. */
 export async function shiftCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ShiftRequest>,
 ): Promise<Fields<ResetResponse>> {
-  const openedLog = openLog(group, request.log, call);
-  const cursor = requireCursor(group, openedLog, request.name);
-  admitMove(group, call, cursor);
-  checkNotQueue(group, cursor);
+  const openedLog = openLog(raftGroup, request.log, call);
+  const cursor = requireCursor(raftGroup, openedLog, request.name);
+  admitMove(raftGroup, call, cursor);
+  checkNotQueue(raftGroup, cursor);
   const from = cursor.offset;
   const destination = resolveShift(openedLog, { from, by: request.by });
   const plan = planMove(cursor, destination);
-  const scope = { replica: group.replica, call };
+  const scope = { replica: raftGroup.replica, call };
   if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
   else {
     await withFeature(
       scope,
       FEATURES.relativeResets,
-      () => commitShift(group, cursor, { from, to: destination.toOffset }),
+      () => commitShift(raftGroup, cursor, { from, to: destination.toOffset }),
     );
   }
   return { plan: planReport(plan, request) };
@@ -208,15 +214,15 @@ export async function shiftCursor(
 
 /** Moves a cursor if it is still at `from` when the command is applied. Throws `conflict` otherwise. */
 export async function commitShift(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   cursor: CursorRef,
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<void> {
-  await group.replica.featureGate.require(FEATURES.relativeResets);
+  await raftGroup.replica.featureGate.require(FEATURES.relativeResets);
   // A member or a transaction may have arrived since the shift was planned.
-  checkNoGroupMembers(group, cursor);
-  checkNoPendingOffset(group, cursor);
-  await changeCursor(group, {
+  checkNoGroupMembers(raftGroup, cursor);
+  checkNoPendingOffset(raftGroup, cursor);
+  await changeCursor(raftGroup, {
     kind: "reset",
     logId: cursor.logId,
     name: cursor.name,
@@ -226,10 +232,14 @@ export async function commitShift(
 }
 
 /** Throws unless the caller may reset or shift a cursor now. */
-function admitMove(group: RaftGroup, call: Call, cursor: CursorState): void {
-  authorizeCursor(group, call.peer, { cursor, access: "manage" });
-  checkNoGroupMembers(group, cursor);
-  checkNoPendingOffset(group, cursor);
+function admitMove(
+  raftGroup: RaftGroup,
+  call: Call,
+  cursor: CursorState,
+): void {
+  authorizeCursor(raftGroup, call.peer, { cursor, access: "manage" });
+  checkNoGroupMembers(raftGroup, cursor);
+  checkNoPendingOffset(raftGroup, cursor);
 }
 
 function planMove(cursor: CursorState, destination: Destination): Plan {
@@ -240,30 +250,32 @@ function planMove(cursor: CursorState, destination: Destination): Plan {
 
 /** Deletes a cursor, and returns its last state. */
 export async function deleteCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<DeleteCursorRequest>,
 ): Promise<Fields<DeleteCursorResponse> | Cold> {
-  const openedLog = openLog(group, request.log, call);
-  const cursor = requireCursor(group, openedLog, request.name);
-  authorizeCursor(group, call.peer, { cursor, access: "delete" });
-  checkNoGroupMembers(group, cursor);
-  const info = describeCursor(group, openedLog, request.name);
+  const openedLog = openLog(raftGroup, request.log, call);
+  const cursor = requireCursor(raftGroup, openedLog, request.name);
+  authorizeCursor(raftGroup, call.peer, { cursor, access: "delete" });
+  checkNoGroupMembers(raftGroup, cursor);
+  const info = describeCursor(raftGroup, openedLog, request.name);
   if (isCold(info)) return info;
   const plan = planCursorDeletion(openedLog.state, cursor);
   const ref = cursorRef(openedLog, request.name);
-  if (!request.dryRun) await changeCursor(group, { kind: "delete", ...ref });
+  if (!request.dryRun) {
+    await changeCursor(raftGroup, { kind: "delete", ...ref });
+  }
   return { cursor: info, plan: planReport(plan, request) };
 }
 
 /** Returns the description of a cursor, or `Cold`. Throws `not_found`. */
 export function describeCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   openedLog: OpenedLog,
   name: string,
 ): CursorInfo | Cold {
-  const cursor = requireCursor(group, openedLog, name);
-  const { clock, consumers, replica } = group;
+  const cursor = requireCursor(raftGroup, openedLog, name);
+  const { clock, consumers, replica } = raftGroup;
   const queue = replica.queues.get(cursor);
   const { countAboveFloor = 0 } = queue?.finished ?? {};
   const lag = computeLag({
@@ -335,11 +347,11 @@ export function checkCommitOffset(
 }
 
 function requireCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   openedLog: OpenedLog,
   name: string,
 ): CursorState {
-  const cursor = group.replica.cursors.get(cursorRef(openedLog, name));
+  const cursor = raftGroup.replica.cursors.get(cursorRef(openedLog, name));
   if (cursor !== undefined) return cursor;
   throw new ProglogError(
     "not_found",

@@ -72,15 +72,15 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
       method: method.getCursor,
       // A reader resumes from the returned position, so it must not be stale.
       servesRecords: true,
-      execute: (group, call, { log, name }: Plain<GetCursorRequest>) => {
-        const opened = openLog(group, log, call);
+      execute: (raftGroup, call, { log, name }: Plain<GetCursorRequest>) => {
+        const opened = openLog(raftGroup, log, call);
         checkCursorNotDenied(
-          group,
+          raftGroup,
           call.peer,
           { logId: opened.state.id, name },
           "describe",
         );
-        return describeCursor(group, opened, name);
+        return describeCursor(raftGroup, opened, name);
       },
     }),
     list: dispatcher.onLeader({

@@ -47,28 +47,32 @@ interface Match {
 
 /** Returns one page of the cursors of a log, or of all logs if none is named. */
 export async function listCursors(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ListCursorsRequest>,
 ): Promise<CursorPage> {
-  const { cursors, logs } = group.replica;
+  const { cursors, logs } = raftGroup.replica;
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
-  const matches = await group.timeSlicer.run(
-    findMatches(group, call, { ...request, limit: limit + 1 }),
+  const matches = await raftGroup.timeSlicer.run(
+    findMatches(raftGroup, call, { ...request, limit: limit + 1 }),
     call.signal,
   );
   const page = matches.slice(0, limit);
   const infos: CursorInfo[] = [];
-  const context = leaderContext(group, call);
+  const context = leaderContext(raftGroup, call);
   for (const { cursor } of page) {
-    await yieldIfDue(group, call, infos.length);
+    await yieldIfDue(raftGroup, call, infos.length);
     const info = await readWhenWarm(context, () => {
       // The cursor may have been deleted, or its log renamed, during a wait.
       const log = logs.get(cursor.logId)?.name;
       if (log === undefined || cursors.get(cursor) === undefined) return;
-      if (isLogExpired(group.replica, cursor.logId)) return;
-      if (!mayRead(group, call, log)) return;
-      return describeCursor(group, openLog(group, log, call), cursor.name);
+      if (isLogExpired(raftGroup.replica, cursor.logId)) return;
+      if (!mayRead(raftGroup, call, log)) return;
+      return describeCursor(
+        raftGroup,
+        openLog(raftGroup, log, call),
+        cursor.name,
+      );
     });
     if (info !== undefined) infos.push(info);
   }
@@ -78,21 +82,21 @@ export async function listCursors(
 
 /** Returns the first `limit` visible cursors after the page token, in order. */
 function* findMatches(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { log: logFilter, page, limit }: Plain<ListCursorsRequest>,
 ): Steps<Match[]> {
-  const { cursors, logs } = group.replica;
+  const { cursors, logs } = raftGroup.replica;
   const logIdFilter = logFilter === undefined
     ? undefined
-    : openLog(group, logFilter, call).state.id;
+    : openLog(raftGroup, logFilter, call).state.id;
   // A log that the caller may not read has an empty name here.
   const names = new Map<LogId, string>();
   const visibleName = (id: LogId) => {
     const cached = names.get(id);
     if (cached !== undefined) return cached;
     const name = logs.get(id)?.name ?? "";
-    const visible = name !== "" && mayRead(group, call, name) ? name : "";
+    const visible = name !== "" && mayRead(raftGroup, call, name) ? name : "";
     names.set(id, visible);
     return visible;
   };
@@ -108,7 +112,7 @@ function* findMatches(
     const log = visibleName(cursor.logId);
     const key = `${log} ${cursor.name}`;
     if (log === "" || key <= page) continue;
-    if (isCursorHidden(group, call.peer, cursor)) continue;
+    if (isCursorHidden(raftGroup, call.peer, cursor)) continue;
     matches.push({ key, cursor });
     if (matches.length === MATCHES_MAX) {
       matches = yield* sortAndTruncate(matches, limit);

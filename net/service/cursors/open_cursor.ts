@@ -56,13 +56,13 @@ export function authorizeRead(
  * `not_found`.
  */
 export function openLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   requestedName: string,
   call: Call,
 ): OpenedLog {
-  const name = authorizeRead(group, requestedName, call);
-  const log = findLog(group, { name, action: "consume" }, call.peer);
-  const state = group.replica.logs.get(getLogId(log));
+  const name = authorizeRead(raftGroup, requestedName, call);
+  const log = findLog(raftGroup, { name, action: "consume" }, call.peer);
+  const state = raftGroup.replica.logs.get(getLogId(log));
   if (state === undefined) throw new ProglogError("not_found", "No such log");
   return { name, log, state };
 }
@@ -95,15 +95,15 @@ export interface RequestedPosition {
  * offset. Returns undefined for any other position, which needs no search.
  */
 export function searchTailPosition(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: RequestedPosition & { readonly log: string },
 ): Promise<RequestedPosition> | undefined {
   if (request.start !== ApiStart.TAIL) return undefined;
-  const { name, log } = openLog(group, request.log, call);
+  const { name, log } = openLog(raftGroup, request.log, call);
   if (!log.mayHaveGaps) return undefined;
-  const context = leaderAccessContext(group, name, call);
-  const search = { ...context, log, timeSlicer: group.timeSlicer };
+  const context = leaderAccessContext(raftGroup, name, call);
+  const search = { ...context, log, timeSlicer: raftGroup.timeSlicer };
   return findTailOffset(search, request.offset).then((offset) => {
     context.recheck();
     return { start: ApiStart.OFFSET, offset };

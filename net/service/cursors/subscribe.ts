@@ -100,7 +100,7 @@ export async function subscribe(
     );
   }
   const name = authorizeRead(node, open.log, call);
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const method = Consumers.method.subscribe;
   const stream = {
     method,
@@ -109,21 +109,21 @@ export async function subscribe(
     remainingRequests,
     sink,
   };
-  if (await routeStream(group, call, stream) === "relayed") return;
-  const { log, cursor } = await repeatOnLeader(group, call, async () => {
-    checkLogId(group, { name, id: open.logId || undefined }, call.peer);
-    const log = openLog(group, name, call);
-    const cursor = await ensureCursor(group, call, { log, open });
+  if (await routeStream(raftGroup, call, stream) === "relayed") return;
+  const { log, cursor } = await repeatOnLeader(raftGroup, call, async () => {
+    checkLogId(raftGroup, { name, id: open.logId || undefined }, call.peer);
+    const log = openLog(raftGroup, name, call);
+    const cursor = await ensureCursor(raftGroup, call, { log, open });
     return isCold(cursor) ? cursor : { log, cursor };
   });
-  await new Subscription({ group, log, open, cursor, sink, call }).run(
+  await new Subscription({ raftGroup, log, open, cursor, sink, call }).run(
     remainingRequests,
   );
 }
 
 /** Returns the cursor that a request names, and creates it if necessary. */
 async function ensureCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { log, open }: { readonly log: OpenedLog; readonly open: OpenRequest },
 ): Promise<CursorRef | Cold> {
@@ -134,39 +134,41 @@ async function ensureCursor(
       "Cannot subscribe: name a cursor or a consumer group, not both",
     );
   }
-  if (groupId) authorizeGroup(group, call.peer, groupId);
+  if (groupId) authorizeGroup(raftGroup, call.peer, groupId);
   const ref = cursorRef(log, groupId ? toCursorName(groupId) : open.cursor);
-  checkNotQueue(group, ref);
-  authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
-  checkNoGroupMembers(group, ref);
-  if (groupId) checkNoPendingOffset(group, ref);
-  const existing = group.replica.cursors.get(ref);
+  checkNotQueue(raftGroup, ref);
+  authorizeCursor(raftGroup, call.peer, { cursor: ref, access: "use" });
+  checkNoGroupMembers(raftGroup, ref);
+  if (groupId) checkNoPendingOffset(raftGroup, ref);
+  const existing = raftGroup.replica.cursors.get(ref);
   if (existing !== undefined) {
-    if (groupId) await ensureGroupOffset(group, call, { ...existing, groupId });
+    if (groupId) {
+      await ensureGroupOffset(raftGroup, call, { ...existing, groupId });
+    }
     return ref;
   }
   if (open.mustExist) throw noSuchCursorError(ref);
-  const search = searchTailPosition(group, call, open);
+  const search = searchTailPosition(raftGroup, call, open);
   const offset = resolvePosition(log, search ? await search : open);
   if (isCold(offset)) return offset;
   if (groupId) {
-    await ensureGroupOffset(group, call, { ...ref, offset, groupId });
+    await ensureGroupOffset(raftGroup, call, { ...ref, offset, groupId });
   } else {
-    await changeCursor(group, {
+    await changeCursor(raftGroup, {
       kind: "put",
       ...ref,
       offset,
       holdBytesMax: undefined,
-      createdBy: resolveCursorCreator(group, call.peer, ref),
+      createdBy: resolveCursorCreator(raftGroup, call.peer, ref),
     });
   }
   // Another subject may have created the cursor first.
-  authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
+  authorizeCursor(raftGroup, call.peer, { cursor: ref, access: "use" });
   return ref;
 }
 
 interface SubscriptionOptions {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly log: OpenedLog;
   readonly open: OpenRequest;
   readonly cursor: CursorRef;
@@ -186,9 +188,10 @@ class Subscription {
 
   constructor(options: SubscriptionOptions) {
     this.#options = options;
-    const { group, log, call, cursor, open: { clientId, leaseMs } } = options;
-    this.#access = new ReadAccess(group, log.name, call);
-    this.#waiter = group.consumers.leases.join(cursor, {
+    const { raftGroup, log, call, cursor, open: { clientId, leaseMs } } =
+      options;
+    this.#access = new ReadAccess(raftGroup, log.name, call);
+    this.#waiter = raftGroup.consumers.leases.join(cursor, {
       clientId: parseName(clientId, { kind: "client" }),
       subject: call.peer.subject,
       leaseMs: Math.min(
@@ -201,8 +204,8 @@ class Subscription {
 
   /** Runs until the reader ends the stream or loses its lease. */
   async run(requests: AsyncIterator<Request>): Promise<void> {
-    const { group, call } = this.#options;
-    const stopWatch = group.accessWatcher.watch(call.peer, {
+    const { raftGroup, call } = this.#options;
+    const stopWatch = raftGroup.accessWatcher.watch(call.peer, {
       authorize: () => this.#authorize(),
       onDenied: (error) => this.#waiter.end(error),
     });
@@ -219,7 +222,7 @@ class Subscription {
     } finally {
       stopWatch();
       this.#closed.abort();
-      group.consumers.leases.leave(this.#waiter);
+      raftGroup.consumers.leases.leave(this.#waiter);
     }
   }
 
@@ -228,8 +231,8 @@ class Subscription {
    * is durable.
    */
   async #receiveCommits(requests: AsyncIterator<Request>): Promise<void> {
-    const { group, log: { log }, call } = this.#options;
-    const { clock, consumers: { commits } } = group;
+    const { raftGroup, log: { log }, call } = this.#options;
+    const { clock, consumers: { commits } } = raftGroup;
     for (;;) {
       const { done, value } = await requests.next();
       if (done) break;
@@ -238,7 +241,7 @@ class Subscription {
       // The reader may have fetched records from another node, as the subscriber of
       // a topic does. The offset is invalid only if this node is not stale.
       if (value.commit.nextOffset > log.endOffset) {
-        await leaderBarrier(group, call);
+        await leaderBarrier(raftGroup, call);
         if (this.#isClosed) return;
       }
       this.#commit(value.commit);
@@ -249,7 +252,7 @@ class Subscription {
   }
 
   #commit({ nextOffset, durable }: Plain<SubscribeRequest_CommitPlace>): void {
-    const { group, log, cursor } = this.#options;
+    const { raftGroup, log, cursor } = this.#options;
     const { epoch } = this.#waiter;
     if (epoch === 0) {
       throw new ProglogError(
@@ -258,9 +261,9 @@ class Subscription {
       );
     }
     this.#authorize();
-    checkNoGroupMembers(group, cursor);
+    checkNoGroupMembers(raftGroup, cursor);
     checkCommitOffset(log, nextOffset);
-    const { commits } = group.consumers;
+    const { commits } = raftGroup.consumers;
     const written = commits.add({ ...cursor, epoch, offset: nextOffset });
     if (durable) commits.flush();
     // Commits in the same batch need only one confirmation.
@@ -273,7 +276,7 @@ class Subscription {
   }
 
   async #sendRecords(): Promise<void> {
-    const { group, log: { log }, sink, call, open } = this.#options;
+    const { raftGroup, log: { log }, sink, call, open } = this.#options;
     let from = this.#announceLease(await this.#waiter.granted);
     if (open.leaseOnly) return await this.#waiter.ended;
     const bytesMax = open.batchBytesMax || BATCH_BYTES_DEFAULT;
@@ -287,7 +290,7 @@ class Subscription {
           if (this.#isClosed) return undefined;
           this.#access.check();
           const isCatchingUp = !isTailing && from < log.stableOffset;
-          return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
+          return (isCatchingUp && raftGroup.catchUpPacer.deferIfDue()) ||
             readBatch(log, {
               from,
               end: NO_END,
@@ -317,11 +320,11 @@ class Subscription {
    * from.
    */
   #announceLease(epoch: number): Offset {
-    const { group, log: { log }, cursor } = this.#options;
+    const { raftGroup, log: { log }, cursor } = this.#options;
     this.#authorize();
     // Members may have joined the cursor's consumer group while the reader waited.
-    checkNoGroupMembers(group, cursor);
-    const committed = group.replica.cursors.get(cursor)?.offset ?? 0;
+    checkNoGroupMembers(raftGroup, cursor);
+    const committed = raftGroup.replica.cursors.get(cursor)?.offset ?? 0;
     const from = offset(Math.max(committed, log.lowestOffset));
     this.#notify({
       lease: {
@@ -335,9 +338,9 @@ class Subscription {
 
   /** Throws if the reader has lost its permission on the log or on the cursor. */
   #authorize(): void {
-    const { group, log, cursor, call } = this.#options;
-    group.guard.authorize(call.peer, log.name, "consume");
-    authorizeCursor(group, call.peer, { cursor, access: "use" });
+    const { raftGroup, log, cursor, call } = this.#options;
+    raftGroup.guard.authorize(call.peer, log.name, "consume");
+    authorizeCursor(raftGroup, call.peer, { cursor, access: "use" });
   }
 
   #notify(update: StatusUpdate): void {

@@ -44,7 +44,7 @@ export function toFailure(error: unknown): ProglogError {
  * topic. It caches the last topic, so it must not be kept across a wait.
  */
 export class PartitionLookup {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #action: Action;
   #name: string | undefined;
@@ -52,8 +52,8 @@ export class PartitionLookup {
   #notFoundError: ProglogError | undefined;
   #unknownIdError: ProglogError | undefined;
 
-  constructor(group: RaftGroup, call: Call, action: Action) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, call: Call, action: Action) {
+    this.#raftGroup = raftGroup;
     this.#call = call;
     this.#action = action;
   }
@@ -76,23 +76,23 @@ export class PartitionLookup {
     }
     const logId = topic?.logIds[partition];
     if (topic === undefined || logId === undefined) return this.#miss(name);
-    const log = this.#group.replica.logById(logId);
-    const epoch = getTopicEpoch(this.#group.replica, logId);
+    const log = this.#raftGroup.replica.logById(logId);
+    const epoch = getTopicEpoch(this.#raftGroup.replica, logId);
     return { logId, log, epoch, settings: topic.settings };
   }
 
   #findTopic(name: string): Outcome<Topic> | undefined {
     if (!isLogName(name)) return undefined;
     try {
-      this.#group.guard.authorize(this.#call.peer, name, this.#action);
+      this.#raftGroup.guard.authorize(this.#call.peer, name, this.#action);
     } catch (error) {
       return toFailure(error);
     }
-    return findLiveTopic(this.#group, name);
+    return findLiveTopic(this.#raftGroup, name);
   }
 
   #missId(name: string): ProglogError {
-    if (this.#group.replica.isSkippingCommands) return this.#miss(name);
+    if (this.#raftGroup.replica.isSkippingCommands) return this.#miss(name);
     return this.#unknownIdError ??= new ProglogError(
       "not_found",
       "There is no topic with this ID",
@@ -102,7 +102,7 @@ export class PartitionLookup {
 
   /** Returns one error for all misses, because a request may have very many. */
   #miss(name: string): ProglogError {
-    return this.#notFoundError ??= this.#group.replica.isSkippingCommands
+    return this.#notFoundError ??= this.#raftGroup.replica.isSkippingCommands
       ? possiblyHiddenLogError(quoteName(name))
       : new ProglogError("not_found", "The topic or partition does not exist");
   }
@@ -114,17 +114,17 @@ export class PartitionLookup {
  * does not exist. Rejects with `not_leader`.
  */
 export async function confirmState(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
 ): Promise<void> {
-  await catchUp(group, call);
-  await group.leaderTerm.confirm();
+  await catchUp(raftGroup, call);
+  await raftGroup.leaderTerm.confirm();
 }
 
 /** Like `confirmState`, but also succeeds on a follower. */
-export async function catchUp(group: RaftGroup, call: Call): Promise<void> {
+export async function catchUp(raftGroup: RaftGroup, call: Call): Promise<void> {
   try {
-    await logNameBarrier(group, call.signal);
+    await logNameBarrier(raftGroup, call.signal);
   } catch (error) {
     const cause = toFailure(error);
     const options = { outcome: "not_done", cause } as const;
@@ -137,21 +137,21 @@ export async function catchUp(group: RaftGroup, call: Call): Promise<void> {
  * with `not_leader`.
  */
 export async function findPartitions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { action, names }: {
     readonly action: Action;
     readonly names: readonly PartitionName[];
   },
 ): Promise<Outcome<Partition>[]> {
-  if (group.leaderTerm.confirmed === undefined) {
-    await group.leaderTerm.confirm();
+  if (raftGroup.leaderTerm.confirmed === undefined) {
+    await raftGroup.leaderTerm.confirm();
   }
-  const lookup = new PartitionLookup(group, call, action);
+  const lookup = new PartitionLookup(raftGroup, call, action);
   const partitions = names.map((name) => lookup.find(name));
   if (!lookup.hasMissed) return partitions;
-  await confirmState(group, call);
-  const confirmed = new PartitionLookup(group, call, action);
+  await confirmState(raftGroup, call);
+  const confirmed = new PartitionLookup(raftGroup, call, action);
   return names.map((name) => confirmed.find(name));
 }
 

@@ -35,21 +35,24 @@ export interface LogPage {
  * more than one page.
  */
 export function listLogs(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ListLogsRequest>,
 ): Promise<LogPage> {
-  return group.timeSlicer.run(readPage(group, call, request), call.signal);
+  return raftGroup.timeSlicer.run(
+    readPage(raftGroup, call, request),
+    call.signal,
+  );
 }
 
 function* readPage(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ListLogsRequest>,
 ): Steps<LogPage> {
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   if (request.order !== LogOrder.NAME) {
-    const topLogs = yield* findTopLogs(group, call, { ...request, limit });
+    const topLogs = yield* findTopLogs(raftGroup, call, { ...request, limit });
     let labelCount = 0;
     const fitting = topLogs.filter(({ labels }) =>
       (labelCount += labels.size) <= PAGE_LABELS_MAX
@@ -58,8 +61,12 @@ function* readPage(
     const logs = yield* collectInSteps(
       fitting,
       (log) =>
-        group.replica.logs.findId(log.name) === log.id
-          ? redactLog(group.guard, call.peer, describeLog(group.replica, log))
+        raftGroup.replica.logs.findId(log.name) === log.id
+          ? redactLog(
+            raftGroup.guard,
+            call.peer,
+            describeLog(raftGroup.replica, log),
+          )
           : undefined,
     );
     return {
@@ -70,19 +77,23 @@ function* readPage(
   }
   const logs: LogInfo[] = [];
   let labelCount = 0;
-  const toEntry = createEntryMapper(group, call, request);
+  const toEntry = createEntryMapper(raftGroup, call, request);
   const { prefix, page: after } = request;
-  for (const name of group.replica.logs.scanNames({ prefix, after })) {
+  for (const name of raftGroup.replica.logs.scanNames({ prefix, after })) {
     yield;
     if (name === undefined) continue;
-    const state = findLogState(group.replica, name);
+    const state = findLogState(raftGroup.replica, name);
     const log = state && toEntry(state);
-    if (log === undefined || !isVisible(group, call, log)) continue;
+    if (log === undefined || !isVisible(raftGroup, call, log)) continue;
     if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
       return { logs, nextPage: logs.at(-1)?.name ?? "" };
     }
     logs.push(
-      redactLog(group.guard, call.peer, describeLog(group.replica, log)),
+      redactLog(
+        raftGroup.guard,
+        call.peer,
+        describeLog(raftGroup.replica, log),
+      ),
     );
     labelCount += log.labels.size;
   }
@@ -91,7 +102,7 @@ function* readPage(
 
 /** Returns the largest or the most recently written logs, in descending order. */
 function* findTopLogs(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ListLogsRequest>,
 ): Steps<LogState[]> {
@@ -100,17 +111,17 @@ function* findTopLogs(
     ? ({ sizeBytes }: LogState) => sizeBytes
     : ({ appendedMs }: LogState) => appendedMs;
   const topLogs: LogState[] = [];
-  const toEntry = createEntryMapper(group, call, request);
-  for (const name of group.replica.logs.scanNames({ prefix, after: "" })) {
+  const toEntry = createEntryMapper(raftGroup, call, request);
+  for (const name of raftGroup.replica.logs.scanNames({ prefix, after: "" })) {
     yield;
     if (name === undefined) continue;
-    const state = findLogState(group.replica, name);
+    const state = findLogState(raftGroup.replica, name);
     const log = state && toEntry(state);
     if (log === undefined) continue;
     const key = sortKey(log);
     const lowestRanked = topLogs.length < limit ? undefined : topLogs.at(-1);
     if (lowestRanked !== undefined && sortKey(lowestRanked) >= key) continue;
-    if (!isVisible(group, call, log)) continue;
+    if (!isVisible(raftGroup, call, log)) continue;
     const index = binarySearch(topLogs, (other) => sortKey(other) < key);
     topLogs.splice(index, 0, log);
     if (topLogs.length > limit) topLogs.pop();
@@ -120,7 +131,7 @@ function* findTopLogs(
 
 /** Returns a function that maps a log to its entry, or to undefined if it has none. */
 function createEntryMapper(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { prefix, contains = "", mergePartitions }: Plain<ListLogsRequest>,
 ): (log: LogState) => LogState | undefined {
@@ -128,10 +139,10 @@ function createEntryMapper(
   const isMatch = (name: string): boolean => name.toLowerCase().includes(text);
   if (!mergePartitions) return (log) => isMatch(log.name) ? log : undefined;
   const merge = createPartitionMerger(
-    group.replica,
+    raftGroup.replica,
     (name) =>
       name.startsWith(prefix) && isMatch(name) &&
-      isVisible(group, call, { name }),
+      isVisible(raftGroup, call, { name }),
   );
   return (log) => isMatch(log.name) ? merge(log) : undefined;
 }

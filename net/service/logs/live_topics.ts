@@ -10,19 +10,19 @@ import { executeCommand } from "../replica.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /** Returns a topic. Throws `not_found` if it is missing or has expired. */
-export function requireTopic(group: RaftGroup, name: string): Topic {
-  const topic = findLiveTopic(group, name);
+export function requireTopic(raftGroup: RaftGroup, name: string): Topic {
+  const topic = findLiveTopic(raftGroup, name);
   if (topic === undefined) throw noSuchTopicError(name);
   return topic;
 }
 
 /** Returns a topic, or undefined if it is missing or has expired. */
 export function findLiveTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   name: string,
 ): Topic | undefined {
-  const topic = group.replica.topics.find(name);
-  return topic && hasTopicExpired(group, topic) ? undefined : topic;
+  const topic = raftGroup.replica.topics.find(name);
+  return topic && hasTopicExpired(raftGroup, topic) ? undefined : topic;
 }
 
 export function hasTopicExpired({ replica }: RaftGroup, topic: Topic): boolean {

@@ -112,91 +112,95 @@ export interface DeletedLog {
 
 /** Creates a log, replacing an expired one of the same name. Throws `already_exists`. */
 export async function createLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: CreateLogRequest,
 ): Promise<LogInfo> {
   const name = parseLogName(request.name);
-  const existingId = group.replica.logs.findId(name);
-  if (existingId !== undefined && isLogExpired(group.replica, existingId)) {
-    await execute(group, { kind: "delete", id: existingId });
+  const existingId = raftGroup.replica.logs.findId(name);
+  if (existingId !== undefined && isLogExpired(raftGroup.replica, existingId)) {
+    await execute(raftGroup, { kind: "delete", id: existingId });
   }
-  const result = await executeForCall(group, call, {
+  const result = await executeForCall(raftGroup, call, {
     kind: "create",
     name,
     createdBy: call.peer.subject ?? "",
     change: toLogChange(request.settings),
   });
   const id = new ByteReader(result, "the ID of a log").varint() as LogId;
-  return describeById(group, id);
+  return describeById(raftGroup, id);
 }
 
 /** Returns the description of a log. Throws `not_found`. */
 export async function getLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: DescribeLogRequest,
 ): Promise<LogInfo> {
-  const log = requireLog(group, call, request);
-  const usedMs = group.clock.wallMs();
+  const log = requireLog(raftGroup, call, request);
+  const usedMs = raftGroup.clock.wallMs();
   if (request.use && shouldRecordUse(log, usedMs)) {
     const labels = new Map([[LIFETIME_LABELS.lastUsedAtMs, `${usedMs}`]]);
-    await execute(group, { kind: "alter", id: log.id, change: { labels } });
+    await execute(raftGroup, { kind: "alter", id: log.id, change: { labels } });
   }
-  const info = redactLog(group.guard, call.peer, describeById(group, log.id));
+  const info = redactLog(
+    raftGroup.guard,
+    call.peer,
+    describeById(raftGroup, log.id),
+  );
   if (!request.includeStreamBase) return info;
   return {
     ...info,
-    streamBase: encodeProducers(group.replica.streamBases.get(log.id)),
+    streamBase: encodeProducers(raftGroup.replica.streamBases.get(log.id)),
   };
 }
 
 /** Changes the settings of a log. Throws `not_found` or `invalid_argument`. */
 export async function alterLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: AlterLogRequest,
 ): Promise<AlteredLog> {
-  const log = requireLog(group, call, request);
+  const log = requireLog(raftGroup, call, request);
   const change: LogChange = {
     ...toLogChange(request.settings, log),
     ...(request.defaultBytes && { retentionBytes: "default" }),
     ...(request.defaultMs && { retentionMs: "default" }),
   };
   checkLabels(log, change);
-  checkRules(group, { kind: "alter", id: log.id, change });
-  const effect = findTopicEffect(group.replica, log.id, change);
-  const logPlan = await planAlteration(group, call, log, change);
+  checkRules(raftGroup, { kind: "alter", id: log.id, change });
+  const effect = findTopicEffect(raftGroup.replica, log.id, change);
+  const logPlan = await planAlteration(raftGroup, call, log, change);
   const plan = { ...logPlan, remarks: [...logPlan.remarks, ...effect.remarks] };
   const command = { kind: "alter", id: log.id, change } as const;
   if (request.dryRun) {
-    const scope = { replica: group.replica, call };
+    const scope = { replica: raftGroup.replica, call };
     if (setsCompaction(command)) previewFeature(scope, COMPACTION_FEATURE);
     previewFeature(scope, toCommand(command));
   } else {
     throwIfRejected(plan);
-    await executeForCall(group, call, command);
+    await executeForCall(raftGroup, call, command);
     // Partitions that are added from now on inherit the change.
-    await extendPartitions(group, effect);
+    await extendPartitions(raftGroup, effect);
     // The change may have completed the restore of the log.
     if (log.labels.has(PAUSE_LABEL)) {
-      await group.replica.restoredLogs.check(log.id);
+      await raftGroup.replica.restoredLogs.check(log.id);
     }
   }
   return {
-    ...redactLog(group.guard, call.peer, describeById(group, log.id)),
+    ...redactLog(raftGroup.guard, call.peer, describeById(raftGroup, log.id)),
     plan: planReport(plan, request),
   };
 }
 
 /** Alters the other partitions of a topic. A repeated request completes a failed one. */
 async function extendPartitions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   effect: TopicEffect,
 ): Promise<void> {
   let inFlight: Promise<unknown>[] = [];
   for (const extension of effect.extensions()) {
-    inFlight.push(execute(group, { kind: "alter", ...extension }));
+    inFlight.push(execute(raftGroup, { kind: "alter", ...extension }));
     if (inFlight.length < EXTENSIONS_IN_FLIGHT_MAX) continue;
     await Promise.all(inFlight);
     inFlight = [];
@@ -206,55 +210,59 @@ async function extendPartitions(
 
 /** Deletes a log with its cursors and queues. Throws `not_found`. */
 export async function deleteLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
-  const log = requireLog(group, call, request);
+  const log = requireLog(raftGroup, call, request);
   if (request.wholeTopic) {
-    return await deleteWholeTopic(group, call, log, request);
+    return await deleteWholeTopic(raftGroup, call, log, request);
   }
-  checkRules(group, { kind: "delete", id: log.id });
-  const view = withCursors(group, log);
-  const plan = addTransactionRemarks(group, planDeletion(view), [{
+  checkRules(raftGroup, { kind: "delete", id: log.id });
+  const view = withCursors(raftGroup, log);
+  const plan = addTransactionRemarks(raftGroup, planDeletion(view), [{
     logId: log.id,
   }]);
   const response = {
-    log: redactLog(group.guard, call.peer, describeLog(group.replica, log)),
+    log: redactLog(
+      raftGroup.guard,
+      call.peer,
+      describeLog(raftGroup.replica, log),
+    ),
     plan: planReport(plan, request),
   };
   if (request.dryRun) return response;
   throwIfRejected(plan);
-  await execute(group, { kind: "delete", id: log.id });
+  await execute(raftGroup, { kind: "delete", id: log.id });
   for (const cursor of view.cursors) {
-    group.consumers.leases.cursorChanged(cursor);
+    raftGroup.consumers.leases.cursorChanged(cursor);
   }
   return response;
 }
 
 async function deleteWholeTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   log: LogState,
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
-  const topic = requireTopic(group, log.name);
-  const plan = planWholeTopic(group, topic);
+  const topic = requireTopic(raftGroup, log.name);
+  const plan = planWholeTopic(raftGroup, topic);
   const info = redactLog(
-    group.guard,
+    raftGroup.guard,
     call.peer,
-    describeLog(group.replica, log),
+    describeLog(raftGroup.replica, log),
   );
   if (!request.dryRun) {
     throwIfRejected(plan);
-    await removeTopic(group, topic);
+    await removeTopic(raftGroup, topic);
   }
   return { log: info, plan: planReport(plan, request) };
 }
 
 /** Renames a log and its dead-letter log. Throws `not_found` or `already_exists`. */
 export async function handleRename(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: RenameLogRequest,
 ): Promise<LogInfo | Cold> {
@@ -263,56 +271,61 @@ export async function handleRename(
     newName: parseLogName(request.newName),
     caller: call.peer,
   };
-  const renamedId = await completeDeadLetterLogRename(group, renameOptions);
-  if (renamedId !== undefined) return describeById(group, renamedId);
-  const { id } = requireLog(group, call, request);
+  const renamedId = await completeDeadLetterLogRename(raftGroup, renameOptions);
+  if (renamedId !== undefined) return describeById(raftGroup, renamedId);
+  const { id } = requireLog(raftGroup, call, request);
   const command = { kind: "rename", id, name: renameOptions.newName } as const;
-  checkRules(group, command);
+  checkRules(raftGroup, command);
   const cold = await withFeature(
-    { replica: group.replica, call },
+    { replica: raftGroup.replica, call },
     toCommand(command),
-    () => renameLog(group, id, renameOptions),
+    () => renameLog(raftGroup, id, renameOptions),
   );
-  return cold ?? describeById(group, id);
+  return cold ?? describeById(raftGroup, id);
 }
 
 /** Returns a log. Throws `not_found` if it is missing, has expired or has another ID. */
 function requireLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Pick<DeleteLogRequest, "name" | "expectLogId">,
 ): LogState {
   const name = parseLogName(request.name);
-  const log = findLogState(group.replica, name);
-  if (log === undefined) throw noSuchLogError(group, name, call.peer);
+  const log = findLogState(raftGroup.replica, name);
+  if (log === undefined) throw noSuchLogError(raftGroup, name, call.peer);
   const { expectLogId } = request;
   if (!expectLogId || expectLogId === log.id) return log;
   throw wrongLogIdError(name, expectLogId);
 }
 
-function describeById(group: RaftGroup, id: LogId): LogInfo {
-  const log = group.replica.logs.get(id);
-  if (log !== undefined) return describeLog(group.replica, log);
+function describeById(raftGroup: RaftGroup, id: LogId): LogInfo {
+  const log = raftGroup.replica.logs.get(id);
+  if (log !== undefined) return describeLog(raftGroup.replica, log);
   throw new ProglogError("not_found", "The log was deleted during the request");
 }
 
 /** Executes a command that may raise the feature level, and reports that to the caller. */
 async function executeForCall(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   command: LogCommand,
 ): Promise<Uint8Array> {
-  checkRules(group, command);
-  const scope = { replica: group.replica, call };
+  checkRules(raftGroup, command);
+  const scope = { replica: raftGroup.replica, call };
   if (setsCompaction(command)) await raiseForRequest(scope, COMPACTION_FEATURE);
   return await executeChange(scope, toCommand(command));
 }
 
 /** Executes a command that needs no feature beyond those in use. */
-async function execute(group: RaftGroup, command: LogCommand): Promise<void> {
-  checkRules(group, command);
-  await executeCommand(group.replica, toCommand(command));
-  if (command.kind === "delete") group.consumers.queues.logChanged(command.id);
+async function execute(
+  raftGroup: RaftGroup,
+  command: LogCommand,
+): Promise<void> {
+  checkRules(raftGroup, command);
+  await executeCommand(raftGroup.replica, toCommand(command));
+  if (command.kind === "delete") {
+    raftGroup.consumers.queues.logChanged(command.id);
+  }
 }
 
 function toCommand(command: LogCommand): Command {

@@ -24,26 +24,26 @@ export interface LogAccess {
  * the caller was authorized through a topic that the log does not belong to.
  */
 export function findLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   access: LogAccess,
   caller: Caller,
 ): ServedLog {
-  const log = tryFindLog(group, access, caller);
+  const log = tryFindLog(raftGroup, access, caller);
   if (log !== undefined) return log;
-  throw noSuchLogError(group, access.name, caller);
+  throw noSuchLogError(raftGroup, access.name, caller);
 }
 
 /** Like `findLog`, but returns undefined if the log is missing or has expired. */
 export function tryFindLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   access: LogAccess,
   caller: Caller,
 ): ServedLog | undefined {
-  const log = group.log(access.name);
-  if (log === undefined || isLogExpired(group.replica, getLogId(log))) {
+  const log = raftGroup.log(access.name);
+  if (log === undefined || isLogExpired(raftGroup.replica, getLogId(log))) {
     return undefined;
   }
-  confirmAccess(group, access, caller);
+  confirmAccess(raftGroup, access, caller);
   return log;
 }
 
@@ -52,17 +52,19 @@ export function tryFindLog(
  * log may have just been created or used.
  */
 export async function findLogAfterBarrier(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   access: LogAccess,
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<ServedLog> {
-  const known = tryFindLog(group, access, peer);
+  const known = tryFindLog(raftGroup, access, peer);
   if (known !== undefined) return known;
-  await logNameBarrier(group, signal);
-  if (group.replica.isSkippingCommands && !tryFindLog(group, access, peer)) {
+  await logNameBarrier(raftGroup, signal);
+  if (
+    raftGroup.replica.isSkippingCommands && !tryFindLog(raftGroup, access, peer)
+  ) {
     throw possiblyHiddenLogError(access.name);
   }
-  return findLog(group, access, peer);
+  return findLog(raftGroup, access, peer);
 }
 
 /** Repeats an authorization that may have been provisional (topic_guard.ts). */

@@ -44,10 +44,13 @@ import type { Call } from "../types.ts";
 import { addTransactionRemarks } from "./transaction_remarks.ts";
 
 /** Returns a log with its cursors, except for internal ones. */
-export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
-  const cursors = [...group.replica.cursors.values()]
+export function withCursors(
+  raftGroup: RaftGroup,
+  log: LogState,
+): LogWithCursors {
+  const cursors = [...raftGroup.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternalCursor(cursor));
-  return withQueues(group, { log, cursors });
+  return withQueues(raftGroup, { log, cursors });
 }
 
 function withQueues(
@@ -61,13 +64,13 @@ function withQueues(
 }
 
 /** Returns the plan for deleting all logs of a topic. */
-export function planWholeTopic(group: RaftGroup, topic: Topic): Plan {
+export function planWholeTopic(raftGroup: RaftGroup, topic: Topic): Plan {
   const plan = planTopicDeletion(
     topic.name,
-    partitionsWithCursors(group, topic),
+    partitionsWithCursors(raftGroup, topic),
   );
   return addTransactionRemarks(
-    group,
+    raftGroup,
     plan,
     topic.logIds.map((logId) => ({ logId })),
   );
@@ -75,18 +78,20 @@ export function planWholeTopic(group: RaftGroup, topic: Topic): Plan {
 
 /** Returns the plan of a change to the settings of all logs of a topic. */
 export async function planTopicAlteration(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { topic, change }: { readonly topic: Topic; readonly change: LogChange },
 ): Promise<Plan> {
   const plans: Plan[] = [];
   let remarks: readonly string[] = [];
-  for (const partition of partitionsWithCursors(group, topic)) {
-    await group.timeSlicer.yieldIfDue();
+  for (const partition of partitionsWithCursors(raftGroup, topic)) {
+    await raftGroup.timeSlicer.yieldIfDue();
     call.signal.throwIfAborted();
     const { log } = partition;
     const findCursors = () => partition;
-    plans.push(await planLogChange(group, call, { log, change, findCursors }));
+    plans.push(
+      await planLogChange(raftGroup, call, { log, change, findCursors }),
+    );
     if (remarks.length > 0) continue;
     const before = { ...log, name: topic.name };
     const after = { ...before, ...applyLogChange(log, change) };
@@ -132,7 +137,7 @@ const EXPIRY_IN_PAST: PlanRejection = {
  * limits delete.
  */
 export function planAlteration(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   log: LogState,
   change: LogChange,
@@ -140,31 +145,34 @@ export function planAlteration(
   const isReleased = (label: string): boolean =>
     log.labels.has(label) && change.labels?.get(label) === "";
   if (log.id === DEFAULT_LOG_ID && isReleased(PAUSE_ALL_LABEL)) {
-    return planReleaseOfAll(group, call);
+    return planReleaseOfAll(raftGroup, call);
   }
   if (isReleased(PAUSE_LABEL)) {
     return planRelease(
-      group,
+      raftGroup,
       call,
-      withCursors(group, { ...log, ...applyLogChange(log, change) }),
+      withCursors(raftGroup, { ...log, ...applyLogChange(log, change) }),
     );
   }
-  const findCursors = () => withCursors(group, log);
-  return planLogChange(group, call, { log, change, findCursors });
+  const findCursors = () => withCursors(raftGroup, log);
+  return planLogChange(raftGroup, call, { log, change, findCursors });
 }
 
 /** Returns the plan of removing the pause of all logs. Logs with their own pause keep it. */
-async function planReleaseOfAll(group: RaftGroup, call: Call): Promise<Plan> {
-  const { logs } = group.replica;
+async function planReleaseOfAll(
+  raftGroup: RaftGroup,
+  call: Call,
+): Promise<Plan> {
+  const { logs } = raftGroup.replica;
   const plans: Plan[] = [];
   for (
-    const view of partitionsWithCursors(group, { logIds: [...logs.ids()] })
+    const view of partitionsWithCursors(raftGroup, { logIds: [...logs.ids()] })
   ) {
-    await group.timeSlicer.yieldIfDue();
+    await raftGroup.timeSlicer.yieldIfDue();
     call.signal.throwIfAborted();
     if (!view.log.labels.has(PAUSE_LABEL)) {
       plans.push(
-        await planRelease(group, call, view),
+        await planRelease(raftGroup, call, view),
       );
     }
   }
@@ -173,13 +181,13 @@ async function planReleaseOfAll(group: RaftGroup, call: Call): Promise<Plan> {
 
 /** Returns the plan of resuming the retention of a log. */
 async function planRelease(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   view: LogWithCursors,
 ): Promise<Plan> {
   const { log } = view;
   const change = `release log ${log.name}`;
-  if (log.id !== DEFAULT_LOG_ID && isExpired(log, group.clock.wallMs())) {
+  if (log.id !== DEFAULT_LOG_ID && isExpired(log, raftGroup.clock.wallMs())) {
     return {
       ...planDeletion(view),
       change,
@@ -189,7 +197,7 @@ async function planRelease(
   try {
     return planTrim(view, {
       change,
-      startOffset: await findStartOffset(group, call, view),
+      startOffset: await findStartOffset(raftGroup, call, view),
     });
   } catch (error) {
     // Lost records must not keep an operator from resuming retention.
@@ -204,21 +212,21 @@ async function planRelease(
 
 /** Returns the offset at which a log starts once retention has applied its limits. */
 async function findStartOffset(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { log, cursors }: LogWithCursors,
 ): Promise<number> {
-  const servedLog = group.log(log.name);
+  const servedLog = raftGroup.log(log.name);
   if (servedLog === undefined) return log.startOffset;
   return await computeStartOffset(log, {
-    limits: effectiveLimits(log, group.replica.retention),
-    nowMs: group.clock.wallMs(),
+    limits: effectiveLimits(log, raftGroup.replica.retention),
+    nowMs: raftGroup.clock.wallMs(),
     cursors,
-    queues: group.replica.queues.listByLog(log.id),
+    queues: raftGroup.replica.queues.listByLog(log.id),
     records: {
       offsetAtTime: (timeMs) =>
         readWhenWarm(
-          leaderContext(group, call),
+          leaderContext(raftGroup, call),
           () => servedLog.offsetAtTime(timeMs),
         ),
       newest: (bytes) => servedLog.newest(bytes),
@@ -227,7 +235,7 @@ async function findStartOffset(
 }
 
 async function planLogChange(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { log, change: requestedChange, findCursors }: {
     readonly log: LogState;
@@ -238,7 +246,7 @@ async function planLogChange(
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
   const alteredLog = { ...log, ...applyLogChange(log, requestedChange) };
-  const nowMs = group.clock.wallMs();
+  const nowMs = raftGroup.clock.wallMs();
   if (isExpired(alteredLog, nowMs) && !isExpired(log, nowMs)) {
     return {
       ...planDeletion(findCursors()),
@@ -255,14 +263,14 @@ async function planLogChange(
   const changesLimits = (retentionBytes ?? retentionMs) !== undefined ||
     (isCompacted(log) && !isCompacted(alteredLog));
   if (!changesLimits) return { ...NO_EFFECT, change, remarks };
-  if (isRetentionPaused(group.replica.logs, log.id)) {
+  if (isRetentionPaused(raftGroup.replica.logs, log.id)) {
     remarks.push(
       `the retention of ${log.name} is paused until \`proglog logs release\``,
     );
     return { ...NO_EFFECT, change, remarks };
   }
   const logWithCursors = findCursors();
-  const startOffset = await findStartOffset(group, call, {
+  const startOffset = await findStartOffset(raftGroup, call, {
     ...logWithCursors,
     log: alteredLog,
   });

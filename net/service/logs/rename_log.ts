@@ -45,42 +45,42 @@ export interface RenameOptions {
  * command. If it returns `Cold`, it has changed nothing.
  */
 export async function renameLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   id: LogId,
   options: RenameOptions,
 ): Promise<Cold | undefined> {
   // The dead-letter log must keep its name if the level cannot be raised.
   if (!isShortName(options.newName)) {
-    await group.replica.featureGate.require(FEATURES.longNames);
+    await raftGroup.replica.featureGate.require(FEATURES.longNames);
   }
   const command = { kind: "rename", id, name: options.newName } as const;
   const canRename = options.name !== DEFAULT_LOG &&
-    group.replica.logs.findId(options.newName) === undefined;
+    raftGroup.replica.logs.findId(options.newName) === undefined;
   const deadLetterLog = canRename
-    ? findDeadLetterLogToRename(group, id, options)
+    ? findDeadLetterLogToRename(raftGroup, id, options)
     : undefined;
   if (isCold(deadLetterLog)) return deadLetterLog;
   if (deadLetterLog === undefined) {
-    await execute(group, command);
+    await execute(raftGroup, command);
     // The dead-letter log may have been created while the command was in
     // flight.
     const created = await whenWarm(() =>
-      findDeadLetterLogToRename(group, id, options)
+      findDeadLetterLogToRename(raftGroup, id, options)
     );
     if (created !== undefined) {
-      await renameDeadLetterLog(group, created, options);
+      await renameDeadLetterLog(raftGroup, created, options);
     }
     return undefined;
   }
   // Both renames are proposed in the same turn of the event loop, so that no
   // dead-letter log can be created under the new name between them.
   const [logResult, deadLetterLogResult] = await Promise.allSettled([
-    execute(group, command),
-    renameDeadLetterLog(group, deadLetterLog, options),
+    execute(raftGroup, command),
+    renameDeadLetterLog(raftGroup, deadLetterLog, options),
   ]);
   if (logResult.status === "rejected") {
     if (isProglogError(logResult.reason, "already_exists")) {
-      await renameAndLabel(group, deadLetterLog.id, {
+      await renameAndLabel(raftGroup, deadLetterLog.id, {
         name: deadLetterLog.name,
         formerName: "",
       });
@@ -99,16 +99,16 @@ export async function renameLog(
  * other request.
  */
 export async function completeDeadLetterLogRename(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name, newName, caller }: RenameOptions,
 ): Promise<LogId | undefined> {
   if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
-  const { logs } = group.replica;
+  const { logs } = raftGroup.replica;
   const hadRequestedName = (log: LogState | undefined) =>
     log?.labels.get(FORMER_NAME_LABEL) === name;
   const targetId = logs.findId(newName);
   if (targetId !== undefined && hadRequestedName(logs.get(targetId))) {
-    await execute(group, labelCommand(targetId, ""));
+    await execute(raftGroup, labelCommand(targetId, ""));
     return targetId;
   }
   if (logs.findId(name) !== undefined || targetId !== undefined) {
@@ -116,12 +116,15 @@ export async function completeDeadLetterLogRename(
   }
   for (const log of logs.labeledLogs()) {
     if (hadRequestedName(log)) {
-      group.guard.authorize(caller, log.name, "admin");
-      authorizeRename(group.guard, caller, { name: log.name, newName });
-      await renameAndLabel(group, log.id, { name: newName, formerName: "" });
+      raftGroup.guard.authorize(caller, log.name, "admin");
+      authorizeRename(raftGroup.guard, caller, { name: log.name, newName });
+      await renameAndLabel(raftGroup, log.id, {
+        name: newName,
+        formerName: "",
+      });
       return log.id;
     }
-    await group.timeSlicer.yieldIfDue();
+    await raftGroup.timeSlicer.yieldIfDue();
   }
   return undefined;
 }
@@ -130,11 +133,11 @@ export async function completeDeadLetterLogRename(
  * Returns the dead-letter log to rename together with a log, if there is one.
  */
 function findDeadLetterLogToRename(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   id: LogId,
   { name, newName, caller }: RenameOptions,
 ): LogState | undefined | Cold {
-  const { logs, queues, topics } = group.replica;
+  const { logs, queues, topics } = raftGroup.replica;
   const deadLetterLog = findDeadLetterLog(logs, name);
   if (deadLetterLog === undefined || deadLetterLog.id === id) return undefined;
   if (findDeadLetterLog(logs, newName) !== undefined) return undefined;
@@ -142,13 +145,14 @@ function findDeadLetterLogToRename(
     return undefined;
   }
   const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
-  const hasDeadLetters = hasQueue || startsWithDeadLetter(group, deadLetterLog);
+  const hasDeadLetters = hasQueue ||
+    startsWithDeadLetter(raftGroup, deadLetterLog);
   if (isCold(hasDeadLetters)) return hasDeadLetters;
   if (!hasDeadLetters) return undefined;
   try {
-    group.guard.authorize(caller, deadLetterLog.name, "admin");
-    group.guard.authorize(caller, deadLetterLogName(newName), "create");
-    authorizeRename(group.guard, caller, {
+    raftGroup.guard.authorize(caller, deadLetterLog.name, "admin");
+    raftGroup.guard.authorize(caller, deadLetterLogName(newName), "create");
+    authorizeRename(raftGroup.guard, caller, {
       name: deadLetterLog.name,
       newName: deadLetterLogName(newName),
     });
@@ -161,10 +165,10 @@ function findDeadLetterLogToRename(
 
 /** Reports whether the first record of a log is a dead letter, or returns `Cold`. */
 export function startsWithDeadLetter(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name }: LogState,
 ): boolean | Cold {
-  const log = group.log(name);
+  const log = raftGroup.log(name);
   const batch = log &&
     readUnlessLost(() => readNextRecord(log, log.lowestOffset));
   if (isCold(batch)) return batch;
@@ -174,25 +178,25 @@ export function startsWithDeadLetter(
 }
 
 function renameDeadLetterLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   deadLetterLog: LogState,
   { newName }: RenameOptions,
 ): Promise<void> {
   const name = deadLetterLogName(newName);
-  return renameAndLabel(group, deadLetterLog.id, {
+  return renameAndLabel(raftGroup, deadLetterLog.id, {
     name,
     formerName: deadLetterLog.name,
   });
 }
 
 async function renameAndLabel(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   id: LogId,
   { name, formerName }: { readonly name: string; readonly formerName: string },
 ): Promise<void> {
-  await execute(group, { kind: "rename", id, name });
+  await execute(raftGroup, { kind: "rename", id, name });
   try {
-    await execute(group, labelCommand(id, formerName));
+    await execute(raftGroup, labelCommand(id, formerName));
   } catch (error) {
     // The log has no capacity for another label. The rename itself has succeeded.
     if (!isProglogError(error, "too_large")) throw error;
@@ -204,8 +208,13 @@ function labelCommand(id: LogId, formerName: string): LogCommand {
   return { kind: "alter", id, change: { labels } };
 }
 
-async function execute(group: RaftGroup, command: LogCommand): Promise<void> {
+async function execute(
+  raftGroup: RaftGroup,
+  command: LogCommand,
+): Promise<void> {
   const bytes = encodeLogCommand(command);
-  await executeCommand(group.replica, { section: LOGS, bytes });
-  if (command.kind === "rename") group.consumers.queues.logChanged(command.id);
+  await executeCommand(raftGroup.replica, { section: LOGS, bytes });
+  if (command.kind === "rename") {
+    raftGroup.consumers.queues.logChanged(command.id);
+  }
 }

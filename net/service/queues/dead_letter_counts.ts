@@ -37,11 +37,11 @@ interface QueueName {
 
 /** A cache of the number of unresolved dead letters per queue. */
 export class DeadLetterCounts {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #tallies = new Map<LogId, Tally>();
 
-  constructor(group: RaftGroup) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup) {
+    this.#raftGroup = raftGroup;
   }
 
   /**
@@ -54,7 +54,7 @@ export class DeadLetterCounts {
     queues: readonly Queue[],
     signal: AbortSignal,
   ): Promise<(Queue & { deadLog: string; deadLetters: number })[]> {
-    const { logs } = this.#group.replica;
+    const { logs } = this.#raftGroup.replica;
     for (const id of this.#tallies.keys()) {
       if (logs.get(id) === undefined) this.#tallies.delete(id);
     }
@@ -63,7 +63,7 @@ export class DeadLetterCounts {
     for (const [log, logQueues] of Map.groupBy(queues, ({ log }) => log)) {
       const state = findDeadLetterLog(logs, log);
       const deadLetterLog = state &&
-        new DeadLetterLog(this.#group, state, { signal });
+        new DeadLetterLog(this.#raftGroup, state, { signal });
       const tally = deadLetterLog && await this.#update(deadLetterLog, budget);
       const unreadCount = deadLetterLog?.countUnresolvedFrom(tally?.end ?? 0) ??
         0;
@@ -94,7 +94,7 @@ export class DeadLetterCounts {
     const counts = new Map(existing?.counts);
     let end = existing?.end ?? from;
     let lastQueue = existing?.lastQueue;
-    const isArchived = this.#group.replica.hasArchive &&
+    const isArchived = this.#raftGroup.replica.hasArchive &&
       Math.max(end, from) < deadLetterLog.log.packedOffset;
     if (isArchived) return { version, end, counts, lastQueue };
     try {

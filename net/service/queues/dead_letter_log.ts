@@ -67,7 +67,7 @@ export interface DeadLetterEntry {
  * died. `check` runs now and after each cold read, and may enforce a denial.
  */
 export function openDeadLetters(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   state: LogState,
   { source, call, check }: {
     readonly source: string;
@@ -76,14 +76,14 @@ export function openDeadLetters(
   },
 ): DeadLetterLog {
   const expected = { name: state.name, id: state.id };
-  const context = leaderAccessContext(group, source, call);
+  const context = leaderAccessContext(raftGroup, source, call);
   const recheck = (): void => {
     context.recheck();
-    checkLogId(group, expected, call.peer);
+    checkLogId(raftGroup, expected, call.peer);
     check?.();
   };
   check?.();
-  return new DeadLetterLog(group, state, { ...context, recheck });
+  return new DeadLetterLog(raftGroup, state, { ...context, recheck });
 }
 
 /** One dead-letter log, for the duration of a request. */
@@ -95,17 +95,17 @@ export class DeadLetterLog {
   readonly #createdBy: string;
   readonly #context: ScanContext;
 
-  constructor(group: RaftGroup, state: LogState, context: ReadContext) {
-    const log = group.log(state.name);
+  constructor(raftGroup: RaftGroup, state: LogState, context: ReadContext) {
+    const log = raftGroup.log(state.name);
     if (log === undefined) {
       throw new ProglogError("not_found", `Log "${state.name}" was deleted`);
     }
     this.id = state.id;
     this.name = state.name;
     this.log = log;
-    this.#replica = group.replica;
+    this.#replica = raftGroup.replica;
     this.#createdBy = state.createdBy;
-    this.#context = { ...context, timeSlicer: group.timeSlicer };
+    this.#context = { ...context, timeSlicer: raftGroup.timeSlicer };
   }
 
   get #resolvedQueue() {

@@ -67,17 +67,17 @@ export class DeadLetterLocks {
 /** Jobs that are appended to one log together. */
 export class JobBatch {
   readonly logName: string;
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #log;
   #records: Uint8Array[] = [];
   #sizeBytes = 0;
 
   /** Opens a log for appending. Throws `permission_denied` or `not_found`. */
-  constructor(group: RaftGroup, logName: string, call: Call) {
+  constructor(raftGroup: RaftGroup, logName: string, call: Call) {
     const name = parseLogName(logName);
-    group.guard.authorize(call.peer, name, "produce");
-    const log = tryFindLog(group, { name, action: "produce" }, call.peer);
+    raftGroup.guard.authorize(call.peer, name, "produce");
+    const log = tryFindLog(raftGroup, { name, action: "produce" }, call.peer);
     if (log === undefined) {
       throw new ProglogError(
         "not_found",
@@ -85,7 +85,7 @@ export class JobBatch {
       );
     }
     this.logName = logName;
-    this.#group = group;
+    this.#raftGroup = raftGroup;
     this.#call = call;
     this.#log = log;
   }
@@ -107,7 +107,7 @@ export class JobBatch {
   add(job: NewRecord | undefined): string | undefined {
     if (job === undefined) return "its record was deleted";
     const record = encodeRecords([job]);
-    const bytesMax = this.#group.getRecordBytesMax(getLogId(this.#log));
+    const bytesMax = this.#raftGroup.getRecordBytesMax(getLogId(this.#log));
     if (record.length > bytesMax) {
       return `its record has ${record.length} bytes, and the limit is ${bytesMax}`;
     }
@@ -124,10 +124,10 @@ export class JobBatch {
     const { count } = this;
     if (count === 0) return;
     // The caller may have lost its permission while the jobs were being read.
-    this.#group.guard.authorize(this.#call.peer, this.logName, "produce");
+    this.#raftGroup.guard.authorize(this.#call.peer, this.logName, "produce");
     const records = concatBytes(this.#records);
     const logId = getLogId(this.#log);
-    const error = admitAppend(this.#group.replica, { logId, records });
+    const error = admitAppend(this.#raftGroup.replica, { logId, records });
     if (error !== undefined) throw error;
     this.#records = [];
     this.#sizeBytes = 0;
@@ -150,7 +150,7 @@ export interface RequeueResult {
  * past it.
  */
 export async function requeueLetters(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { log, range, call, locks }: {
     readonly log: string;
     readonly range: PageRange | undefined;
@@ -158,19 +158,20 @@ export async function requeueLetters(
     readonly locks: DeadLetterLocks;
   },
 ): Promise<RequeueResult | Cold> {
-  const source = openLog(group, log, call).state;
-  const state = resolveDeadLetterLog(group, source);
+  const source = openLog(raftGroup, log, call).state;
+  const state = resolveDeadLetterLog(raftGroup, source);
   if (isCold(state)) return state;
   if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
-  const deadLetterLog = openDeadLetters(group, state, {
+  const deadLetterLog = openDeadLetters(raftGroup, state, {
     source: source.name,
     call,
-    check: () => checkNotDenied(group.guard, call.peer, state.name, "consume"),
+    check: () =>
+      checkNotDenied(raftGroup.guard, call.peer, state.name, "consume"),
   });
   const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.stableOffset);
   return await locks.run(
     state.id,
-    () => requeueBatch(group, { deadLetterLog, end, call }),
+    () => requeueBatch(raftGroup, { deadLetterLog, end, call }),
   );
 }
 
@@ -178,34 +179,34 @@ export async function requeueLetters(
  * Returns the log itself if it holds dead letters, or else its dead-letter log.
  */
 function resolveDeadLetterLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   log: LogState,
 ): LogState | undefined | Cold {
   const hasDeadLetters = log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) ||
-    startsWithDeadLetter(group, log);
+    startsWithDeadLetter(raftGroup, log);
   if (isCold(hasDeadLetters)) return hasDeadLetters;
   if (hasDeadLetters) return log;
-  const { logs, queues } = group.replica;
+  const { logs, queues } = raftGroup.replica;
   const hasQueue = [...queues.values()].some(({ logId }) => logId === log.id);
   return findDeadLetterLog(logs, log.name) ?? (hasQueue ? undefined : log);
 }
 
 async function requeueBatch(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { deadLetterLog, end, call }: {
     readonly deadLetterLog: DeadLetterLog;
     readonly end: number;
     readonly call: Call;
   },
 ): Promise<RequeueResult> {
-  const parentLog = findParentLog(group, deadLetterLog);
+  const parentLog = findParentLog(raftGroup, deadLetterLog);
   let batch: JobBatch | undefined;
   let skipped = 0;
   let readBytes = 0;
   let from = end;
   for await (const entry of deadLetterLog.scanUnresolved(0, end)) {
     const { letter } = entry;
-    const targetLog = letter && findTargetLog(group, letter, parentLog);
+    const targetLog = letter && findTargetLog(raftGroup, letter, parentLog);
     const targetsOtherLog = batch && targetLog && targetLog !== batch.logName;
     const isFull = batch?.isFull || readBytes >= BATCH_THRESHOLD_BYTES;
     if (targetsOtherLog || (isFull && (letter || entry.isForeign))) {
@@ -215,11 +216,11 @@ async function requeueBatch(
     readBytes += entry.sizeBytes;
     if (entry.isForeign) skipped += 1;
     if (letter === undefined || targetLog === undefined) continue;
-    batch ??= new JobBatch(group, targetLog, call);
-    const logId = group.replica.logs.findId(targetLog);
+    batch ??= new JobBatch(raftGroup, targetLog, call);
+    const logId = raftGroup.replica.logs.findId(targetLog);
     if (logId !== undefined) {
       checkCursorNotDenied(
-        group,
+        raftGroup,
         call.peer,
         { logId, name: letter.queue },
         "consume",
@@ -238,9 +239,9 @@ async function requeueBatch(
   }
   const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
   // A full table must fail the request before any job is appended.
-  if (from > 0) await ensureCursor(group, deadLetterLog, call);
+  if (from > 0) await ensureCursor(raftGroup, deadLetterLog, call);
   await batch?.append();
-  await moveCursor(group, deadLetterLog, from);
+  await moveCursor(raftGroup, deadLetterLog, from);
   return { requeued, skipped, next: from < end ? { from, end } : undefined };
 }
 
@@ -259,10 +260,10 @@ function requeueError(
  * after, if that exists.
  */
 function findParentLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name }: DeadLetterLog,
 ): LogState | undefined {
-  const { logs, queues } = group.replica;
+  const { logs, queues } = raftGroup.replica;
   if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
   const id = logs.findId(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
   if (id !== undefined) return logs.get(id);
@@ -291,24 +292,24 @@ function findTargetLog(
  * any 0.2.0 client that is reading from the cursor.
  */
 async function moveCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   deadLetterLog: DeadLetterLog,
   offset: number,
 ): Promise<void> {
   const ref = { logId: deadLetterLog.id, name: REQUEUE_CURSOR };
-  const cursor = group.replica.cursors.get(ref);
+  const cursor = raftGroup.replica.cursors.get(ref);
   if (offset <= (cursor?.offset ?? 0)) return;
-  await changeCursor(group, { kind: "reset", ...ref, offset });
+  await changeCursor(raftGroup, { kind: "reset", ...ref, offset });
 }
 
 /** Creates the requeue cursor at the start of the log, unless it exists. */
 async function ensureCursor(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   deadLetterLog: DeadLetterLog,
   call: Call,
 ): Promise<void> {
   const ref = { logId: deadLetterLog.id, name: REQUEUE_CURSOR };
-  if (group.replica.cursors.get(ref) !== undefined) return;
+  if (raftGroup.replica.cursors.get(ref) !== undefined) return;
   const bytes = encodeCursorCommand({
     kind: "put",
     ...ref,
@@ -316,5 +317,9 @@ async function ensureCursor(
     holdBytesMax: undefined,
     createdBy: call.peer.subject,
   });
-  await executeCommand(group.replica, { section: CURSORS, bytes }, "internal");
+  await executeCommand(
+    raftGroup.replica,
+    { section: CURSORS, bytes },
+    "internal",
+  );
 }

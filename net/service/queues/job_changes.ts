@@ -39,16 +39,20 @@ export interface JobChangeOptions {
 
 /** One RetryJobs or DiscardJobs request. */
 export class JobChange {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #options: JobChangeOptions;
   readonly #inspector: JobInspector;
   readonly #changed: ChangedJob[] = [];
   readonly #skipped: { offset: number; reason: string }[] = [];
 
-  constructor(group: RaftGroup, options: JobChangeOptions) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, options: JobChangeOptions) {
+    this.#raftGroup = raftGroup;
     this.#options = options;
-    this.#inspector = new JobInspector(group, options.request, options.call);
+    this.#inspector = new JobInspector(
+      raftGroup,
+      options.request,
+      options.call,
+    );
   }
 
   /** Applies the change, unless it is a dry run, and returns the response. */
@@ -85,7 +89,7 @@ export class JobChange {
   }
 
   #authorizeOwner(): void {
-    authorizeCursor(this.#group, this.#options.call.peer, {
+    authorizeCursor(this.#raftGroup, this.#options.call.peer, {
       cursor: this.#inspector.queue,
       access: "manage",
     });
@@ -93,7 +97,7 @@ export class JobChange {
 
   #listOtherQueues(): string[] {
     const { logId, name } = this.#inspector.queue;
-    return [...this.#group.replica.queues.values()]
+    return [...this.#raftGroup.replica.queues.values()]
       .filter((queue) => queue.logId === logId && queue.name !== name)
       .filter((queue) => !isInternalCursor(queue))
       .map(({ name }) => name).sort();
@@ -126,7 +130,7 @@ export class JobChange {
 
   async #changeOpenJobs(offsets: readonly number[]): Promise<void> {
     const { request, action } = this.#options;
-    const { consumers: { queues }, timeSlicer } = this.#group;
+    const { consumers: { queues }, timeSlicer } = this.#raftGroup;
     const inspector = this.#inspector;
     // All records are read first, so that no job can change state between the
     // check of its state and the change.
@@ -192,7 +196,7 @@ export class JobChange {
       if (!this.#checkStateFilter(requestedOffset, JobState.DEAD)) continue;
       if (action === "retry") {
         batch ??= new JobBatch(
-          this.#group,
+          this.#raftGroup,
           this.#inspector.openedLog.name,
           call,
         );

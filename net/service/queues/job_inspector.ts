@@ -72,18 +72,18 @@ interface Visit {
 export class JobInspector {
   readonly openedLog: OpenedLog;
   readonly queue: QueueState;
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #context: ScanContext;
 
   /** Opens a queue. Throws `permission_denied` or `not_found`. */
   constructor(
-    group: RaftGroup,
+    raftGroup: RaftGroup,
     name: { readonly log: string; readonly queue: string },
     call: Call,
   ) {
-    this.openedLog = openLog(group, name.log, call);
-    const queue = group.replica.queues.get(
+    this.openedLog = openLog(raftGroup, name.log, call);
+    const queue = raftGroup.replica.queues.get(
       cursorRef(this.openedLog, name.queue),
     );
     if (queue === undefined || isInternalCursor(queue)) {
@@ -93,13 +93,13 @@ export class JobInspector {
         { details: { log: this.openedLog.name, queue: name.queue } },
       );
     }
-    checkCursorNotDenied(group, call.peer, queue, "consume");
+    checkCursorNotDenied(raftGroup, call.peer, queue, "consume");
     this.queue = queue;
-    this.#group = group;
+    this.#raftGroup = raftGroup;
     this.#call = call;
-    const access = leaderAccessContext(group, this.openedLog.name, call);
+    const access = leaderAccessContext(raftGroup, this.openedLog.name, call);
     this.#context = {
-      timeSlicer: group.timeSlicer,
+      timeSlicer: raftGroup.timeSlicer,
       signal: call.signal,
       recheck: () => {
         access.recheck();
@@ -125,7 +125,7 @@ export class JobInspector {
    */
   currentQueue(): QueueState {
     const { queue } = this;
-    if (this.#group.replica.queues.get(queue) === queue) return queue;
+    if (this.#raftGroup.replica.queues.get(queue) === queue) return queue;
     const message =
       `Queue "${queue.name}" was reset or deleted during the request`;
     throw new ProglogError("conflict", message);
@@ -148,10 +148,10 @@ export class JobInspector {
   #openDeadLetterLog(
     check?: (name: string) => void,
   ): DeadLetterLog | undefined {
-    const [group, { name: source }] = [this.#group, this.openedLog];
-    const state = findDeadLetterLog(group.replica.logs, source);
+    const [raftGroup, { name: source }] = [this.#raftGroup, this.openedLog];
+    const state = findDeadLetterLog(raftGroup.replica.logs, source);
     if (state === undefined) return undefined;
-    return openDeadLetters(group, state, {
+    return openDeadLetters(raftGroup, state, {
       source,
       call: this.#call,
       check: () => check?.(state.name),
@@ -159,7 +159,7 @@ export class JobInspector {
   }
 
   #checkLettersNotDenied(name: string): void {
-    checkNotDenied(this.#group.guard, this.#call.peer, name, "consume");
+    checkNotDenied(this.#raftGroup.guard, this.#call.peer, name, "consume");
   }
 
   /** Reports whether a job exists and is neither done nor dead. */
@@ -280,7 +280,7 @@ export class JobInspector {
       readonly notBeforeMs: number;
     },
   ): Omit<InspectedJob, "appendTimeMs" | "letter" | "record"> {
-    const { consumers: { queues }, clock } = this.#group;
+    const { consumers: { queues }, clock } = this.#raftGroup;
     const liveStatus = queues.get(this.queue)?.describe(offset);
     const failure = this.queue.failed.get(offset);
     const attempts = failure?.attempts ?? 0;
@@ -360,7 +360,7 @@ export class JobInspector {
         this.#context,
       );
     }
-    const running = this.#group.consumers.queues.get(this.queue)
+    const running = this.#raftGroup.consumers.queues.get(this.queue)
       ?.listRunningJobs();
     const offsets = Float64Array.from(
       state === JobState.RETRYING

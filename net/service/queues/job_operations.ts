@@ -72,8 +72,8 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
       method: action === "retry" ? method.retryJobs : method.discardJobs,
       isAudited: unlessDryRun,
       authorize,
-      execute: (group, call, request: Plain<ChangeJobsRequest>) =>
-        new JobChange(group, { action, request, call, locks }).run(),
+      execute: (raftGroup, call, request: Plain<ChangeJobsRequest>) =>
+        new JobChange(raftGroup, { action, request, call, locks }).run(),
     });
   return {
     listJobs: dispatcher.onLeader({
@@ -96,12 +96,12 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
       isAudited: always,
       authorize,
       execute: async (
-        group,
+        raftGroup,
         call,
         { log, page }: Plain<RequeueLettersRequest>,
       ) => {
         const options = { log, range: parsePageToken(page), call, locks };
-        const result = await requeueLetters(group, options);
+        const result = await requeueLetters(raftGroup, options);
         if (isCold(result)) return result;
         const { next, ...counts } = result;
         return { ...counts, nextPage: formatPageToken(next) };
@@ -111,11 +111,11 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
 }
 
 async function getJob(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<GetJobRequest>,
 ): Promise<Fields<JobInfo>> {
-  const inspector = new JobInspector(group, request, call);
+  const inspector = new JobInspector(raftGroup, request, call);
   const job = request.isLetter
     ? await inspector.getJobByLetter(request.offset)
     : await inspector.getJob(request.offset);
@@ -124,7 +124,7 @@ async function getJob(
 }
 
 async function listJobs(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<ListJobsRequest>,
 ): Promise<Fields<ListJobsResponse>> {
@@ -137,7 +137,7 @@ async function listJobs(
   }
   const limit = Math.min(request.limit || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
   const range = parsePageToken(request.page);
-  const { jobs, next } = await new JobInspector(group, request, call)
+  const { jobs, next } = await new JobInspector(raftGroup, request, call)
     .listPage({ state, limit, range }, summarize);
   return { jobs, nextPage: formatPageToken(next) };
 }

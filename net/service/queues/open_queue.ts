@@ -38,11 +38,11 @@ export type QueueOptions = Plain<QueueOptionsMessage>;
 
 /** Returns the state of an existing queue. Throws `not_found`. */
 export function findQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   openedLog: OpenedLog,
   name: string,
 ): QueueState {
-  const state = group.replica.queues.get(cursorRef(openedLog, name));
+  const state = raftGroup.replica.queues.get(cursorRef(openedLog, name));
   if (state !== undefined) return state;
   throw new ProglogError(
     "not_found",
@@ -67,21 +67,21 @@ export function requireOptions(
  * options. If it returns `Cold`, it has changed nothing.
  */
 export async function openQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   openedLog: OpenedLog,
   { options, call }: {
     readonly options: QueueOptions;
     readonly call: Call;
   },
 ): Promise<LeaderQueue | Cold> {
-  const { replica, consumers } = group;
+  const { replica, consumers } = raftGroup;
   if (excludesQueuesAndStreams(replica, openedLog.state)) {
     const message = formatGapsConflict("a work queue", openedLog.name);
     throw new ProglogError("invalid_argument", message);
   }
   const ref = cursorRef(openedLog, options.queue);
   const search = replica.queues.get(ref) === undefined
-    ? searchTailPosition(group, call, { ...options, log: openedLog.name })
+    ? searchTailPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;
   const position = search === undefined ? options : await search;
   const release = consumers.leases.pendingRelease(ref);
@@ -92,12 +92,12 @@ export async function openQueue(
     ? []
     : changedSettings(existing, settings);
   if (existing === undefined) {
-    checkNotGroupCursor(group, ref);
-    authorizeNewQueue(group, call.peer, ref);
-    checkCursorNotLeased(group, openedLog, options.queue);
+    checkNotGroupCursor(raftGroup, ref);
+    authorizeNewQueue(raftGroup, call.peer, ref);
+    checkCursorNotLeased(raftGroup, openedLog, options.queue);
   } else {
     const access = changes.length === 0 ? "use" : "manage";
-    authorizeCursor(group, call.peer, { cursor: ref, access });
+    authorizeCursor(raftGroup, call.peer, { cursor: ref, access });
     if (changes.length === 0) return consumers.queues.open(existing);
   }
   const offset = existing === undefined
@@ -113,7 +113,7 @@ export async function openQueue(
     }),
   });
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
-  const state = findQueue(group, openedLog, options.queue);
+  const state = findQueue(raftGroup, openedLog, options.queue);
   const epoch = new ByteReader(response, "an epoch").varint();
   if (state.epoch === epoch) return consumers.queues.open(state);
   throw new ProglogError(
@@ -149,11 +149,11 @@ function changedSettings(
 }
 
 function checkCursorNotLeased(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { state }: OpenedLog,
   name: string,
 ): void {
-  const cursor = group.replica.cursors.get({ logId: state.id, name });
+  const cursor = raftGroup.replica.cursors.get({ logId: state.id, name });
   const holder = cursor?.holder ?? "";
   if (holder !== "") {
     throw new ProglogError(

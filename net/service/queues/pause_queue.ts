@@ -21,16 +21,16 @@ type Request = Plain<PauseQueueRequest> & Pick<PauseCommand, "kind">;
 
 /** Pauses or resumes the selected queues atomically. Throws `not_found` if there is none. */
 export async function pauseOrResumeQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Request,
 ): Promise<Fields<PauseQueueResponse>> {
-  const { replica, consumers } = group;
+  const { replica, consumers } = raftGroup;
   const { pauses } = replica.queues;
-  const command = resolveCommand(group, call, request);
+  const command = resolveCommand(raftGroup, call, request);
   const selected = pauses.select(command);
   for (const cursor of selected) {
-    authorizeCursor(group, call.peer, { cursor, access: "manage" });
+    authorizeCursor(raftGroup, call.peer, { cursor, access: "manage" });
   }
   const isPause = command.kind === "pause";
   const changed = selected.filter((ref) => pauses.has(ref) !== isPause).length;
@@ -48,7 +48,7 @@ export async function pauseOrResumeQueue(
 }
 
 function resolveCommand(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { kind, log, topic, queue }: Request,
 ): PauseCommand {
@@ -57,11 +57,11 @@ function resolveCommand(
       `Cannot ${kind} queue "${queue}": name a log or a topic, not both`;
     throw new ProglogError("invalid_argument", message);
   }
-  if (topic) requireTopic(group, topic);
-  const openedLog = openLog(group, topic || log, call);
+  if (topic) requireTopic(raftGroup, topic);
+  const openedLog = openLog(raftGroup, topic || log, call);
   const scope = topic ? "topic" : "log";
   const command: PauseCommand = { kind, scope, ...cursorRef(openedLog, queue) };
-  const exists = group.replica.queues.pauses.select(command).length > 0;
+  const exists = raftGroup.replica.queues.pauses.select(command).length > 0;
   if (exists && !isInternalCursor(command)) return command;
   throw new ProglogError(
     "not_found",

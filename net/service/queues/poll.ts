@@ -22,19 +22,19 @@ const WAIT_MAX_MS = 60_000;
 
 /** Waits for jobs, and extends the leases of those that the worker still holds. */
 export async function takeJobs(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: TakeJobsRequest,
 ): Promise<WorkerUpdate | Cold> {
   const options = requireOptions(request);
   const worker = parseName(request.worker, { kind: "worker" });
-  const log = openLog(group, options.log, call);
-  const queue = await openQueue(group, log, { options, call });
+  const log = openLog(raftGroup, options.log, call);
+  const queue = await openQueue(raftGroup, log, { options, call });
   if (isCold(queue)) return queue;
   const access = { name: log.name, queue, call };
   const poll = new Poll(
     call,
-    createAccessCheck(group, access),
+    createAccessCheck(raftGroup, access),
     () => queue.callEnded(worker, poll, "unknown"),
   );
   const { holding } = request;
@@ -55,12 +55,12 @@ export async function takeJobs(
   const waitMs = Math.min(request.waitMs, waitMaxMs, WAIT_MAX_MS);
   let cancelTimer = (): void => undefined;
   call.signal.addEventListener("abort", stop, { once: true });
-  const stopWatch = watchWorkerAccess(group, access, poll);
+  const stopWatch = watchWorkerAccess(raftGroup, access, poll);
   try {
     if (call.signal.aborted) stop();
     // Even a request that does not wait gets the jobs that are due.
     await Promise.race([queue.waitForOffer(worker, poll), poll.jobs]);
-    cancelTimer = group.scheduler.after(waitMs, stop);
+    cancelTimer = raftGroup.scheduler.after(waitMs, stop);
     return {
       jobs: await poll.jobs,
       lost: poll.lost,
@@ -134,16 +134,16 @@ class Poll implements WorkerLink {
 
 /** Stores the results of jobs, and resolves when they are durable. */
 export async function settleJobs(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: SettleJobsRequest,
 ): Promise<WorkerUpdate> {
-  const log = openLog(group, request.log, call);
-  const state = findQueue(group, log, request.queue);
+  const log = openLog(raftGroup, request.log, call);
+  const state = findQueue(raftGroup, log, request.queue);
   const access = request.worker === "" ? "manage" : "use";
-  authorizeCursor(group, call.peer, { cursor: state, access });
+  authorizeCursor(raftGroup, call.peer, { cursor: state, access });
   const { results } = request;
-  const queue = group.consumers.queues.open(state);
+  const queue = raftGroup.consumers.queues.open(state);
   if (request.worker === "") {
     return { lost: await queue.applyOperatorResults(results), leaseMs: 0 };
   }

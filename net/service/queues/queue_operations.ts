@@ -88,8 +88,8 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
       isAudited: always,
       authorize: (call, { log, topic }) =>
         authorizeRead(node, topic || log, call),
-      execute: (group, call, request) =>
-        pauseOrResumeQueue(group, call, { ...request, kind }),
+      execute: (raftGroup, call, request) =>
+        pauseOrResumeQueue(raftGroup, call, { ...request, kind }),
     });
   return {
     ...jobOperations(dispatcher),
@@ -123,11 +123,11 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
       method: method.listQueues,
       isRepeatable: "yes",
       authorize,
-      execute: async (group, call, { log }: Plain<ListQueuesRequest>) => {
+      execute: async (raftGroup, call, { log }: Plain<ListQueuesRequest>) => {
         const queues = [];
-        for (const state of [...group.replica.queues.values()]) {
+        for (const state of [...raftGroup.replica.queues.values()]) {
           queues.push(
-            ...await describeQueue(group, state, { call, logFilter: log }),
+            ...await describeQueue(raftGroup, state, { call, logFilter: log }),
           );
         }
         queues.sort((a, b) =>
@@ -143,22 +143,25 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
 
 /** Creates or changes a queue, and imports the progress that the request carries. */
 async function putQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<PutQueueRequest>,
 ): Promise<Record<never, never> | Cold> {
   const options = requireOptions(request);
-  const log = openLog(group, options.log, call);
+  const log = openLog(raftGroup, options.log, call);
   const outcomes = parseProgress(request, log);
-  const existing = group.replica.queues.get(cursorRef(log, options.queue));
+  const existing = raftGroup.replica.queues.get(cursorRef(log, options.queue));
   if (existing !== undefined && outcomes.length > 0) {
-    authorizeCursor(group, call.peer, { cursor: existing, access: "manage" });
+    authorizeCursor(raftGroup, call.peer, {
+      cursor: existing,
+      access: "manage",
+    });
   }
-  const queue = await openQueue(group, log, { options, call });
+  const queue = await openQueue(raftGroup, log, { options, call });
   if (isCold(queue)) return queue;
   if (outcomes.length === 0) return {};
   await queue.import(outcomes);
-  group.consumers.queues.restart(queue.state);
+  raftGroup.consumers.queues.restart(queue.state);
   return {};
 }
 
@@ -201,27 +204,29 @@ function parseProgress(
  * filtered out or the caller may not read its log.
  */
 async function describeQueue(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   state: QueueState,
   { call, logFilter }: {
     readonly call: Call;
     readonly logFilter: string | undefined;
   },
 ) {
-  const { consumers: { queues }, clock, timeSlicer } = group;
+  const { consumers: { queues }, clock, timeSlicer } = raftGroup;
   if (isInternalCursor(state)) return [];
   await timeSlicer.yieldIfDue();
-  if (findListedLog(group, state, { call, logFilter }) === undefined) return [];
+  if (findListedLog(raftGroup, state, { call, logFilter }) === undefined) {
+    return [];
+  }
   const queue = await queues.scan(state).catch((error) => {
     // A queue that was deleted or reset during its scan is left out.
-    if (group.replica.queues.get(state) === state) throw error;
+    if (raftGroup.replica.queues.get(state) === state) throw error;
     return undefined;
   });
-  return await readWhenWarm(leaderContext(group, call), () => {
-    const openedLog = findListedLog(group, state, { call, logFilter });
+  return await readWhenWarm(leaderContext(raftGroup, call), () => {
+    const openedLog = findListedLog(raftGroup, state, { call, logFilter });
     if (openedLog === undefined) return [];
     const input = { state, log: openedLog.log, queue, nowMs: clock.wallMs() };
-    const description = describeWithStats(group, input);
+    const description = describeWithStats(raftGroup, input);
     return isCold(description)
       ? description
       : [{ ...description, log: openedLog.name }];
@@ -230,23 +235,23 @@ async function describeQueue(
 
 /** Returns the log of a queue, or undefined if the listing omits the queue. */
 function findListedLog(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   state: QueueState,
   { call, logFilter }: {
     readonly call: Call;
     readonly logFilter: string | undefined;
   },
 ): OpenedLog | undefined {
-  const { logs, queues } = group.replica;
+  const { logs, queues } = raftGroup.replica;
   const name = logs.get(state.logId)?.name;
   if (name === undefined || queues.get(state) !== state) return undefined;
-  if (isLogExpired(group.replica, state.logId)) return undefined;
+  if (isLogExpired(raftGroup.replica, state.logId)) return undefined;
   if (logFilter !== undefined && (logFilter || "default") !== name) {
     return undefined;
   }
-  if (isCursorHidden(group, call.peer, state)) return undefined;
+  if (isCursorHidden(raftGroup, call.peer, state)) return undefined;
   try {
-    return openLog(group, name, call);
+    return openLog(raftGroup, name, call);
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return undefined;
     throw error;

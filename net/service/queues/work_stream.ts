@@ -40,7 +40,7 @@ export async function serveWorkStream(
   const { open, capacity } = firstRequest;
   const options = requireOptions(open);
   const name = authorizeRead(node, options.log, call);
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const stream = {
     method: Queues.method.work,
     log: name,
@@ -48,20 +48,20 @@ export async function serveWorkStream(
     remainingRequests,
     sink,
   };
-  const route = await routeStream(group, call, stream);
+  const route = await routeStream(raftGroup, call, stream);
   if (route === "relayed" || open === undefined) return;
-  const queue = await repeatOnLeader(group, call, () => {
-    checkLogId(group, { name, id: open.logId || undefined }, call.peer);
-    const log = openLog(group, name, call);
+  const queue = await repeatOnLeader(raftGroup, call, () => {
+    checkLogId(raftGroup, { name, id: open.logId || undefined }, call.peer);
+    const log = openLog(raftGroup, name, call);
     const ref = cursorRef(log, options.queue);
-    if (open.isResuming && group.replica.cursors.get(ref) === undefined) {
+    if (open.isResuming && raftGroup.replica.cursors.get(ref) === undefined) {
       throw queueDeletedError(ref);
     }
-    return openQueue(group, log, { options, call });
+    return openQueue(raftGroup, log, { options, call });
   });
-  const checkAccess = createAccessCheck(group, { name, queue, call });
+  const checkAccess = createAccessCheck(raftGroup, { name, queue, call });
   const link = new WorkerCall({ queue, open, sink, call, checkAccess });
-  const stopWatch = watchWorkerAccess(group, { name, queue, call }, link);
+  const stopWatch = watchWorkerAccess(raftGroup, { name, queue, call }, link);
   try {
     await link.run(remainingRequests, capacity ?? (open.capacity || 1));
   } finally {
@@ -81,14 +81,14 @@ interface WorkerAccess {
  * Returns a function that stops the watch.
  */
 export function watchWorkerAccess(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name, queue, call: { peer } }: WorkerAccess,
   link: Pick<WorkerLink, "end">,
 ): () => void {
-  return group.accessWatcher.watch(peer, {
+  return raftGroup.accessWatcher.watch(peer, {
     authorize: () => {
-      group.guard.authorize(peer, name, "consume");
-      authorizeCursor(group, peer, { cursor: queue.state, access: "use" });
+      raftGroup.guard.authorize(peer, name, "consume");
+      authorizeCursor(raftGroup, peer, { cursor: queue.state, access: "use" });
     },
     onDenied: (error) => link.end(error),
   });
@@ -99,16 +99,17 @@ export function watchWorkerAccess(
  * log under `name`. After a rename or deletion, the error is `not_found`.
  */
 export function createAccessCheck(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name, queue, call }: WorkerAccess,
 ): () => void {
-  const access = new ReadAccess(group, name, call);
+  const access = new ReadAccess(raftGroup, name, call);
   return () => {
     try {
       access.check();
     } catch (error) {
       if (!isProglogError(error, "not_found")) throw error;
-      const exists = group.replica.logs.get(queue.state.logId) !== undefined;
+      const exists =
+        raftGroup.replica.logs.get(queue.state.logId) !== undefined;
       const message = `There is no log "${name}" any more: it was ${
         exists ? "renamed" : "deleted"
       }`;

@@ -43,7 +43,7 @@ export const NO_END = offset(Number.MAX_SAFE_INTEGER);
  * level.
  */
 export interface ReadableLog {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly name: string;
   readonly log: ServedLog;
 }
@@ -76,8 +76,8 @@ export async function fetchBatch(
     request,
     requiredEndOffset,
   });
-  const { group, name, log } = opened;
-  const access = new ReadAccess(group, name, call);
+  const { raftGroup, name, log } = opened;
+  const access = new ReadAccess(raftGroup, name, call);
   const bytesMax = request.batchBytesMax || 1;
   const position = needsTailSearch(log, request)
     ? await searchTail(opened, call, request.offset)
@@ -133,14 +133,14 @@ export function needsTailSearch(
  * position for `resolveStart`.
  */
 export async function searchTail(
-  { group, name, log }: ReadableLog,
+  { raftGroup, name, log }: ReadableLog,
   call: Call,
   count: number,
 ): Promise<Pick<FetchRequest, "start" | "offset">> {
-  const access = new ReadAccess(group, name, call);
+  const access = new ReadAccess(raftGroup, name, call);
   const from = await findTailOffset({
     log,
-    timeSlicer: group.timeSlicer,
+    timeSlicer: raftGroup.timeSlicer,
     signal: call.signal,
     deadlineMs: call.deadlineMs,
     recheck: () => access.check(),
@@ -190,24 +190,26 @@ export async function openForReading(
 ): Promise<ReadableLog> {
   const name = parseLogName(request.log);
   node.guard.authorize(call.peer, name, "consume");
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const expected = { name, id: request.logId };
-  if (request.logId !== undefined) await confirmLogId(group, expected, call);
+  if (request.logId !== undefined) {
+    await confirmLogId(raftGroup, expected, call);
+  }
   const access = { name, action: "consume" } as const;
-  const log = await findLogAfterBarrier(group, access, call);
+  const log = await findLogAfterBarrier(raftGroup, access, call);
   // An expired log may have been replaced during the barrier.
-  checkLogId(group, expected, call.peer);
+  checkLogId(raftGroup, expected, call.peer);
   const { consistency, start } = request;
   const isBeyondEnd = start === "offset" &&
     requiredEndOffset > log.stableOffset;
-  if (consistency === "local" && !isBeyondEnd) return { group, name, log };
+  if (consistency === "local" && !isBeyondEnd) return { raftGroup, name, log };
   const level = consistency === "local" ? "linearizable" : consistency;
-  const { forwarder } = group;
+  const { forwarder } = raftGroup;
   await readBarrier(log, level, { forwarder, signal: call.signal });
-  const logId = group.replica.logs.findId(name);
-  if (logId !== undefined) await waitForPublication(group, [logId], call);
-  checkLogId(group, expected, call.peer);
-  return { group, name, log: findLog(group, access, call.peer) };
+  const logId = raftGroup.replica.logs.findId(name);
+  if (logId !== undefined) await waitForPublication(raftGroup, [logId], call);
+  checkLogId(raftGroup, expected, call.peer);
+  return { raftGroup, name, log: findLog(raftGroup, access, call.peer) };
 }
 
 /**

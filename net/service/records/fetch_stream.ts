@@ -71,7 +71,7 @@ export async function fetchStream(
     requiredEndOffset,
   });
   const waiter = new AppendWaiter(readableLog, call);
-  const access = new ReadAccess(readableLog.group, readableLog.name, call);
+  const access = new ReadAccess(readableLog.raftGroup, readableLog.name, call);
   const stopWatch = access.watch((error) => waiter.fail(error));
   const { log } = readableLog;
   const withheldSink = stopsAtTransaction(log, request)
@@ -79,7 +79,7 @@ export async function fetchStream(
     : undefined;
   try {
     const position = await sendRecords({
-      group: readableLog.group,
+      raftGroup: readableLog.raftGroup,
       name: readableLog.name,
       log,
       request,
@@ -106,7 +106,7 @@ function stopsAtTransaction(log: ServedLog, request: FetchRequest): boolean {
 
 /** Sends the records of a stream, and returns the offset at which it has ended. */
 async function sendRecords(stream: StreamState): Promise<Offset> {
-  const { group, log, request, sink, call, waiter, access } = stream;
+  const { raftGroup, log, request, sink, call, waiter, access } = stream;
   const batchBytesMax = Math.min(
     request.batchBytesMax,
     call.batchBytesMax ?? Infinity,
@@ -150,7 +150,7 @@ async function sendRecords(stream: StreamState): Promise<Offset> {
         if (isStartRelative) from = offset(Math.max(from, log.lowestOffset));
         if (request.stopsAtEnd) end = extendEnd(log, end);
         const isCatchingUp = !isTailing && from < log.stableOffset;
-        return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
+        return (isCatchingUp && raftGroup.catchUpPacer.deferIfDue()) ||
           readBatch(log, {
             appendTimes,
             bytesMax,
@@ -236,7 +236,7 @@ async function sendWithGaps(
  * and returns the chunk's buffer to the pool.
  */
 async function sendFiltered(
-  { group, log, request, sink, call }: StreamState,
+  { raftGroup, log, request, sink, call }: StreamState,
   chunk: RecordBatch,
   { from, key }: { readonly from: Offset; readonly key: Uint8Array },
 ): Promise<void> {
@@ -252,7 +252,7 @@ async function sendFiltered(
   call.buffers?.giveBack(chunk.buffer.buffer);
   // Responses without records cause no backpressure, so the stream must yield
   // to the event loop explicitly.
-  await group.timeSlicer.yieldIfDue();
+  await raftGroup.timeSlicer.yieldIfDue();
 }
 
 /**
@@ -280,7 +280,7 @@ class AppendWaiter {
     this.#readableLog = readableLog;
     this.#call = call;
     call.signal.addEventListener("abort", this.#interrupt, { once: true });
-    this.#unsubscribe = readableLog.group.forwarder.onLeaderless(() => {
+    this.#unsubscribe = readableLog.raftGroup.forwarder.onLeaderless(() => {
       if (this.#isWaiting) this.fail(leaderlessError(readableLog.name));
     });
   }

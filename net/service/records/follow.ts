@@ -72,7 +72,7 @@ export async function follow(
   // The policy may have changed during the barrier.
   node.guard.authorize(call.peer, opened.name, "consume");
   const expected = { name: opened.name, id: opened.log.id };
-  checkLogId(opened.group, expected, call.peer);
+  checkLogId(opened.raftGroup, expected, call.peer);
   const tail = tails.join(opened);
   const from = offset(request.offset);
   const reader = new TailReader({ node, call, opened, tail }, from);
@@ -105,10 +105,10 @@ class TailReader implements TailWaiter {
   #wait: PromiseWithResolvers<void> | undefined;
 
   constructor(context: ReaderContext, from: Offset) {
-    const { group, name, log } = context.opened;
+    const { raftGroup, name, log } = context.opened;
     this.from = from;
     this.#context = context;
-    this.#access = new ReadAccess(group, name, context.call);
+    this.#access = new ReadAccess(raftGroup, name, context.call);
     this.#initialEnd = log.stableOffset;
   }
 
@@ -220,10 +220,10 @@ class TailReader implements TailWaiter {
    * next record was deleted.
    */
   #checkReadable(): void {
-    const { node: { fencedError }, opened: { group, log } } = this.#context;
+    const { node: { fencedError }, opened: { raftGroup, log } } = this.#context;
     if (fencedError !== undefined) throw fencedError;
     this.#access.check();
-    if (log.mayHaveGaps && isCompactedLog(group, getLogId(log))) {
+    if (log.mayHaveGaps && isCompactedLog(raftGroup, getLogId(log))) {
       throw new ProglogError(
         "invalid_argument",
         "Cannot follow a compacted log as a Durable Stream, which needs every record",

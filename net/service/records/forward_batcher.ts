@@ -154,7 +154,7 @@ export function forwardProduce(
   call: ForwardedCall,
   task: ProduceTask,
 ): Promise<ProduceResponse> {
-  return task.group.forwarder.unary(Log.method.produce, call, task);
+  return task.raftGroup.forwarder.unary(Log.method.produce, call, task);
 }
 
 function deadlineMs({ call }: QueuedRequest): number {

@@ -61,27 +61,34 @@ export async function getRecord(
   if (key.length === 0) {
     throw new ProglogError("invalid_argument", "Cannot look up an empty key");
   }
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const target = { name, action: "consume" } as const;
-  let log = await findLogAfterBarrier(group, target, call);
+  let log = await findLogAfterBarrier(raftGroup, target, call);
   // A follower may not have applied the change that enabled compaction yet.
-  if (consistency !== "local" || !isCompactedLog(group, getLogId(log))) {
+  if (consistency !== "local" || !isCompactedLog(raftGroup, getLogId(log))) {
     const level = consistency === "local" ? "linearizable" : consistency;
-    const { forwarder } = group;
+    const { forwarder } = raftGroup;
     await readBarrier(log, level, { forwarder, signal: call.signal });
-    const found = group.replica.topics.findByLog(
-      getLogId(findLog(group, target, call.peer)),
+    const found = raftGroup.replica.topics.findByLog(
+      getLogId(findLog(raftGroup, target, call.peer)),
     );
-    await waitForPublication(group, found!.topic.logIds, call);
-    log = findLog(group, target, call.peer);
+    await waitForPublication(raftGroup, found!.topic.logIds, call);
+    log = findLog(raftGroup, target, call.peer);
   }
   // The caller may have lost its permission at a barrier.
   node.guard.authorize(call.peer, name, "consume");
-  if (!isCompactedLog(group, getLogId(log))) throw notCompactedError(name);
-  const lookup = { log, key, call, access: new ReadAccess(group, name, call) };
-  const { topic, partition } = group.replica.topics.findByLog(getLogId(log))!;
+  if (!isCompactedLog(raftGroup, getLogId(log))) throw notCompactedError(name);
+  const lookup = {
+    log,
+    key,
+    call,
+    access: new ReadAccess(raftGroup, name, call),
+  };
+  const { topic, partition } = raftGroup.replica.topics.findByLog(
+    getLogId(log),
+  )!;
   const searchedLogs = partition === 0
-    ? topic.logIds.map((id) => group.replica.logById(id))
+    ? topic.logIds.map((id) => raftGroup.replica.logById(id))
     : [log];
   // A transaction that ends during the search may still have hidden the key.
   const withheld = {
@@ -91,7 +98,7 @@ export async function getRecord(
   return await reportWithheld(withheld, async () => {
     if (topic.logIds.length === 1) return await getFromLog(name, lookup);
     return partition === 0
-      ? await getFromTopic(group, topic, lookup)
+      ? await getFromTopic(raftGroup, topic, lookup)
       : { ...await getFromLog(name, lookup), partition };
   });
 }
@@ -119,15 +126,15 @@ async function reportWithheld(
 }
 
 async function getFromTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   topic: Topic,
   lookup: Lookup,
 ): Promise<GetResponse> {
   const { key, call, access } = lookup;
-  const partition = await findNewestPartition(group, call, { topic, key })
+  const partition = await findNewestPartition(raftGroup, call, { topic, key })
     .finally(() => access.check());
-  if (partition === undefined) throw missingFromTopicError(group, topic);
-  const log = group.replica.logById(topic.logIds[partition]!);
+  if (partition === undefined) throw missingFromTopicError(raftGroup, topic);
+  const log = raftGroup.replica.logById(topic.logIds[partition]!);
   const name = partitionLogName(topic.name, partition);
   return { ...await getFromLog(name, { ...lookup, log }), partition };
 }
@@ -176,10 +183,10 @@ async function findWithReservation(
  * not compacted, the key may be there.
  */
 function missingFromTopicError(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name, logIds }: Topic,
 ): ProglogError {
-  const skipped = logIds.findIndex((id) => !isCompactedLog(group, id));
+  const skipped = logIds.findIndex((id) => !isCompactedLog(raftGroup, id));
   if (skipped >= 0) return notCompactedError(partitionLogName(name, skipped));
   return new ProglogError(
     "not_found",

@@ -42,11 +42,11 @@ export interface KeyMatch {
  * Rejects like `ServedLog.findLatest`.
  */
 export async function findKeyPartitions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: SearchCall,
   search: KeySearch,
 ): Promise<number[]> {
-  const matches = await findKeyMatches(group, call, search);
+  const matches = await findKeyMatches(raftGroup, call, search);
   return matches.filter(({ isTombstone }) => !isTombstone)
     .map(({ partition }) => partition);
 }
@@ -56,11 +56,11 @@ export async function findKeyPartitions(
  * be a tombstone, or undefined if no compacted partition has the key.
  */
 export async function findNewestPartition(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: SearchCall,
   search: KeySearch,
 ): Promise<number | undefined> {
-  return selectNewest(await findKeyMatches(group, call, search))?.partition;
+  return selectNewest(await findKeyMatches(raftGroup, call, search))?.partition;
 }
 
 /** Returns the most recently appended of the matches that `findKeyMatches` found. */
@@ -90,17 +90,17 @@ function supersedes(match: KeyMatch, other: KeyMatch): boolean {
  * ascending order. It yields to the event loop between partitions.
  */
 export async function findKeyMatches(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: SearchCall,
   { topic, key }: KeySearch,
 ): Promise<KeyMatch[]> {
   const matches: KeyMatch[] = [];
   for (const [partition, logId] of topic.logIds.entries()) {
-    const pause = group.timeSlicer.yieldIfDue();
+    const pause = raftGroup.timeSlicer.yieldIfDue();
     if (pause !== undefined) await pause;
     call.signal.throwIfAborted();
-    if (!isCompactedLog(group, logId)) continue;
-    const log = group.replica.logById(logId);
+    if (!isCompactedLog(raftGroup, logId)) continue;
+    const log = raftGroup.replica.logById(logId);
     const batch = await findLatestWithRepair(log, key, call);
     if (batch === undefined) continue;
     const record = new RecordCursor(batchRecords(batch));

@@ -125,14 +125,14 @@ export class LogTail {
   #isRunning = false;
 
   constructor(key: string, opened: ReadableLog, shared: SharedResources) {
-    const { group, name, log } = opened;
+    const { raftGroup, name, log } = opened;
     this.key = key;
     this.#opened = opened;
     this.#shared = shared;
-    this.#logId = group.replica.logs.findId(name);
+    this.#logId = raftGroup.replica.logs.findId(name);
     this.#end = log.stableOffset;
     // A node without a leader may be partitioned, and its readers would stall.
-    this.#unsubscribe = group.forwarder.onLeaderless(() => {
+    this.#unsubscribe = raftGroup.forwarder.onLeaderless(() => {
       if (this.#waiters.size === 0) return;
       this.#isLeaderless = true;
       this.interrupt();
@@ -211,11 +211,11 @@ export class LogTail {
 
   /** Waits for a change and advances the end. Returns the error for the waiters, if any. */
   async #waitForChange(): Promise<unknown> {
-    const { group, name, log } = this.#opened;
+    const { raftGroup, name, log } = this.#opened;
     try {
       // The replica signals a rename or deletion only to waits that are in
       // progress, so check for one first.
-      if (group.replica.logs.findId(name) === this.#logId) {
+      if (raftGroup.replica.logs.findId(name) === this.#logId) {
         await log.whenReadable(this.#end, this.#interruption.signal);
       }
       this.#end = offset(Math.max(this.#end, log.stableOffset));

@@ -31,7 +31,7 @@ export type CallContext = Pick<Call, "peer" | "isClosed" | "signal">;
 /** An authorized append, with the group that runs it. */
 export interface ProduceTask
   extends LeaderTask<ProduceRequest, ProduceResponse> {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
 }
 
 /** Encoded records that have passed validation. */
@@ -60,32 +60,32 @@ export function authorizeProduce(
 ): ProduceTask {
   const log = parseLogName(request.log);
   node.guard.authorize(call.peer, log, "produce");
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
-    group,
+    raftGroup,
     log,
     request,
     isRepeatable,
     execute: (trace) =>
-      append(group, call, { log, isRepeatable, input: request, trace }),
+      append(raftGroup, call, { log, isRepeatable, input: request, trace }),
   };
 }
 
 /** Appends records on the leader, and resolves when they are committed. */
 export function append(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: CallContext,
   options: AppendOptions,
 ): Promise<ProduceResponse> {
-  return group.producePauses.run(
+  return raftGroup.producePauses.run(
     options.log,
-    () => appendNow(group, call, options),
+    () => appendNow(raftGroup, call, options),
   );
 }
 
 async function appendNow(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: CallContext,
   { log: name, isRepeatable, input, trace }: AppendOptions,
 ): Promise<ProduceResponse> {
@@ -95,38 +95,38 @@ async function appendNow(
     // The log is looked up on the leader, since a follower may not know a new one yet.
     const id = "count" in input ? undefined : input.expectLogId;
     if (id === undefined) {
-      const creation = group.autoCreator?.ensure(name, call.peer);
+      const creation = raftGroup.autoCreator?.ensure(name, call.peer);
       if (creation !== undefined) await creation;
-    } else if (group.replica.logs.findId(name) !== id) {
-      await leaderBarrier(group, call);
-      if (group.replica.logs.findId(name) !== id) {
+    } else if (raftGroup.replica.logs.findId(name) !== id) {
+      await leaderBarrier(raftGroup, call);
+      if (raftGroup.replica.logs.findId(name) !== id) {
         throw wrongLogIdError(name, id);
       }
     }
     const access = { name, action: "produce" } as const;
-    const log = tryFindLog(group, access, call.peer) ??
-      await findLogAfterBarrier(group, access, call);
+    const log = tryFindLog(raftGroup, access, call.peer) ??
+      await findLogAfterBarrier(raftGroup, access, call);
     const logId = getLogId(log);
     // An expired log may have been replaced during the barrier.
     if (id !== undefined && logId !== id) throw wrongLogIdError(name, id);
     const proposal: Proposal = "count" in input
       ? input
-      : toProposal(input, group.getRecordBytesMax(logId));
+      : toProposal(input, raftGroup.getRecordBytesMax(logId));
     const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
-    const error = admitAppend(group.replica, {
+    const error = admitAppend(raftGroup.replica, {
       logId,
       records: proposal.records,
       isSparseCopy: offsetDeltas !== undefined,
       producerId: proposal.producer?.id,
-    }) ?? (proposal.producer && group.replica.tables.admitProducer({
+    }) ?? (proposal.producer && raftGroup.replica.tables.admitProducer({
       logId,
       producerId: proposal.producer.id,
       subject: call.peer.subject,
-      nowMs: group.clock.wallMs(),
+      nowMs: raftGroup.clock.wallMs(),
     }));
     if (error !== undefined) throw error;
     if (offsetDeltas !== undefined) {
-      const target = { log, featureGate: group.replica.featureGate };
+      const target = { log, featureGate: raftGroup.replica.featureGate };
       return await appendSparse(target, proposal, offsetDeltas);
     }
     if (trace === undefined) return await log.propose(proposal);

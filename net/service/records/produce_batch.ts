@@ -25,7 +25,7 @@ export const PRODUCE_BATCH_BYTES_MAX = 64 * 1024;
  * unconditional. Any other request runs alone, and gets its own error.
  */
 export function batchableRecords(
-  { request, group, log }: ProduceTask,
+  { request, raftGroup, log }: ProduceTask,
 ): ValidatedRecords | undefined {
   const { records, producerId, expectNextOffset } = request;
   if (producerId !== 0n || expectNextOffset !== undefined) return undefined;
@@ -34,8 +34,8 @@ export function batchableRecords(
   if (records.length > PRODUCE_BATCH_BYTES_MAX) return undefined;
   const validation = checkRecords(records);
   if (!validation.ok || validation.count === 0) return undefined;
-  if (validation.longestBytes > group.recordBytesMax) return undefined;
-  if (checkCompactedRecords(group, log, records) !== undefined) {
+  if (validation.longestBytes > raftGroup.recordBytesMax) return undefined;
+  if (checkCompactedRecords(raftGroup, log, records) !== undefined) {
     return undefined;
   }
   return { records, count: validation.count };
@@ -43,14 +43,14 @@ export function batchableRecords(
 
 /** The records of several requests, which are appended as one. */
 export class ProduceBatch {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #log: string;
   readonly #records: Uint8Array[] = [];
   readonly #counts: number[] = [];
   #bytes = 0;
 
-  constructor({ group, log }: Pick<ProduceTask, "group" | "log">) {
-    this.#group = group;
+  constructor({ raftGroup, log }: Pick<ProduceTask, "raftGroup" | "log">) {
+    this.#raftGroup = raftGroup;
     this.#log = log;
   }
 
@@ -79,19 +79,23 @@ export class ProduceBatch {
 
   /** Closes the batch, and returns the task that appends it. */
   seal(call: CallContext): ProduceTask {
-    const [group, log] = [this.#group, this.#log];
+    const [raftGroup, log] = [this.#raftGroup, this.#log];
     // Only the counts are needed from here on, so the requests can be freed.
     const parts = this.#records.splice(0);
     const records = parts.length === 1 ? parts[0]! : concatBytes(parts);
     const count = this.#counts.reduce((sum, count) => sum + count, 0);
     const isRepeatable = "no";
     return {
-      group,
+      raftGroup,
       log,
       request: { log, records, producerId: 0n, sequence: 0 },
       isRepeatable,
       execute: () =>
-        append(group, call, { log, isRepeatable, input: { records, count } }),
+        append(raftGroup, call, {
+          log,
+          isRepeatable,
+          input: { records, count },
+        }),
     };
   }
 

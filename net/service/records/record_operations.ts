@@ -62,7 +62,7 @@ export function recordOperations(
       { ...writeSpec, method: method.produce },
       (call, request) => {
         const task = authorizeProduce(node, call, request);
-        const leader = task.group.forwarder.leaders.leader();
+        const leader = task.raftGroup.forwarder.leaders.leader();
         const batched = leader?.kind === "remote"
           ? batcher.add(call, task)
           : undefined;

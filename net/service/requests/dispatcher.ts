@@ -90,7 +90,7 @@ export interface LeaderSpec<Request, Response>
    * authorized again, and is retried.
    */
   readonly execute: (
-    group: RaftGroup,
+    raftGroup: RaftGroup,
     call: Call,
     request: Request,
   ) => Response | Cold | Promise<Response | Cold>;
@@ -335,7 +335,7 @@ export function runOnLeader<Request, Response>(
   { call, request }: { readonly call: Call; readonly request: Request },
 ): Promise<Response> {
   const log = spec.authorize(call, request);
-  const group = node.raftGroup;
+  const { raftGroup } = node;
   const { generation } = node.guard;
   const authorize = (): void => {
     if (node.guard.generation === generation) return;
@@ -344,23 +344,23 @@ export function runOnLeader<Request, Response>(
     spec.authorize(call, request);
   };
   const run = (): Promise<Response> =>
-    group.forwarder.unary(spec.method, call, {
+    raftGroup.forwarder.unary(spec.method, call, {
       log,
       request,
       isRepeatable: spec.isRepeatable ?? "no",
       authorize: spec.isAppend ? undefined : authorize,
       execute: async () => {
         for (;;) {
-          await leaderBarrier(group, call);
+          await leaderBarrier(raftGroup, call);
           // The policy, or the topic of the log, may have changed during a wait.
           spec.authorize(call, request);
-          const response = await spec.execute(group, call, request);
+          const response = await spec.execute(raftGroup, call, request);
           if (!isCold(response)) return response;
           await waitForRead(response, call.signal, call.deadlineMs);
         }
       },
     });
   return spec.changesName
-    ? confirmCallerIsWaiting(call, group.scheduler).then(run)
+    ? confirmCallerIsWaiting(call, raftGroup.scheduler).then(run)
     : run();
 }

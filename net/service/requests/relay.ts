@@ -24,31 +24,31 @@ export interface OpenedStream<Request, Response> {
  * opens a new one. Throws `unavailable` if no leader is known.
  */
 export async function routeStream<Request, Response>(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   stream: OpenedStream<Request, Response>,
 ): Promise<"local" | "relayed"> {
   if (!call.peer.isForwarded) {
-    const leader = group.forwarder.leaders.leader();
+    const leader = raftGroup.forwarder.leaders.leader();
     if (leader === undefined) throw leaderlessError();
     if (leader.kind === "remote") {
-      await relay(group, call, { ...stream, address: leader.address });
+      await relay(raftGroup, call, { ...stream, address: leader.address });
       return "relayed";
     }
   }
-  await leaderBarrier(group, call);
+  await leaderBarrier(raftGroup, call);
   return "local";
 }
 
 async function relay<Request, Response>(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   stream: OpenedStream<Request, Response> & { readonly address: string },
 ): Promise<void> {
   const { method, log, sink, address } = stream;
   // The leader does not know this node's files, so both nodes check the caller.
-  const access = new ReadAccess(group, log, call);
-  const upstream = await group.forwarder
+  const access = new ReadAccess(raftGroup, log, call);
+  const upstream = await raftGroup.forwarder
     .openStream<Request, Response>(method, call, address);
   const denied = Promise.withResolvers<never>();
   const stopWatch = access.watch(denied.reject);

@@ -92,7 +92,7 @@ interface BatchPlan {
 
 /** The queues of appends to the streams of one group. */
 export class StreamAppender {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   /** The waiting appends of each stream that has a batch in progress. */
   readonly #queues = new Map<string, PendingAppend[]>();
   readonly #tails = new StateCache<StreamTail>();
@@ -100,9 +100,9 @@ export class StreamAppender {
   readonly #signal = new AbortController().signal;
   #bytes = 0;
 
-  constructor(group: RaftGroup) {
-    this.#group = group;
-    group.nodeBudget.track("stream_appends", () => this.#bytes);
+  constructor(raftGroup: RaftGroup) {
+    this.#raftGroup = raftGroup;
+    raftGroup.nodeBudget.track("stream_appends", () => this.#bytes);
   }
 
   /**
@@ -113,10 +113,10 @@ export class StreamAppender {
     request: StreamAppendRequest,
     { call, trace }: Pick<PendingAppend, "call" | "trace">,
   ): Promise<StreamAppendResponse> {
-    const logId = this.#group.replica.logs.findId(request.name);
+    const logId = this.#raftGroup.replica.logs.findId(request.name);
     const append = validateAppend(
       request,
-      this.#group.getRecordBytesMax(logId),
+      this.#raftGroup.getRecordBytesMax(logId),
     );
     const { name } = append;
     const bytes = appendRequestBytes(append) + REQUEST_OVERHEAD_BYTES;
@@ -144,7 +144,7 @@ export class StreamAppender {
         `${queue.length} appends are already queued for it`,
       );
     }
-    const bytesMax = this.#group.nodeBudget.limits.stream_appends;
+    const bytesMax = this.#raftGroup.nodeBudget.limits.stream_appends;
     if (this.#bytes > 0 && this.#bytes + bytes > bytesMax) {
       throw overloadedError(
         name,
@@ -169,7 +169,7 @@ export class StreamAppender {
   ): Promise<void> {
     try {
       await this.#commitWithRetries(name, batch)
-        .finally(() => this.#group.producePauses.resume(name));
+        .finally(() => this.#raftGroup.producePauses.resume(name));
     } catch (error) {
       if (batch.length > 1 && isProglogError(error, "too_large")) {
         // The state header made the last record too large, so retry each append
@@ -185,13 +185,13 @@ export class StreamAppender {
   ): Promise<void> {
     let isCurrent = false;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const pendingAppends = withoutObsolete(this.#group, batch);
+      const pendingAppends = withoutObsolete(this.#raftGroup, batch);
       if (pendingAppends.length === 0) return;
       const { responses, write } = await this.#plan(name, pendingAppends);
       if (write !== undefined) {
         if (!await this.#commit(write, pendingAppends)) continue;
       } else if (!isCurrent && !responses.every(isStaleResponse)) {
-        await leaderBarrier(this.#group, { signal: this.#signal });
+        await leaderBarrier(this.#raftGroup, { signal: this.#signal });
         isCurrent = true;
         continue;
       }
@@ -207,17 +207,17 @@ export class StreamAppender {
     name: string,
     pendingAppends: readonly PendingAppend[],
   ): Promise<BatchPlan> {
-    const state = findLogState(this.#group.replica, name);
+    const state = findLogState(this.#raftGroup.replica, name);
     if (state === undefined) {
       return { responses: pendingAppends.map(() => NOT_FOUND) };
     }
-    const log = describeLog(this.#group.replica, state);
+    const log = describeLog(this.#raftGroup.replica, state);
     checkNotCompacted(log);
-    const { features, streamBases } = this.#group.replica;
-    const served = this.#group.log(name)!;
+    const { features, streamBases } = this.#raftGroup.replica;
+    const served = this.#raftGroup.log(name)!;
     const read = localReader(
       served,
-      { scheduler: this.#group.scheduler, signal: this.#signal },
+      { scheduler: this.#raftGroup.scheduler, signal: this.#signal },
     );
     const tail = await StreamTail.load(
       log,
@@ -252,16 +252,16 @@ export class StreamAppender {
   ): Promise<boolean> {
     const { log: { name, id, nextOffset: endOffset }, records, count, tail } =
       write;
-    const { replica } = this.#group;
+    const { replica } = this.#raftGroup;
     const logId = replica.logs.findId(name);
     if (logId !== id) return false;
-    const recordBytesMax = this.#group.getRecordBytesMax(logId);
+    const recordBytesMax = this.#raftGroup.getRecordBytesMax(logId);
     if (write.lastRecordBytes > recordBytesMax) {
       throw recordTooLargeError(write.lastRecordBytes, recordBytesMax);
     }
     // The next attempt finds that the log has expired or is compacted.
     if (admitAppend(replica, { logId, records }) !== undefined) return false;
-    const log = this.#group.log(name)!;
+    const log = this.#raftGroup.log(name)!;
     const trace = pendingAppends.find(({ trace }) => trace !== undefined)
       ?.trace;
     try {
@@ -275,7 +275,7 @@ export class StreamAppender {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code === "conflict") {
-        this.#group.producePauses.pause(name);
+        this.#raftGroup.producePauses.pause(name);
         const end = Number(error.details["next_offset"] ?? 0);
         await this.#waitForRecord(log, Math.max(end - 1, endOffset));
       } else if (error.code !== "not_found") throw toCallerError(error, "no");
@@ -289,7 +289,7 @@ export class StreamAppender {
   async #waitForRecord(log: ServedLog, at: number): Promise<void> {
     if (at < log.endOffset) return;
     const timeout = new AbortController();
-    const { scheduler } = this.#group;
+    const { scheduler } = this.#raftGroup;
     const cancel = scheduler.after(CONFLICT_WAIT_MAX_MS, () => timeout.abort());
     await log.whenReadable(offset(at), timeout.signal)
       .catch(throwNotDone).finally(cancel);
@@ -312,13 +312,13 @@ function takeBatch(queue: PendingAppend[]): PendingAppend[] {
 
 /** Rejects the requests that were cancelled or are denied, and returns the others. */
 function withoutObsolete(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   batch: readonly PendingAppend[],
 ): readonly PendingAppend[] {
   return batch.filter(({ append: { name }, call, reject }) => {
     try {
       if (call.isClosed) throw cancelledError();
-      confirmAccess(group, { name, action: "produce" }, call.peer);
+      confirmAccess(raftGroup, { name, action: "produce" }, call.peer);
       return true;
     } catch (error) {
       reject(error);

@@ -39,9 +39,11 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
   const { node } = dispatcher;
   const method = Logs.method.appendToStream;
   const appenders = new Map<RaftGroup, StreamAppender>();
-  const getAppender = (group: RaftGroup): StreamAppender => {
-    if (!appenders.has(group)) appenders.set(group, new StreamAppender(group));
-    return appenders.get(group)!;
+  const getAppender = (raftGroup: RaftGroup): StreamAppender => {
+    if (!appenders.has(raftGroup)) {
+      appenders.set(raftGroup, new StreamAppender(raftGroup));
+    }
+    return appenders.get(raftGroup)!;
   };
   return {
     authorize: (call, log, action) =>
@@ -55,14 +57,14 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       (call, request) => {
         const log = parseLogName(request.name);
         node.guard.authorize(call.peer, log, "produce");
-        const group = node.raftGroup;
-        return group.forwarder.unary(method, call, {
+        const { raftGroup } = node;
+        return raftGroup.forwarder.unary(method, call, {
           log,
           request,
           isRepeatable: "no",
           execute: async (trace) => {
             const named = { ...request, name: log };
-            const response = await getAppender(group).append(named, {
+            const response = await getAppender(raftGroup).append(named, {
               call,
               trace,
             });

@@ -55,7 +55,7 @@ type Page = Pick<TopicFetchResponse, "records" | "isAtEnd" | "deletedCount">;
 /** One request. After every wait, it checks its permission and its topic again. */
 export class TopicFetch {
   readonly #task: TopicFetchTask;
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   /** The reader's position. Undefined until the start of a new reader is known. */
   #position: TopicPosition | undefined;
   #topicId: number | undefined;
@@ -68,7 +68,7 @@ export class TopicFetch {
     checkTopicName(request.topic);
     node.guard.authorize(call.peer, request.topic, "consume");
     this.#task = task;
-    this.#group = node.raftGroup;
+    this.#raftGroup = node.raftGroup;
     if (request.position) this.#position = decodePosition(request.position);
     this.#topicId = request.expectId;
   }
@@ -76,7 +76,7 @@ export class TopicFetch {
   /** Resolves to the response. Rejects with `not_found`, or like `Merge.step`. */
   async run(): Promise<TopicFetchResponse> {
     const { call, request } = this.#task;
-    const { clock } = this.#group;
+    const { clock } = this.#raftGroup;
     const untilMs = Math.min(
       clock.monotonicMs() + Math.min(request.waitMs, WAIT_MAX_MS),
       (call.deadlineMs ?? Infinity) - DEADLINE_MARGIN_MS,
@@ -114,10 +114,10 @@ export class TopicFetch {
   async #open(): Promise<Topic> {
     const { call: { signal }, request: { topic: name, consistency } } =
       this.#task;
-    const { replica, forwarder } = this.#group;
+    const { replica, forwarder } = this.#raftGroup;
     let topic = this.#findTopic();
     if (topic instanceof ProglogError || this.#checkOffsets(topic)) {
-      await logNameBarrier(this.#group, signal);
+      await logNameBarrier(this.#raftGroup, signal);
       topic = this.#findTopic();
       if (topic instanceof ProglogError) {
         throw replica.isSkippingCommands ? possiblyHiddenLogError(name) : topic;
@@ -126,7 +126,7 @@ export class TopicFetch {
     if (consistency !== "local") {
       const log = replica.logById(topic.logIds[0]!);
       await readBarrier(log, consistency, { forwarder, signal });
-      await waitForPublication(this.#group, this.#requireTopic().logIds, {
+      await waitForPublication(this.#raftGroup, this.#requireTopic().logIds, {
         signal,
       });
     }
@@ -150,7 +150,7 @@ export class TopicFetch {
   #findTopic(): Topic | ProglogError {
     const { node, request: { topic: name } } = this.#task;
     const position = this.#position;
-    const topic = findLiveTopic(this.#group, name);
+    const topic = findLiveTopic(this.#raftGroup, name);
     if (position === undefined && this.#topicId === undefined) {
       return topic ?? noSuchTopicError(name);
     }
@@ -172,7 +172,7 @@ export class TopicFetch {
     const offsets = this.#position?.partitions ?? request.offsets;
     for (const { partition, offset } of offsets) {
       const logId = topic.logIds[partition]!;
-      const { endOffset } = this.#group.replica.logById(logId);
+      const { endOffset } = this.#raftGroup.replica.logById(logId);
       if (offset > endOffset) {
         return new ProglogError(
           "offset_out_of_range",
@@ -186,7 +186,7 @@ export class TopicFetch {
 
   /** Returns an error if this node lacks records before the end of the reader. */
   #checkEnds({ name, logIds }: Topic): ProglogError | undefined {
-    const { replica } = this.#group;
+    const { replica } = this.#raftGroup;
     const isLagging = this.#position?.stopsAtEnd &&
       this.#position.partitions.some(({ partition, endOffset }) =>
         endOffset > replica.logById(logIds[partition]!).stableOffset
@@ -202,7 +202,13 @@ export class TopicFetch {
   async #findStart(topic: Topic): Promise<TopicPosition> {
     const { node, call: { signal, deadlineMs }, request } = this.#task;
     const recheck = (): void => void this.#requireTopic();
-    const context = { group: this.#group, topic, signal, deadlineMs, recheck };
+    const context = {
+      raftGroup: this.#raftGroup,
+      topic,
+      signal,
+      deadlineMs,
+      recheck,
+    };
     const { partitions, withheldCount } = await findStart(context, request);
     this.#withheldCount = withheldCount;
     return {
@@ -222,7 +228,7 @@ export class TopicFetch {
    */
   async #read(topic: Topic, position: TopicPosition): Promise<Page> {
     const { call, request, buffers } = this.#task;
-    const { replica, clock, catchUpPacer: pacer } = this.#group;
+    const { replica, clock, catchUpPacer: pacer } = this.#raftGroup;
     const merge = new Merge({
       topic: topic.name,
       positions: position.partitions,
@@ -268,7 +274,7 @@ export class TopicFetch {
         if (step.kind === "cold" && !step.wait.isDeferred) {
           merge.prefetch(bytesMax);
         }
-        const elapsedMs = this.#group.clock.monotonicMs() - startMs;
+        const elapsedMs = this.#raftGroup.clock.monotonicMs() - startMs;
         const { withRecords, withoutRecords } = READ_TIME_MAX_MS;
         const limitMs = merge.records.length > 0 ? withRecords : withoutRecords;
         // A stalled archive must end in its error, not in empty responses.
@@ -293,8 +299,8 @@ export class TopicFetch {
       readonly untilMs: number;
     },
   ): Promise<void> {
-    const { replica, forwarder, clock, scheduler } = this.#group;
-    const { accessWatcher, guard } = this.#group;
+    const { replica, forwarder, clock, scheduler } = this.#raftGroup;
+    const { accessWatcher, guard } = this.#raftGroup;
     const { signal, peer } = this.#task.call;
     const hasTopicChanged = (): boolean => {
       const logIds = replica.topics.find(topic.name)?.logIds;

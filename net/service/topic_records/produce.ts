@@ -57,11 +57,11 @@ export function produceToTopic(
       checkProducer(request);
       return request.topic;
     },
-    execute: async (group) => {
+    execute: async (raftGroup) => {
       if (request.expectId === undefined) {
-        await group.autoCreator?.ensure(request.topic, call.peer);
+        await raftGroup.autoCreator?.ensure(request.topic, call.peer);
       }
-      return await new TopicAppend(group, call, request).run();
+      return await new TopicAppend(raftGroup, call, request).run();
     },
   }, { call, request });
 }
@@ -89,18 +89,18 @@ function checkProducer(request: TopicProduceRequest): void {
 
 /** One authorized request on the leader. */
 class TopicAppend {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #request: TopicProduceRequest;
   readonly #topic: Topic;
   /** Whether any partition may have been changed. */
   #mayHaveAppended = false;
 
-  constructor(group: RaftGroup, call: Call, request: TopicProduceRequest) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, call: Call, request: TopicProduceRequest) {
+    this.#raftGroup = raftGroup;
     this.#call = call;
     this.#request = request;
-    this.#topic = requireTopic(group, request);
+    this.#topic = requireTopic(raftGroup, request);
   }
 
   async run(): Promise<TopicProduceResponse> {
@@ -114,7 +114,7 @@ class TopicAppend {
       partitionCount: partitionCount || logIds.length,
       // A retry must choose the same partitions.
       keylessSeed: producerId === 0n
-        ? Math.floor(this.#group.clock.wallMs())
+        ? Math.floor(this.#raftGroup.clock.wallMs())
         : Number(BigInt.asUintN(32, producerId)) + sequence,
     });
     const baseOffsets = new Map<number, number>();
@@ -140,9 +140,11 @@ class TopicAppend {
     const { topic: log, records: encoded } = this.#request;
     const { records } = toProposal(
       { log, records: encoded, producerId: 0n, sequence: 0 },
-      this.#group.getRecordBytesMax(this.#group.replica.logs.findId(log)),
+      this.#raftGroup.getRecordBytesMax(
+        this.#raftGroup.replica.logs.findId(log),
+      ),
     );
-    const error = checkCompactedRecords(this.#group, log, records);
+    const error = checkCompactedRecords(this.#raftGroup, log, records);
     if (error !== undefined) throw error;
     return records;
   }
@@ -159,7 +161,7 @@ class TopicAppend {
     const copierId = producerId && (producerId ^ TOMBSTONE_PRODUCER_MASK);
     const search = { topic: this.#topic, batches };
     await forEachConcurrently(
-      await findTombstoneCopies(this.#group, this.#call, search),
+      await findTombstoneCopies(this.#raftGroup, this.#call, search),
       CONCURRENT_APPENDS,
       async ([partition, records]) => {
         // An attempt that has appended a batch has copied all tombstones. A late
@@ -175,7 +177,8 @@ class TopicAppend {
     const { producerId, sequence } = this.#request;
     if (producerId === 0n) return false;
     const key = producerKey(this.#topic.logIds[partition]!, producerId);
-    return (this.#group.replica.producers.find(key)?.epoch ?? 0) >= sequence;
+    return (this.#raftGroup.replica.producers.find(key)?.epoch ?? 0) >=
+      sequence;
   }
 
   /** Appends records to a partition, and returns the offset of the first. */
@@ -189,7 +192,7 @@ class TopicAppend {
     const producer = { producerId, producerEpoch: this.#request.sequence };
     const expectLogId = logIds[partition];
     try {
-      const { offset } = await append(this.#group, this.#call, {
+      const { offset } = await append(this.#raftGroup, this.#call, {
         log,
         isRepeatable: getRepeatability(this.#request),
         input: { log, records, ...producer, sequence: 1, expectLogId },
@@ -225,9 +228,12 @@ class TopicAppend {
 }
 
 /** Returns the topic of a request. Throws `not_found` unless it has its partitions. */
-function requireTopic(group: RaftGroup, request: TopicProduceRequest): Topic {
+function requireTopic(
+  raftGroup: RaftGroup,
+  request: TopicProduceRequest,
+): Topic {
   const { topic: name, expectId } = request;
-  const topic = findLiveTopic(group, name);
+  const topic = findLiveTopic(raftGroup, name);
   if (expectId !== undefined && topic?.logIds[0] !== expectId) {
     throw replacedTopicError("append to", name);
   }

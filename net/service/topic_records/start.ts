@@ -19,7 +19,7 @@ const CONCURRENT_SEARCHES = 16;
 
 /** The topic to search, and the means to cancel the search. */
 export interface StartContext extends SearchContext {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly topic: Topic;
 }
 
@@ -38,7 +38,7 @@ export async function findStart(
   context: StartContext,
   request: TopicFetchRequest,
 ): Promise<TopicStart> {
-  const { group: { replica }, topic } = context;
+  const { raftGroup: { replica }, topic } = context;
   const error = checkPartitions(topic, request);
   if (error !== undefined) throw error;
   const selected = request.partitions.length === 0
@@ -120,7 +120,8 @@ async function findOffsetsAtTime(
       offsets[index] = await readWhenWarm(
         context,
         () =>
-          context.group.catchUpPacer.deferIfDue() ?? log.offsetAtTime(timeMs),
+          context.raftGroup.catchUpPacer.deferIfDue() ??
+            log.offsetAtTime(timeMs),
       );
     },
   );

@@ -20,7 +20,7 @@ const HELD_RECORDS_MAX = 100_000;
 
 /** The pacer of a search, and the means to cancel it. */
 export interface SearchContext extends ReadContext {
-  readonly group: Pick<RaftGroup, "catchUpPacer">;
+  readonly raftGroup: Pick<RaftGroup, "catchUpPacer">;
 }
 
 /** A partition to search. */
@@ -113,7 +113,7 @@ async function readBackward(
     const batch = await readWhenWarm(
       context,
       () =>
-        context.group.catchUpPacer.deferIfDue() ?? log.read({
+        context.raftGroup.catchUpPacer.deferIfDue() ?? log.read({
           offset: offset(Math.max(from, log.lowestOffset)),
           endOffset: offset(end),
           bytesMax: READ_BYTES,

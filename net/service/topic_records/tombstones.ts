@@ -31,7 +31,7 @@ interface Tombstone {
  * `findKeyPartitions`.
  */
 export async function findTombstoneCopies(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { topic, batches, placedKeys = [] }: {
     readonly topic: Topic;
@@ -40,7 +40,7 @@ export async function findTombstoneCopies(
     readonly placedKeys?: Iterable<string> | undefined;
   },
 ): Promise<Map<number, Uint8Array>> {
-  const isCompacted = topic.logIds.some((id) => isCompactedLog(group, id));
+  const isCompacted = topic.logIds.some((id) => isCompactedLog(raftGroup, id));
   if (topic.logIds.length === 1 || !isCompacted) return new Map();
   const tombstones = selectTombstones(batches);
   for (const key of placedKeys) tombstones.delete(key);
@@ -48,9 +48,9 @@ export async function findTombstoneCopies(
   // Withheld records are searched first. In the other order, both searches would
   // miss the records of a transaction that ends in between.
   for (const [partition, logId] of topic.logIds.entries()) {
-    if (!isCompactedLog(group, logId)) continue;
-    const search = { log: group.replica.logById(logId), keys: tombstones };
-    for (const key of await findWithheldKeys(group, call, search)) {
+    if (!isCompactedLog(raftGroup, logId)) continue;
+    const search = { log: raftGroup.replica.logById(logId), keys: tombstones };
+    for (const key of await findWithheldKeys(raftGroup, call, search)) {
       tombstones.get(key)!.withheldIn.push(partition);
     }
   }
@@ -58,7 +58,7 @@ export async function findTombstoneCopies(
   for (
     const { partition: home, key, encoded, withheldIn } of tombstones.values()
   ) {
-    const readableIn = await findKeyPartitions(group, call, { topic, key });
+    const readableIn = await findKeyPartitions(raftGroup, call, { topic, key });
     const holders = [...new Set([...readableIn, ...withheldIn])];
     for (const partition of holders.filter((holder) => holder !== home)) {
       if (!copies.get(partition)?.push(encoded)) {

@@ -25,17 +25,17 @@ const CONCURRENT_TRIMS = 256;
 
 /** Trims a topic. After a failure, any subset of its partitions may be trimmed. */
 export async function trimTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<TrimTopicRequest>,
 ): Promise<Fields<TrimTopicResponse>> {
   const { topic: name, beforeTimeMs, beforeLatest } = request;
-  const { replica } = group;
-  checkTrimTime(group, beforeTimeMs);
-  const topic = findLiveTopic(group, name);
+  const { replica } = raftGroup;
+  checkTrimTime(raftGroup, beforeTimeMs);
+  const topic = findLiveTopic(raftGroup, name);
   if (topic === undefined) throw noSuchTopicError(name);
   const logs = topic.logIds.map((id) => replica.logById(id));
-  const context = leaderContext(group, call);
+  const context = leaderContext(raftGroup, call);
   const offsets: Offset[] = [];
   await forEachConcurrently(
     logs.entries(),
@@ -43,16 +43,17 @@ export async function trimTopic(
     async ([partition, log]) => {
       offsets[partition] = beforeLatest ? log.stableOffset : await readWhenWarm(
         context,
-        () => group.catchUpPacer.deferIfDue() ?? log.offsetAtTime(beforeTimeMs),
+        () =>
+          raftGroup.catchUpPacer.deferIfDue() ?? log.offsetAtTime(beforeTimeMs),
       );
     },
   );
-  group.guard.authorize(call.peer, name, "delete");
+  raftGroup.guard.authorize(call.peer, name, "delete");
   if (topic.logIds.some((id) => replica.logs.get(id) === undefined)) {
     throw replacedTopicError("trim", name);
   }
   const time = new Date(beforeTimeMs).toISOString();
-  const effect = planTopicTrim(partitionsWithCursors(group, topic), {
+  const effect = planTopicTrim(partitionsWithCursors(raftGroup, topic), {
     change: beforeLatest
       ? `delete the records of topic ${name}`
       : `delete the records of topic ${name} before ${time}`,
@@ -62,7 +63,7 @@ export async function trimTopic(
     logId,
     startOffset: offsets[partition]!,
   }));
-  const plan = addTransactionRemarks(group, effect, deletions);
+  const plan = addTransactionRemarks(raftGroup, effect, deletions);
   if (!request.dryRun) {
     await forEachConcurrently(
       logs.entries(),

@@ -20,7 +20,7 @@ interface Change {
 }
 
 type Execute<Request, Response> = (
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Request,
 ) => Promise<Response>;
@@ -34,14 +34,14 @@ export class LargeChanges {
   serialize<Request extends Change, Response>(
     execute: Execute<Request, Response>,
   ): Execute<Request, Response> {
-    return (group, call, request) => {
+    return (raftGroup, call, request) => {
       const count = request.partitionCount ??
-        group.replica.topics.find(request.name)?.logIds.length ?? 0;
+        raftGroup.replica.topics.find(request.name)?.logIds.length ?? 0;
       return count <= SMALL_PARTITION_COUNT_MAX
-        ? execute(group, call, request)
+        ? execute(raftGroup, call, request)
         : this.#enqueue(() => {
           throwIfAbandoned(call);
-          return execute(group, call, request);
+          return execute(raftGroup, call, request);
         });
     };
   }

@@ -76,28 +76,28 @@ const CONFIGURE_ATTEMPTS_MAX = 16;
 
 /** Creates a topic, replacing an expired log of the same name. Throws `already_exists`. */
 export async function createTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<api.CreateTopicRequest>,
 ): Promise<TopicInfo> {
   const { name, partitionCount, dryRun } = request;
-  const { topics, retention } = group.replica;
-  if (findLiveTopic(group, name) === undefined) checkNewName(name);
+  const { topics, retention } = raftGroup.replica;
+  if (findLiveTopic(raftGroup, name) === undefined) checkNewName(name);
   checkPartitionCount(partitionCount);
   const configs = parseConfigs(request.configs);
   const info = { name, id: 0, partitionCount };
   const preview = { ...info, configs: Object.fromEntries(configs) };
-  if (findLiveTopic(group, name) === undefined) {
-    authorizeNewPartitions(group, call.peer, {
+  if (findLiveTopic(raftGroup, name) === undefined) {
+    authorizeNewPartitions(raftGroup, call.peer, {
       topic: name,
       from: 1,
       end: partitionCount,
     });
   }
   const existing = topics.find(name);
-  if (existing !== undefined && hasTopicExpired(group, existing)) {
+  if (existing !== undefined && hasTopicExpired(raftGroup, existing)) {
     if (dryRun) return preview;
-    await removeTopic(group, existing);
+    await removeTopic(raftGroup, existing);
   }
   const command = {
     kind: "create",
@@ -107,17 +107,17 @@ export async function createTopic(
     change: adaptChange(toLogChange(configs, retention), DEFAULT_LOG_SETTINGS),
     configs,
   } as const;
-  check(group, command);
-  const scope = { replica: group.replica, call };
+  check(raftGroup, command);
+  const scope = { replica: raftGroup.replica, call };
   await executeUnlessDryRun(scope, encodeCreation(command), request);
   if (dryRun) return preview;
-  warnOfIgnoredConfigs(group, { name, configs, keys: configs.keys() });
-  return describeTopic(group, requireTopic(group, name));
+  warnOfIgnoredConfigs(raftGroup, { name, configs, keys: configs.keys() });
+  return describeTopic(raftGroup, requireTopic(raftGroup, name));
 }
 
 /** Logs the given keys of a topic's configuration that have no effect. */
 function warnOfIgnoredConfigs(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { name, configs, keys }: {
     readonly name: string;
     readonly configs: TopicConfigs;
@@ -126,7 +126,7 @@ function warnOfIgnoredConfigs(
 ): void {
   const warnings = findIgnoredConfigs([...keys], Object.fromEntries(configs));
   if (warnings.length === 0) return;
-  group.warn?.("stored topic settings that have no effect", {
+  raftGroup.warn?.("stored topic settings that have no effect", {
     topic: name,
     reason: warnings.join(". "),
   });
@@ -155,7 +155,7 @@ function parseConfigs(values: Readonly<Record<string, string>>): TopicConfigs {
  * apply to them, so the caller must administer each one.
  */
 export async function adoptTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name, partitionCount, configs }: Plain<api.AdoptTopicRequest>,
 ): Promise<TopicInfo> {
@@ -163,9 +163,9 @@ export async function adoptTopic(
   const logIds: LogId[] = [];
   while (logIds.length < partitionCount) {
     const logName = partitionLogName(name, logIds.length);
-    group.guard.authorize(call.peer, logName, "admin");
-    const id = findLogState(group.replica, logName)?.id;
-    if (id === undefined) throw noSuchLogError(group, logName, call.peer);
+    raftGroup.guard.authorize(call.peer, logName, "admin");
+    const id = findLogState(raftGroup.replica, logName)?.id;
+    if (id === undefined) throw noSuchLogError(raftGroup, logName, call.peer);
     if (id < (logIds.at(-1) ?? 0)) {
       throw new ProglogError(
         "invalid_argument",
@@ -179,29 +179,29 @@ export async function adoptTopic(
     logIds,
     configs: parseConfigs(configs),
   } as const;
-  check(group, command);
+  check(raftGroup, command);
   await executeChange(
-    { replica: group.replica, call },
+    { replica: raftGroup.replica, call },
     encodeTopicCommand(command),
   );
-  return describeTopic(group, requireTopic(group, name));
+  return describeTopic(raftGroup, requireTopic(raftGroup, name));
 }
 
 /** Adds partitions. Throws `conflict` if the topic already has that many. */
 export async function growTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name, partitionCount, dryRun }: Plain<api.GrowTopicRequest>,
 ): Promise<TopicInfo> {
-  const topic = requireTopic(group, name);
+  const topic = requireTopic(raftGroup, name);
   checkPartitionCount(partitionCount);
-  authorizeNewPartitions(group, call.peer, {
+  authorizeNewPartitions(raftGroup, call.peer, {
     topic: name,
     from: topic.logIds.length,
     end: partitionCount,
   });
   const info = {
-    ...redactTopic(group.guard, call.peer, describeTopic(group, topic)),
+    ...redactTopic(raftGroup.guard, call.peer, describeTopic(raftGroup, topic)),
     partitionCount,
   };
   const command = {
@@ -211,21 +211,21 @@ export async function growTopic(
     previousCount: topic.logIds.length,
     partitionCount,
   } as const;
-  check(group, command);
-  const scope = { replica: group.replica, call };
+  check(raftGroup, command);
+  const scope = { replica: raftGroup.replica, call };
   await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
   return info;
 }
 
 /** Changes the configuration of a topic. Throws `not_found` or `invalid_argument`. */
 export async function configureTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name, changes, replace, dryRun, includePlan }: ConfigureRequest,
 ): Promise<TopicInfo & { readonly plan?: PlanReport | undefined }> {
   for (let attempt = 1;; attempt++) {
-    const topic = requireTopic(group, name);
-    const info = describeTopic(group, topic);
+    const topic = requireTopic(raftGroup, name);
+    const info = describeTopic(raftGroup, topic);
     const before = new Map(Object.entries(info.configs));
     const configs = applyConfigChanges(replace ? new Map() : before, changes);
     const keys = new Set(changes.map(({ key }) => key));
@@ -234,29 +234,29 @@ export async function configureTopic(
       id: topic.logIds[0]!,
       change: toPartialLogChange(
         { before, after: configs, keys },
-        group.replica.retention,
+        raftGroup.replica.retention,
       ),
       previousConfigs: topic.configs,
       configs,
     } as const;
-    check(group, command);
+    check(raftGroup, command);
     const plan = includePlan
-      ? await planTopicAlteration(group, call, {
+      ? await planTopicAlteration(raftGroup, call, {
         topic,
         change: command.change,
       })
       : undefined;
     try {
-      const scope = { replica: group.replica, call };
+      const scope = { replica: raftGroup.replica, call };
       await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
       if (!dryRun) {
         // Some clients set the same values periodically.
         const changed = [...keys].filter((key) =>
           configs.get(key) !== before.get(key)
         );
-        warnOfIgnoredConfigs(group, { name, configs, keys: changed });
+        warnOfIgnoredConfigs(raftGroup, { name, configs, keys: changed });
       }
-      return redactTopic(group.guard, call.peer, {
+      return redactTopic(raftGroup.guard, call.peer, {
         ...info,
         configs: Object.fromEntries(configs),
         ...(plan && { plan: planReport(plan, { dryRun }) }),
@@ -270,21 +270,25 @@ export async function configureTopic(
 
 /** Deletes a topic. Throws `not_found`. */
 export async function deleteTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name, expectId, dryRun }: Plain<api.DeleteTopicRequest>,
 ): Promise<TopicInfo> {
-  const topic = requireTopic(group, name);
-  const info = redactTopic(group.guard, call.peer, describeTopic(group, topic));
+  const topic = requireTopic(raftGroup, name);
+  const info = redactTopic(
+    raftGroup.guard,
+    call.peer,
+    describeTopic(raftGroup, topic),
+  );
   if (expectId !== 0 && expectId !== info.id) throw noSuchTopicError(name);
-  check(group, { kind: "delete", logIds: topic.logIds });
-  const scope = { replica: group.replica, call };
+  check(raftGroup, { kind: "delete", logIds: topic.logIds });
+  const scope = { replica: raftGroup.replica, call };
   if (dryRun) {
     previewFeature(scope, FEATURES.topics);
     return info;
   }
-  await withFeature(scope, FEATURES.topics, () => tryRaiseLevel(group));
-  await removeTopic(group, topic);
+  await withFeature(scope, FEATURES.topics, () => tryRaiseLevel(raftGroup));
+  await removeTopic(raftGroup, topic);
   return info;
 }
 

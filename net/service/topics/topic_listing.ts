@@ -17,15 +17,18 @@ const PAGE_CONFIGS_MAX = 4_000;
 
 /** Returns one page of the topics that the caller may see, ordered by name. */
 export function listTopics(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<api.ListTopicsRequest>,
 ): Promise<Fields<api.ListTopicsResponse>> {
-  return group.timeSlicer.run(readPage(group, call, request), call.signal);
+  return raftGroup.timeSlicer.run(
+    readPage(raftGroup, call, request),
+    call.signal,
+  );
 }
 
 function* readPage(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<api.ListTopicsRequest>,
 ): Steps<Fields<api.ListTopicsResponse>> {
@@ -33,21 +36,21 @@ function* readPage(
   const topics: Fields<api.TopicInfo>[] = [];
   let configCount = 0;
   const { prefix, page: after } = request;
-  for (const name of group.replica.logs.scanNames({ prefix, after })) {
+  for (const name of raftGroup.replica.logs.scanNames({ prefix, after })) {
     yield;
     if (name === undefined) continue;
-    const topic = findLiveTopic(group, name);
+    const topic = findLiveTopic(raftGroup, name);
     const access = { log: name, actions: VIEW_ACTIONS };
-    if (!topic || !isPermitted(group.guard, call.peer, access)) continue;
+    if (!topic || !isPermitted(raftGroup.guard, call.peer, access)) continue;
     if (topics.length === limit || configCount >= PAGE_CONFIGS_MAX) {
       return { topics, nextPage: topics.at(-1)!.name };
     }
     const info = redactTopic(
-      group.guard,
+      raftGroup.guard,
       call.peer,
-      describeTopic(group, topic),
+      describeTopic(raftGroup, topic),
     );
-    topics.push({ ...info, ...sumPartitions(partitionLogs(group, topic)) });
+    topics.push({ ...info, ...sumPartitions(partitionLogs(raftGroup, topic)) });
     configCount += Object.keys(info.configs).length;
   }
   return { topics, nextPage: "" };
@@ -55,22 +58,22 @@ function* readPage(
 
 /** Describes a topic with its totals, and on request its partitions. Throws `not_found`. */
 export function inspectTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name, includePartitions }: Plain<api.DescribeTopicRequest>,
 ): TopicInfo & Fields<api.TopicInfo> {
-  const topic = requireTopic(group, name);
-  const logs = partitionLogs(group, topic);
+  const topic = requireTopic(raftGroup, name);
+  const logs = partitionLogs(raftGroup, topic);
   const withheldCount = logs.reduce(
-    (sum, { id }) => sum + countWithheld(group.replica.logById(id)),
+    (sum, { id }) => sum + countWithheld(raftGroup.replica.logById(id)),
     0,
   );
   return {
-    ...redactTopic(group.guard, call.peer, describeTopic(group, topic)),
+    ...redactTopic(raftGroup.guard, call.peer, describeTopic(raftGroup, topic)),
     ...sumPartitions(logs),
     withheldCount,
     partitions: includePartitions
-      ? logs.map((log, n) => describePartition(group, log, n))
+      ? logs.map((log, n) => describePartition(raftGroup, log, n))
       : [],
   };
 }

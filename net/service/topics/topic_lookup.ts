@@ -53,25 +53,28 @@ export class TopicLookup {
     refs: readonly TopicRef[],
     actions: readonly Action[] = VIEW_ACTIONS,
   ): Promise<LookupResult[]> {
-    const group = this.#node.raftGroup;
-    const isCurrent = refs.length > 0 && await this.catchUp(group);
+    const { raftGroup } = this.#node;
+    const isCurrent = refs.length > 0 && await this.catchUp(raftGroup);
     const steps = mapInSteps(refs, (ref): LookupResult => {
       try {
-        return describeRef(group, call, ref, actions);
+        return describeRef(raftGroup, call, ref, actions);
       } catch (error) {
         if (!isProglogError(error)) throw error;
         const isUncertain = error.code === "not_found" && !isCurrent;
         return isUncertain ? staleStateError() : error;
       }
     });
-    return await group.timeSlicer.run(steps, call.signal);
+    return await raftGroup.timeSlicer.run(steps, call.signal);
   }
 
   /** Returns the visible topics whose names have no "/", which Kafka forbids. */
   async list(call: Call): Promise<TopicInfo[]> {
-    const group = this.#node.raftGroup;
-    await this.catchUp(group);
-    return await group.timeSlicer.run(describeAll(group, call), call.signal);
+    const { raftGroup } = this.#node;
+    await this.catchUp(raftGroup);
+    return await raftGroup.timeSlicer.run(
+      describeAll(raftGroup, call),
+      call.signal,
+    );
   }
 
   /** Returns the size in bytes of each partition, or none if the topic is deleted. */
@@ -91,16 +94,16 @@ export class TopicLookup {
    * does so for known topics too, because a stale partition count would make a
    * producer send keys to the wrong partitions.
    */
-  async catchUp(group: RaftGroup): Promise<boolean> {
-    if (group.forwarder.leaders.leader() === undefined) return false;
+  async catchUp(raftGroup: RaftGroup): Promise<boolean> {
+    if (raftGroup.forwarder.leaders.leader() === undefined) return false;
     const timeout = new AbortController();
     const cancel = this.#scheduler.after(
       BARRIER_WAIT_MS,
       () => timeout.abort(staleStateError()),
     );
     try {
-      await logNameBarrier(group, timeout.signal);
-      return !group.replica.isSkippingCommands;
+      await logNameBarrier(raftGroup, timeout.signal);
+      return !raftGroup.replica.isSkippingCommands;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       return false;
@@ -110,32 +113,32 @@ export class TopicLookup {
   }
 }
 
-function* describeAll(group: RaftGroup, call: Call): Steps<TopicInfo[]> {
+function* describeAll(raftGroup: RaftGroup, call: Call): Steps<TopicInfo[]> {
   const names = yield* filterInSteps(
-    [...group.replica.logs.names()],
+    [...raftGroup.replica.logs.names()],
     (name) => !name.includes("/"),
   );
   return yield* collectInSteps(names, (log) => {
-    const topic = findLiveTopic(group, log);
+    const topic = findLiveTopic(raftGroup, log);
     const access = { log, actions: VIEW_ACTIONS };
-    return topic && isPermitted(group.guard, call.peer, access)
-      ? describeTopic(group, topic)
+    return topic && isPermitted(raftGroup.guard, call.peer, access)
+      ? describeTopic(raftGroup, topic)
       : undefined;
   });
 }
 
 function describeRef(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   ref: TopicRef,
   actions: readonly Action[],
 ): TopicInfo {
-  const name = typeof ref === "string" ? ref : findName(group, ref);
+  const name = typeof ref === "string" ? ref : findName(raftGroup, ref);
   checkTopicName(name);
-  authorizeAny(group.guard, call.peer, { log: name, actions });
-  const topic = findLiveTopic(group, name);
+  authorizeAny(raftGroup.guard, call.peer, { log: name, actions });
+  const topic = findLiveTopic(raftGroup, name);
   if (topic === undefined) throw noSuchTopicError(name);
-  return describeTopic(group, topic);
+  return describeTopic(raftGroup, topic);
 }
 
 function findName({ replica }: RaftGroup, id: number): string {

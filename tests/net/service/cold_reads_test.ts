@@ -355,8 +355,8 @@ testCold(
   "a scrape reports current counts and the last known age during a cold read",
   async (f, { cursors }) => {
     await f.run(cursors.put, CURSOR);
-    const groupZero = { isLeader: true, log: () => f.findLog(LOG) };
-    const groups = { groupZero, group: f.group.replica };
+    const replica = { isLeader: true, log: () => f.findLog(LOG) };
+    const groups = { replica, serviceReplica: f.group.replica };
     const metrics = createConsumerMetrics(
       { clock: f.time, scheduler: f.time, groups } as never,
     );

@@ -30,7 +30,7 @@ export const ACCESS_CHANGE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("access-restore-ignores-denial", RESTORES, {
     file: "net/service/admin/restore_operations.ts",
-    find: "authorizeRestoredRecords(group.guard, call.peer, name);",
+    find: "authorizeRestoredRecords(raftGroup.guard, call.peer, name);",
     replace: "",
   }),
   mutant("access-restore-runs-insecure", RESTORES, {

@@ -105,7 +105,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "Consumers/Commit of another",
     {
       file: "net/service/cursors/cursor_changes.ts",
-      find: 'authorizeCursor(group, call.peer, { cursor, access: "use" });',
+      find: 'authorizeCursor(raftGroup, call.peer, { cursor, access: "use" });',
       replace: "",
     },
   ),

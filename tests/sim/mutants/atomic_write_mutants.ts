@@ -48,7 +48,7 @@ export const ATOMIC_WRITE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("read_before_publication", SERVICE_TEST, {
     file: "net/service/records/fetch.ts",
-    find: "await waitForPublication(group, [logId], call);",
+    find: "await waitForPublication(raftGroup, [logId], call);",
     replace: ";",
   }),
   mutant("complete_a_job_twice", CLIENT_TEST, {

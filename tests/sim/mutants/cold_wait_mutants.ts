@@ -37,7 +37,7 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
   }),
   mutant("requeue_with_a_revoked_permission", "queues/dead_letter_requeue.ts", {
     find:
-      '    this.#group.guard.authorize(this.#call.peer, this.logName, "produce");\n',
+      '    this.#raftGroup.guard.authorize(this.#call.peer, this.logName, "produce");\n',
     replace: "",
   }),
   mutant("change_a_job_with_a_revoked_permission", "queues/job_changes.ts", {

@@ -23,8 +23,8 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(KAFKA_TEST, "compress_below_the_feature_level", {
     file: "net/service/kafka/partitions/write_partitions.ts",
-    find: "compression.tryUse(group)",
-    replace: "(compression.tryUse(group) || true)",
+    find: "compression.tryUse(raftGroup)",
+    replace: "(compression.tryUse(raftGroup) || true)",
   }),
   killedBy(KAFKA_TEST, "compress_records_without_a_required_key", {
     file: "net/service/kafka/partitions/write_partitions.ts",

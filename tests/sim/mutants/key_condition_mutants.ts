@@ -35,7 +35,7 @@ export const KEY_CONDITION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("key_condition_ignores_unpublished_records", CONDITION_TEST, {
     file: CONDITIONS,
-    find: "await waitForPublication(this.#group, logIds, this.#call);",
+    find: "await waitForPublication(this.#raftGroup, logIds, this.#call);",
     replace: ";",
   }),
   mutant("key_condition_ignores_later_appends", CONDITION_TEST, {

@@ -60,7 +60,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
   }),
   killedBy("a reset", "group_reader_ignores_pending_offsets", {
     file: "net/service/cursors/subscribe.ts",
-    find: "if (groupId) checkNoPendingOffset(group, ref);",
+    find: "if (groupId) checkNoPendingOffset(raftGroup, ref);",
     replace: "",
   }),
   killedBy("a reset", "reset_ignores_pending_offsets", {

@@ -43,7 +43,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("extend_only_partition_0", TOPICS, {
     file: "net/service/logs/log_changes.ts",
-    find: "await extendPartitions(group, effect);",
+    find: "await extendPartitions(raftGroup, effect);",
     replace: "",
   }),
   mutant("extension_shortens_a_partition", TOPICS, {

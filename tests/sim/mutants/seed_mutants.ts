@@ -347,7 +347,7 @@ const NODE_MUTANTS: readonly Mutant[] = [
   }, "tests/core/kafka/group_machine_test.ts"),
   mutant("deposed_leader_rejects_a_commit_beyond_its_log", {
     file: "net/service/cursors/subscribe.ts",
-    find: "await leaderBarrier(group, call);",
+    find: "await leaderBarrier(raftGroup, call);",
     replace: "",
   }, "tests/net/service/cursors/subscribe_test.ts"),
 ];

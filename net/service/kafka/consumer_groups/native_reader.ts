@@ -12,21 +12,21 @@ import { commitOffsets, NO_MEMBER } from "./commit_offsets.ts";
  * and a new one starts at `offset`. Throws `conflict` if the group has members.
  */
 export async function ensureGroupOffset(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { groupId, offset, ...cursor }: CursorRef & {
     readonly groupId: string;
     readonly offset: number;
   },
 ): Promise<void> {
-  const { consumerGroups, cursors, topics } = group.replica;
+  const { consumerGroups, cursors, topics } = raftGroup.replica;
   if (consumerGroups.getOffset(groupId, cursor.logId) !== undefined) return;
   const action = `Cannot read as consumer group ${quoteName(groupId)}`;
   const found = topics.findByLog(cursor.logId);
   if (found === undefined) {
     throw new ProglogError("not_found", `${action}: the log was deleted`);
   }
-  const [failure] = await commitOffsets(group, call, {
+  const [failure] = await commitOffsets(raftGroup, call, {
     groupId,
     claim: NO_MEMBER,
     offsets: [{

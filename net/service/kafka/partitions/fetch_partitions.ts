@@ -68,7 +68,7 @@ export interface FetchPartitionsRequest {
 
 /** A fetch and its dependencies. */
 export interface FetchTask {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly call: Call;
   readonly request: FetchPartitionsRequest;
   readonly history: FetchHistory;
@@ -111,7 +111,7 @@ export class PartitionFetch {
 
   /** Runs the fetch. Rejects with `not_leader` or `cancelled`. */
   async run(): Promise<FetchResult> {
-    const { group, call, request } = this.#task;
+    const { raftGroup, call, request } = this.#task;
     const bytesMax = Math.max(
       request.firstBatchBytesMax,
       Math.min(request.bytesMax, FETCH_BYTES_MAX),
@@ -123,8 +123,8 @@ export class PartitionFetch {
       const isFollower = this.#mayServeAsFollower;
       if (isFollower !== this.#isFollower) this.#isStateConfirmed = false;
       this.#isFollower = isFollower;
-      if (!isFollower && group.leaderTerm.confirmed === undefined) {
-        await group.leaderTerm.confirm();
+      if (!isFollower && raftGroup.leaderTerm.confirmed === undefined) {
+        await raftGroup.leaderTerm.confirm();
       }
       const reservation = await call.reserveResponse?.(bytesMax);
       let step: Outcome<Fetched>[] | Promise<void>;
@@ -139,11 +139,11 @@ export class PartitionFetch {
   }
 
   #complete(step: readonly Outcome<Fetched>[]): FetchResult {
-    const { group, history } = this.#task;
+    const { raftGroup, history } = this.#task;
     this.#forgetFailedNames(step);
     if (!this.#isFollower) this.#updateStaleOffsets(step);
     const outcomes = this.#isFollower ? deferErrorsToLeader(step) : step;
-    return this.#session?.complete(group, outcomes, history.starvedLogId) ??
+    return this.#session?.complete(raftGroup, outcomes, history.starvedLogId) ??
       { reads: this.#reads, outcomes };
   }
 
@@ -156,12 +156,12 @@ export class PartitionFetch {
 
   /** Remembers the reads of missing partitions until the client gets another result. */
   #updateStaleOffsets(outcomes: readonly Outcome<Fetched>[]): void {
-    const { group, history: { staleOffsets } } = this.#task;
+    const { raftGroup, history: { staleOffsets } } = this.#task;
     this.#reads.forEach((read, index) => {
       if (isProglogError(outcomes[index], "not_found")) {
         // The successor of a topic that is requested by ID may already exist.
         const nextLogId = read.topicId === undefined
-          ? group.replica.logs.nextId
+          ? raftGroup.replica.logs.nextId
           : read.topicId + 1 as LogId;
         staleOffsets.remember(read, nextLogId);
       } else staleOffsets.forget(read);
@@ -170,7 +170,7 @@ export class PartitionFetch {
 
   /** Returns the response, or a promise for the time of the next step. */
   #step(grantedBytes: number): Outcome<Fetched>[] | Promise<void> {
-    const { group, meter, request } = this.#task;
+    const { raftGroup, meter, request } = this.#task;
     const bytesMax = Math.max(0, Math.min(request.bytesMax, grantedBytes));
     const firstBatchBytesMax = Math.min(
       request.firstBatchBytesMax,
@@ -179,13 +179,13 @@ export class PartitionFetch {
     this.#reads = this.#listReads(0);
     const opened = this.#open(this.#reads, bytesMax);
     return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
-      meter.yieldIfDue(group.catchUpPacer) ??
+      meter.yieldIfDue(raftGroup.catchUpPacer) ??
       this.#attempt(opened, { bytesMax, firstBatchBytesMax });
   }
 
   get #mayServeAsFollower(): boolean {
-    const { group, request: { rack } } = this.#task;
-    return rack !== undefined && !group.replica.isLeader &&
+    const { raftGroup, request: { rack } } = this.#task;
+    return rack !== undefined && !raftGroup.replica.isLeader &&
       rack.mayServeAsFollower();
   }
 
@@ -193,27 +193,27 @@ export class PartitionFetch {
   get #hasLostRole(): boolean {
     return this.#isFollower
       ? !this.#mayServeAsFollower
-      : this.#task.group.leaderTerm.confirmed === undefined;
+      : this.#task.raftGroup.leaderTerm.confirmed === undefined;
   }
 
   get #nowMs(): number {
-    return this.#task.group.clock.monotonicMs();
+    return this.#task.raftGroup.clock.monotonicMs();
   }
 
   /** Returns the reads to examine from an index on, with the names of their topics. */
   #listReads(fromIndex: number): PartitionRead[] {
-    const { group, call, request: { reads }, history } = this.#task;
+    const { raftGroup, call, request: { reads }, history } = this.#task;
     const all = reads instanceof FetchSession
-      ? reads.listActive(group, call)
+      ? reads.listActive(raftGroup, call)
       : reads;
     return all.slice(fromIndex).map((read) =>
-      history.topicNames.resolve(read, group.replica)
+      history.topicNames.resolve(read, raftGroup.replica)
     );
   }
 
   #open(reads: readonly PartitionRead[], responseBytesMax: number): Opened {
-    const { group, call, request, history } = this.#task;
-    const lookup = new PartitionLookup(group, call, "consume");
+    const { raftGroup, call, request, history } = this.#task;
+    const lookup = new PartitionLookup(raftGroup, call, "consume");
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
     let epochError: ProglogError | undefined;
@@ -264,8 +264,10 @@ export class PartitionFetch {
   #confirmMisses({ hasMissed }: Opened): Promise<void> | undefined {
     if (!hasMissed || this.#isStateConfirmed) return undefined;
     this.#isStateConfirmed = true;
-    const { group, call } = this.#task;
-    return this.#isFollower ? catchUp(group, call) : confirmState(group, call);
+    const { raftGroup, call } = this.#task;
+    return this.#isFollower
+      ? catchUp(raftGroup, call)
+      : confirmState(raftGroup, call);
   }
 
   /**
@@ -330,10 +332,10 @@ export class PartitionFetch {
     const { outcomes } = opened;
     const cursors = this.#route(opened);
     this.#reportWithheld(cursors);
-    const { group, meter, buffers, history, request } = this.#task;
+    const { raftGroup, meter, buffers, history, request } = this.#task;
     const { encoder, bytesMin } = request;
     const pass = new ReadPass({
-      group,
+      raftGroup,
       meter,
       buffers,
       admission: this.#task.call.readAdmission,
@@ -371,7 +373,7 @@ export class PartitionFetch {
     cursors: PartitionCursor[],
     { missingBytes, bytesMax }: { missingBytes: number; bytesMax: number },
   ): Promise<void> {
-    const { group: { replica }, call, meter } = this.#task;
+    const { raftGroup: { replica }, call, meter } = this.#task;
     const { nameChangeCount } = replica.logs;
     const untilMs = this.#deadlineMs;
     while (missingBytes > 0 && this.#nowMs < untilMs) {
@@ -407,7 +409,7 @@ export class PartitionFetch {
     readonly loads: readonly Promise<void>[];
     readonly untilMs: number;
   }): Promise<void> {
-    const { group: { replica, leaderTerm, scheduler }, call } = this.#task;
+    const { raftGroup: { replica, leaderTerm, scheduler }, call } = this.#task;
     const leaderTermSignal = leaderTerm.confirmed;
     if (this.#hasLostRole || call.isClosed) {
       return Promise.resolve();

@@ -102,8 +102,8 @@ export class FetchSession {
   }
 
   /** Returns the reads that a fetch must examine. During a fetch, the list only grows. */
-  listActive(group: RaftGroup, call: Call): PartitionRead[] {
-    const { replica, guard, leaderTerm, clock } = group;
+  listActive(raftGroup: RaftGroup, call: Call): PartitionRead[] {
+    const { replica, guard, leaderTerm, clock } = raftGroup;
     const dependencies = [
       call.peer.subject,
       guard.generation,

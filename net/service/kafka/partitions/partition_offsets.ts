@@ -53,21 +53,21 @@ const UNSLICED_QUERIES_MAX = 512;
  * Rejects with `not_leader`.
  */
 export async function findOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   queries: readonly OffsetQuery[],
 ): Promise<Outcome<FoundOffset | undefined>[]> {
   // A deposed leader would report a stale end, from which a consumer would start.
-  await confirmState(group, call);
+  await confirmState(raftGroup, call);
   const outcomes: Outcome<FoundOffset | undefined>[] = [];
-  let lookup = new PartitionLookup(group, call, "describe-offsets");
+  let lookup = new PartitionLookup(raftGroup, call, "describe-offsets");
   for (const query of queries) {
     if (
       outcomes.length >= UNSLICED_QUERIES_MAX &&
       outcomes.length % ITEMS_PER_STEP === 0
     ) {
-      await group.timeSlicer.yieldIfDue();
-      lookup = new PartitionLookup(group, call, "describe-offsets");
+      await raftGroup.timeSlicer.yieldIfDue();
+      lookup = new PartitionLookup(raftGroup, call, "describe-offsets");
     }
     const partition = lookup.find(query);
     const { target } = query;
@@ -85,18 +85,18 @@ export async function findOffsets(
         epoch: partition.epoch,
       });
     } else if (target !== "max" && "endOfEpoch" in target) {
-      outcomes.push(findEpochEnd(group, partition, target.endOfEpoch));
+      outcomes.push(findEpochEnd(raftGroup, partition, target.endOfEpoch));
     } else {
-      await group.timeSlicer.yieldIfDue();
+      await raftGroup.timeSlicer.yieldIfDue();
       const found = await findByRecordTime(
-        group,
+        raftGroup,
         partition.log,
         call,
         target,
         query,
       )
         .then((it) => it && { ...it, epoch: partition.epoch }, toFailure);
-      lookup = new PartitionLookup(group, call, "describe-offsets");
+      lookup = new PartitionLookup(raftGroup, call, "describe-offsets");
       const current = lookup.find(query);
       outcomes.push(current instanceof ProglogError ? current : found);
     }
@@ -145,25 +145,25 @@ const CONCURRENT_TRIMS_MAX = 64;
  * partition. Rejects with `not_leader`.
  */
 export async function trimPartitions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { trims, trim }: {
     readonly trims: readonly PartitionTrim[];
     readonly trim: (call: Call, request: LogTrim) => Promise<number>;
   },
 ): Promise<Outcome<number>[]> {
-  await confirmState(group, call);
+  await confirmState(raftGroup, call);
   const outcomes: Outcome<number>[] = [];
   while (outcomes.length < trims.length && !call.isClosed) {
-    await group.timeSlicer.yieldIfDue();
+    await raftGroup.timeSlicer.yieldIfDue();
     const start = outcomes.length;
     const names = trims.slice(start, start + CONCURRENT_TRIMS_MAX);
     const query = { action: "delete", names } as const;
-    const partitions = await findPartitions(group, call, query);
+    const partitions = await findPartitions(raftGroup, call, query);
     const results = names.map(({ topic, before }, index) => {
       const partition = partitions[index]!;
       if (partition instanceof ProglogError) return partition;
-      const log = group.replica.logs.findName(partition.logId) ?? topic;
+      const log = raftGroup.replica.logs.findName(partition.logId) ?? topic;
       const beforeOffset = before === "end" ? partition.log.endOffset : before;
       if (beforeOffset < 0 || !Number.isSafeInteger(beforeOffset)) {
         return outOfRangeError(partition.log, beforeOffset);

@@ -118,15 +118,16 @@ function writeOperation(
     (_call, task) => proposeWrites(task),
   );
   return async (call, request) => {
-    const group = dispatcher.node.raftGroup;
-    const arrival = group.transactions.nextArrival();
-    const lane = lanes.get(request.connection) ?? new WriteLane(group.clock);
+    const { raftGroup } = dispatcher.node;
+    const arrival = raftGroup.transactions.nextArrival();
+    const lane = lanes.get(request.connection) ??
+      new WriteLane(raftGroup.clock);
     lanes.set(request.connection, lane);
     lane.blocks.beginRequest(arrival, request.connection);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
     const task = {
-      group,
+      raftGroup,
       call,
       request,
       arrival,
@@ -162,10 +163,10 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
     { ...READ_SPEC, responseBytes: fetchedBytes },
     (call, request) => {
-      const group = dispatcher.node.raftGroup;
+      const { raftGroup } = dispatcher.node;
       const history = histories.get(request.connection) ?? new FetchHistory();
       histories.set(request.connection, history);
-      const task = { group, call, request, history, meter, buffers };
+      const task = { raftGroup, call, request, history, meter, buffers };
       return new PartitionFetch(task).run();
     },
   );

@@ -88,7 +88,7 @@ export class FetchHistory {
 
 /** The dependencies and the limit of a `ReadPass`. */
 export interface ReadPassOptions {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly meter: WorkMeter;
   readonly buffers: BufferSource;
   readonly admission?: ReadAdmission | undefined;
@@ -149,7 +149,7 @@ export class ReadPass {
       this.#starvedLogId ??= logId;
       return;
     }
-    const { group, meter } = this.#options;
+    const { raftGroup, meter } = this.#options;
     const bytesBefore = this.bytes;
     try {
       this.#readPartition(cursor);
@@ -162,7 +162,7 @@ export class ReadPass {
     meter.charge(this.bytes - bytesBefore);
     // Every response lists all partitions, so a small one is inefficient.
     const isSubstantial = this.bytes >= CONSUME_BATCH_BYTES_MAX;
-    if (isSubstantial && meter.yieldIfDue(group.catchUpPacer)) {
+    if (isSubstantial && meter.yieldIfDue(raftGroup.catchUpPacer)) {
       this.#isFull = true;
     }
   }
@@ -282,8 +282,8 @@ export class ReadPass {
       this.isLimited = true;
       return;
     }
-    const { group, history } = this.#options;
-    const nowMs = group.clock.monotonicMs();
+    const { raftGroup, history } = this.#options;
+    const nowMs = raftGroup.clock.monotonicMs();
     const sinceMs = history.coldSinceMs.get(partition.logId) ?? nowMs;
     if (nowMs - sinceMs >= STALL_MAX_MS) {
       throw new ProglogError(

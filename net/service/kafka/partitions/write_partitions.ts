@@ -111,7 +111,7 @@ export type PendingWrite = Outcome<Promise<Outcome<Written>>>;
 
 /** A request that holds the lock of its lane. */
 export interface WriteTask {
-  readonly group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly call: Call;
   readonly request: WriteRequest;
   /** The position of the request in the order of `TransactionCoordinator.nextArrival`. */
@@ -128,10 +128,12 @@ export interface WriteTask {
  * commit. If it rejects, none was proposed.
  */
 export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
-  const { group, call, request: { writes }, lane, window, meter } = task;
+  const { raftGroup, call, request: { writes }, lane, window, meter } = task;
   const query = { action: "produce", names: writes } as const;
-  const partitions = await findPartitions(group, call, query);
-  const drained = lane.drainIfNamesChanged(group.replica.logs.nameChangeCount);
+  const partitions = await findPartitions(raftGroup, call, query);
+  const drained = lane.drainIfNamesChanged(
+    raftGroup.replica.logs.nameChangeCount,
+  );
   if (drained !== undefined) await drained;
   const results: PendingWrite[] = [];
   const { reopenCount } = window;
@@ -139,7 +141,9 @@ export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
     const granted = window.lock(call.peer.subject ?? "");
     if (granted !== undefined) await granted;
     try {
-      for (let turn; (turn = meter.yieldIfDue(group.catchUpPacer));) await turn;
+      for (let turn; (turn = meter.yieldIfDue(raftGroup.catchUpPacer));) {
+        await turn;
+      }
       const partition = partitions[results.length]!;
       const hasWaited = window.reopenCount !== reopenCount;
       const result = partition instanceof ProglogError
@@ -172,14 +176,14 @@ export function recordFailure(
 
 /** Returns the error of a batch that has become obsolete while it waited, if any. */
 function checkAfterWait(
-  { group, call, request }: WriteTask,
+  { raftGroup, call, request }: WriteTask,
   write: PartitionWrite,
 ): ProglogError | undefined {
   // The producer has timed out, and retries on another connection.
   if (request.isAcknowledged && request.connection.isDisconnected) {
     return cancelledError();
   }
-  const partition = new PartitionLookup(group, call, "produce").find(write);
+  const partition = new PartitionLookup(raftGroup, call, "produce").find(write);
   return partition instanceof ProglogError ? partition : undefined;
 }
 
@@ -188,10 +192,10 @@ function startWrite(
   write: PartitionWrite,
   partition: Partition,
 ): PendingWrite {
-  const { group, call, request } = task;
+  const { raftGroup, call, request } = task;
   if (request.isAcknowledged && call.isClosed) return cancelledError();
   const { logId } = partition;
-  const name = group.replica.logs.findName(logId);
+  const name = raftGroup.replica.logs.findName(logId);
   if (name === undefined) {
     return new ProglogError("not_found", "The topic was deleted");
   }
@@ -200,22 +204,22 @@ function startWrite(
   const { records, expansionBytes = 0 } = decoded;
   const decodedBytes = records.length + expansionBytes;
   task.quota.chargeExpansion(call.peer, decodedBytes - write.encoded.length);
-  const error = admitAppend(group.replica, {
+  const error = admitAppend(raftGroup.replica, {
     logId,
     records,
     areKeysChecked: decoded.expansionBytes !== undefined,
     producerId: decoded.isTransactional ? undefined : write.producer?.id,
   });
   if (error !== undefined) return withKeylessIndexes(error, records);
-  const overQuota = write.producer && group.replica.tables.admitProducer({
+  const overQuota = write.producer && raftGroup.replica.tables.admitProducer({
     logId,
     producerId: write.producer.id,
     subject: call.peer.subject,
-    nowMs: group.clock.wallMs(),
+    nowMs: raftGroup.clock.wallMs(),
   });
   if (overQuota !== undefined) return overQuota;
   task.window.add(decodedBytes);
-  return group.producePauses.run(
+  return raftGroup.producePauses.run(
     name,
     () => propose(task, write, { partition, decoded }),
   );
@@ -272,13 +276,13 @@ function decodeWrite(
 }
 
 function getRecordRules(
-  { group, compression }: WriteTask,
+  { raftGroup, compression }: WriteTask,
   { logId, settings }: Partition,
   batchBytes: number,
 ): RecordRules {
-  const nowMs = Math.floor(group.clock.wallMs());
+  const nowMs = Math.floor(raftGroup.clock.wallMs());
   return {
-    recordBytesMax: group.getBatchRecordBytesMax(settings, batchBytes),
+    recordBytesMax: raftGroup.getBatchRecordBytesMax(settings, batchBytes),
     keepsTimestamps: settings.timestampType === "CreateTime",
     timestampRange: {
       minMs: nowMs - settings.timestampBeforeMaxMs,
@@ -287,12 +291,12 @@ function getRecordRules(
     // A batch that lacks a required key is transcoded, and `admitAppend` rejects it.
     mayStayCompressed: ({ hasKeylessRecords }) =>
       settings.keepsCompression &&
-      !(hasKeylessRecords && requiresKeys(group.replica, logId)) &&
-      compression.tryUse(group),
+      !(hasKeylessRecords && requiresKeys(raftGroup.replica, logId)) &&
+      compression.tryUse(raftGroup),
     // The key index and compaction would decode every batch of a compacted topic.
     keepsUncompressed: settings.keepsCompression &&
-      group.replica.features.level >= FEATURES.packedBatches.level &&
-      !requiresKeys(group.replica, logId),
+      raftGroup.replica.features.level >= FEATURES.packedBatches.level &&
+      !requiresKeys(raftGroup.replica, logId),
   };
 }
 
@@ -305,7 +309,7 @@ function propose(
     readonly decoded: DecodedWrite;
   },
 ): Promise<Outcome<Written>> {
-  const { group, lane, window } = task;
+  const { raftGroup, lane, window } = task;
   const { records, count, expansionBytes } = decoded;
   const sizeBytes = records.length + (expansionBytes ?? 0);
   const fail = (cause: unknown): ProglogError => {
@@ -315,7 +319,7 @@ function propose(
     return error;
   };
   // Until a new leader is confirmed, the batches of its last term may still fail.
-  const error = group.leaderTerm.checkConfirmed() ??
+  const error = raftGroup.leaderTerm.checkConfirmed() ??
     (write.producer ? undefined : lane.blocks.check(write, task.arrival));
   if (error !== undefined) return Promise.resolve(fail(error));
   const producer = toProducerRequest(task, write, decoded);
@@ -335,7 +339,7 @@ function propose(
       producer === undefined ? proposal : { ...proposal, producer, onQueued },
     );
   const accepted = decoded.isTransactional && write.producer
-    ? group.transactions.append(task.call, {
+    ? raftGroup.transactions.append(task.call, {
       producerId: write.producer.id,
       epoch: write.producer.epoch,
       connection: task.request.connection,
@@ -354,7 +358,7 @@ function propose(
       return { offset, lowestOffset, appendTimeMs: undefined };
     }
     return readAppendTimeMs(log, { offset, count }).then((timeMs) => (
-      { offset, lowestOffset, appendTimeMs: timeMs ?? group.clock.wallMs() }
+      { offset, lowestOffset, appendTimeMs: timeMs ?? raftGroup.clock.wallMs() }
     ));
   }, (cause) => {
     const error = fail(cause);
@@ -366,7 +370,7 @@ function propose(
 }
 
 function toProducerRequest(
-  { group, lane }: WriteTask,
+  { raftGroup, lane }: WriteTask,
   write: PartitionWrite,
   { isTransactional }: DecodedWrite,
 ): ProducerRequest | undefined {
@@ -375,7 +379,7 @@ function toProducerRequest(
   // A batch that follows a rejected one must not become the producer's first.
   const issuedAtMs = lane.followsRejection(write)
     ? Infinity
-    : isTransactional && group.replica.transactions.mayLackSequence(id)
+    : isTransactional && raftGroup.replica.transactions.mayLackSequence(id)
     ? -Infinity
     : getIssueTimeMs(id);
   const sequence = baseSequence + 1;

@@ -48,8 +48,8 @@ export function relayOperation(dispatcher: Dispatcher): RelayOperation {
       authorizeProducer(dispatcher.node.raftGroup, call, id);
       return DEFAULT_LOG;
     },
-    execute: async (group, call, request) => ({
-      applied: await runRelayed(group, call, request),
+    execute: async (raftGroup, call, request) => ({
+      applied: await runRelayed(raftGroup, call, request),
     }),
   });
 }
@@ -80,20 +80,25 @@ export function relayingRequests(relay: RelayOperation): RelayingRequests {
     if (!applied) throw error;
   };
   return {
-    addOffsets: (group, call, request) =>
-      addOffsets(group, call, request).catch(
-        recover(group, call, request, () => ({ addGroup: request.groupId })),
+    addOffsets: (raftGroup, call, request) =>
+      addOffsets(raftGroup, call, request).catch(
+        recover(
+          raftGroup,
+          call,
+          request,
+          () => ({ addGroup: request.groupId }),
+        ),
       ),
-    commitOffsets: (group, call, request) =>
-      commitOffsets(group, call, request).catch(async (error) => {
-        await recover(group, call, request, () => toOffsetsAction(request))(
+    commitOffsets: (raftGroup, call, request) =>
+      commitOffsets(raftGroup, call, request).catch(async (error) => {
+        await recover(raftGroup, call, request, () => toOffsetsAction(request))(
           error,
         );
         return request.offsets.map(() => undefined);
       }),
-    end: (group, call, request) =>
-      endTransaction(group, call, request).catch(
-        recover(group, call, request, () => ({
+    end: (raftGroup, call, request) =>
+      endTransaction(raftGroup, call, request).catch(
+        recover(raftGroup, call, request, () => ({
           commit: request.outcome === "committed",
         })),
       ),
@@ -113,19 +118,19 @@ function toOffsetsAction(
 
 /** Runs a relayed request, and reports whether it has succeeded in full. */
 async function runRelayed(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { id, producerId, epoch, term, addGroup, offsets, commit }: RelayRequest,
 ): Promise<boolean> {
   if (!call.peer.isForwarded || !/^\d{1,19}$/.test(producerId)) return false;
-  await group.leaderTerm.confirm();
+  await raftGroup.leaderTerm.confirm();
   // No wait may separate this check from the admission of the request.
-  const connection = group.transactions.acceptRelay(id, term);
+  const connection = raftGroup.transactions.acceptRelay(id, term);
   if (connection === undefined) return false;
   const producer = { id, producerId: BigInt(producerId), epoch, connection };
   if (offsets !== undefined) {
     const { groupId, generationId, memberId, instanceId, partitions } = offsets;
-    const failures = await commitOffsets(group, call, {
+    const failures = await commitOffsets(raftGroup, call, {
       producer,
       groupId,
       claim: { generationId, memberId, instanceId },
@@ -136,10 +141,10 @@ async function runRelayed(
     return failures.every((failure) => failure === undefined);
   }
   if (addGroup !== undefined) {
-    await addOffsets(group, call, { producer, groupId: addGroup });
+    await addOffsets(raftGroup, call, { producer, groupId: addGroup });
   } else if (commit !== undefined) {
     const outcome = commit ? "committed" : "aborted";
-    await endTransaction(group, call, { producer, outcome });
+    await endTransaction(raftGroup, call, { producer, outcome });
   } else return false;
   return true;
 }

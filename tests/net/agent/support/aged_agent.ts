@@ -38,7 +38,7 @@ export async function startAgedAgent(aged: AgedOptions) {
     onLeftCluster: () => undefined,
   });
   await startParts(parts);
-  const replica = node.groups.groupZero!;
+  const replica = node.groups.replica!;
   const { sections } = replica;
   await until("the agent leads", () => readiness.isInSync);
   const counts = fillState(sections, { nowMs: Date.now(), ...aged });

@@ -222,6 +222,7 @@ export async function addCommands(
   for (const command of commands) {
     const hidden = findFormer(command.name()) !== undefined;
     if (!hidden) command.helpGroup(findHelpGroup(command.name()));
+    nameSuccessor(command, command.name());
     program.addCommand(command, { hidden });
   }
 }
@@ -259,8 +260,17 @@ async function load(
         findFormer(childPath) !== undefined,
     });
   }
+  for (const child of command.commands) {
+    nameSuccessor(child, `${path} ${child.name()}`);
+  }
+  return command;
+}
+
+/** Ends the help of a former command with the name of its successor. */
+function nameSuccessor(command: AnyCommand, path: string): void {
   const successor = findFormer(path)?.successor;
-  return successor === undefined ? command : command.addHelpText(
+  if (successor === undefined) return;
+  command.addHelpText(
     "after",
     `This command keeps working. The manual uses \`proglog ${successor}\`.`,
   );

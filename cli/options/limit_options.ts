@@ -25,7 +25,7 @@ export function limitOptions() {
         "--limit <subject:resource=n>",
         "per-subject limit on requests, bytes, produce-bytes or consume-bytes per second, or on connections, logs, cursors, queues, groups or producers, such as *:requests=1000 (every subject) or alice:logs=500",
         parseLimitRule,
-      ),
+      ).hideHelp(),
     )
     .addOption(
       valueOption(

@@ -4,6 +4,7 @@
  */
 import { buildProgram } from "../../cli/main.ts";
 import { environmentVariableName } from "../../cli/options/environment.ts";
+import { visibleCommands } from "../../cli/options/options.ts";
 import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
 import { formatDefault } from "./commands_page.ts";
@@ -68,7 +69,7 @@ function renderPage(command: Command, path: readonly string[]): string {
   const parent = path.slice(0, -1).join("-");
   const related = [
     ...parent === "" ? [] : [parent],
-    ...command.commands.map((child) => `${name}-${child.name()}`),
+    ...visibleCommands(command).map((child) => `${name}-${child.name()}`),
   ];
   return [
     `.TH ${quote(name.toUpperCase())} 1 "" ${quote(`proglog ${VERSION}`)}`,
@@ -81,7 +82,7 @@ function renderPage(command: Command, path: readonly string[]): string {
     ".SH SYNOPSIS",
     `.B ${escapeRoff(usage)}`,
     ...command.options.length > 0 ? [".SH OPTIONS"] : [],
-    ...command.options.flatMap(renderOption),
+    ...command.options.filter(({ hidden }) => !hidden).flatMap(renderOption),
     ...renderExamples(command),
     ".SH EXIT STATUS",
     "0: success. 1: failure. 2: usage error. 3: working, but needs attention.",

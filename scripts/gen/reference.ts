@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { generateCallsPage } from "./calls_page.ts";
 import { generateCommandsPage } from "./commands_page.ts";
+import { generateFormerCommandsPage } from "./former_commands_page.ts";
 import { generateKafkaPage } from "./kafka_page.ts";
 import { generateLimitsPage } from "./limits_page.ts";
 import { generateMetricsPage, scrapeNewAgent } from "./metrics_page.ts";
@@ -17,6 +18,7 @@ const COMMAND = "deno task gen:reference";
 const PAGES: Readonly<Record<string, () => string | Promise<string>>> = {
   "calls.md": generateCallsPage,
   "commands.md": generateCommandsPage,
+  "former_commands.md": generateFormerCommandsPage,
   "kafka.md": generateKafkaPage,
   "limits.md": generateLimitsPage,
   "metrics.md": async () => generateMetricsPage(await scrapeNewAgent()),

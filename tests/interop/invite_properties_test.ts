@@ -72,7 +72,7 @@ testWith(
         "java\nkcat\n",
       );
 
-      await run(`${/certs revoke [^`]+/.exec(output)[0]} --yes`);
+      await run(`${/users cert revoke [^`]+/.exec(output)[0]} --yes`);
       const rejected = await workspace.run(["consume", "--log", "orders"], {
         env: { CONFIG_DIR: workspace.path("Zoë laptop") },
       });

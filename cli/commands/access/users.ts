@@ -1,18 +1,26 @@
 /** `proglog users`: manages the users that the cluster stores. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { quoteName } from "../../../core/names.ts";
+import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
 import type { AccessInfo, AccessInput } from "../../../net/access_types.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { grantOption, toGrants } from "../../options/grant_option.ts";
 import { ifNotExistsOption } from "../../options/if_not_exists.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   commandLineOnly,
   defineCommand,
+  readClientOptions,
   repeatableOption,
   textOption,
 } from "../../options/options.ts";
-import { printJson, printNotice } from "../../terminal/output.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  printJson,
+  printLine,
+  printNotice,
+  toPlainJson,
+} from "../../terminal/output.ts";
 import { parseText } from "../../text/units.ts";
 import { readCertificateEntry } from "./certificates.ts";
 import {
@@ -123,7 +131,8 @@ function createCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   return addClientOptions(defineCommand("list", {
-    summary: "list the users, with their roles and valid credentials",
+    summary:
+      "list the users, with their roles and valid credentials; then the other subjects that a grant names, or that the agents' files admit to the cluster or its default topic",
     examples: ["proglog users list"],
   }))
     .addOption(
@@ -131,9 +140,17 @@ function listCommand(): AnyCommand {
     )
     .action(async ({ deleted }, command) => {
       const entries = await listEntries(command, {
-        kinds: ["user", "membership", "token", "password", "certificate"],
+        kinds: [
+          "user",
+          "membership",
+          "token",
+          "password",
+          "certificate",
+          "grant",
+        ],
       });
-      const bySubject = Map.groupBy(entries, ({ subject }) => subject);
+      const bySubject = Map.groupBy(entries, findSubject);
+      const others = await listOtherSubjects(command, bySubject);
       const items = entries.filter((entry) => entry.kind === "user")
         .filter(({ state }) => deleted || state !== "deleted").map((user) => {
           const own = bySubject.get(user.subject) ?? [];
@@ -147,6 +164,9 @@ function listCommand(): AnyCommand {
             ],
           };
         });
+      if (command.opts().json) {
+        return printJson(toPlainJson({ users: items, others }));
+      }
       printListing(command, {
         name: "users",
         items,
@@ -158,7 +178,65 @@ function listCommand(): AnyCommand {
           CREATOR: ({ createdBy }) => createdBy,
         },
       });
+      if (others.length === 0) return;
+      printLine("");
+      printListing(command, {
+        name: "others",
+        items: others,
+        columns: {
+          "OTHER SUBJECT": ({ subject }) => subject,
+          SOURCE: ({ source }) => source,
+        },
+      });
     });
+}
+
+/** Returns the subject that an entry names; empty for a grant to a role or to everyone. */
+function findSubject(entry: AccessInfo): string {
+  if (entry.kind !== "grant") return "subject" in entry ? entry.subject : "";
+  return entry.principal.kind === "user" ? entry.principal.name : "";
+}
+
+/**
+ * Returns the subjects that are not users, such as those with only a certificate. No
+ * call lists the subjects of the agents' files, so it asks who has access to the
+ * cluster and to the default log.
+ */
+async function listOtherSubjects(
+  command: ClientCommand,
+  bySubject: ReadonlyMap<string, readonly AccessInfo[]>,
+): Promise<{ subject: string; source: string }[]> {
+  const sources = new Map<string, string>();
+  await withClient(
+    { ...readClientOptions(command), isQuiet: true },
+    async ({ access }) => {
+      for (
+        const resource of [{ kind: "cluster" }, {
+          kind: "log",
+          name: DEFAULT_LOG,
+        }] as const
+      ) {
+        for (
+          const { subject } of (await access.listHolders(resource)).holders
+        ) {
+          sources.set(subject, "policy.csv");
+        }
+      }
+    },
+  ).catch((error) => {
+    // Agents before 0.8.0 cannot list holders.
+    if (!isProglogError(error, "invalid_argument")) throw error;
+  });
+  for (const [subject, entries] of bySubject) {
+    if (entries.some(({ kind }) => kind === "user")) sources.delete(subject);
+    else {sources.set(
+        subject,
+        [...new Set(entries.map(({ kind }) => kind))].join(", "),
+      );}
+  }
+  return [...sources.keys()].filter((subject) => !["", "*"].includes(subject))
+    .sort()
+    .map((subject) => ({ subject, source: sources.get(subject) ?? "" }));
 }
 
 function isValidCredential(entry: AccessInfo): boolean {

@@ -69,6 +69,20 @@ const NONE = "none";
 /** The gossip port of an address that names none. */
 export const GOSSIP_PORT_DEFAULT = 8401;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
+/** The options that most people need. The help starts with them and --config-file. */
+const COMMON_OPTIONS = [
+  "data-dir",
+  "node-name",
+  "bind-addr",
+  "rpc-port",
+  "http-addr",
+  "kafka-addr",
+  "join",
+  "bootstrap-expect",
+  "insecure",
+  "retention-bytes",
+  "retention-age",
+];
 
 /** Adds all agent options to `command`. `env` determines the default paths. */
 export function addAgentOptions(
@@ -79,14 +93,37 @@ export function addAgentOptions(
     "--config-file <path>",
     "YAML or JSON config file",
   );
-  const withNode = addOptions(withConfig, nodeOptions(env));
-  const withKafka = addOptions(withNode, kafkaOptions());
-  const withMembership = addOptions(withKafka, membershipOptions());
-  const withSecurity = addOptions(withMembership, securityOptions(env));
-  const withStorage = addOptions(withSecurity, storageOptions());
-  const withStore = addOptions(withStorage, storeOptions());
-  const withLimits = addOptions(withStore, limitOptions());
-  return addOptions(withLimits, observabilityOptions());
+  const withNode = addOptions(
+    withConfig,
+    under("Addresses:", nodeOptions(env)),
+  );
+  const withKafka = addOptions(withNode, under("Kafka:", kafkaOptions()));
+  const withMembership = addOptions(
+    withKafka,
+    under("Membership:", membershipOptions()),
+  );
+  const withSecurity = addOptions(
+    withMembership,
+    under("Security:", securityOptions(env)),
+  );
+  const withStorage = addOptions(
+    withSecurity,
+    under("Storage:", storageOptions()),
+  );
+  const withLimits = addOptions(withStorage, under("Storage:", limitOptions()));
+  const withStore = addOptions(withLimits, under("Archive:", storeOptions()));
+  return addOptions(
+    withStore,
+    under("Logs and traces:", observabilityOptions()),
+  );
+}
+
+/** Lists the options of a group under a heading, except the common ones. */
+function under<Group extends AnyCommand>(heading: string, group: Group): Group {
+  for (const option of group.options) {
+    if (!COMMON_OPTIONS.includes(option.name())) option.helpGroup(heading);
+  }
+  return group;
 }
 
 /** The values of the options that addAgentOptions declares. */

@@ -4,13 +4,19 @@
  * if no agent responds.
  */
 import { dirname, resolve } from "node:path";
-import type { AnyCommand } from "../../options/commander.ts";
+import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
   configDirectory,
   CONTEXTS_DIRECTORY,
 } from "../../../net/auth/security_files.ts";
 import { getEnv } from "../../../net/os/process.ts";
+import { listKafkaNotices } from "../../shared/kafka_notices.ts";
+import { listAccessNotices } from "./access_notices.ts";
+import { listClockNotices } from "./clock_notices.ts";
+import { explanationToJson, formatExplanation } from "./explain.ts";
+import { explain, type Explanation } from "./explanations.ts";
+import { readTimeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import {
@@ -46,12 +52,29 @@ import {
   type NodeTable,
 } from "../../shared/table_usage.ts";
 
+/** How far back an incident may explain a current problem. */
+const INCIDENT_AGE_MAX_MS = 3_600_000;
+const INCIDENTS_MAX = 5;
+
+/** The result of the checks that need the cluster. */
+interface ClusterReport {
+  readonly isReachable: boolean;
+  /** The diagnoses, with causes before the symptoms that this machine observes. */
+  readonly diagnoses: readonly Diagnosis[];
+  /** The most recent incidents; empty if the cluster is healthy. */
+  readonly incidents: readonly Explanation[];
+}
+
 /** Creates the `proglog doctor` command. */
 export function doctorCommand(): AnyCommand {
   const command = defineCommand("doctor", {
     summary:
       "explain what is wrong, and suggest fixes: checks this machine and all nodes",
-    examples: ["proglog doctor", "proglog doctor --dir /var/lib/proglog"],
+    examples: [
+      "proglog doctor",
+      "proglog doctor --dir /var/lib/proglog",
+      "proglog doctor history --since 10m",
+    ],
   });
   return addClientOptions(command)
     .option(
@@ -67,10 +90,21 @@ export function doctorCommand(): AnyCommand {
           ? checkCertificates(findCertificateDirectory(options.tls.caFile))
           : []),
         checkOpenFiles(),
-        await checkDisk(cmd.opts().dir),
+        await checkDisk(cmd.opts().dir).catch((error): Diagnosis => {
+          // A full or read-only working directory must not hide the cluster's problems.
+          const isDefault = optionSource(cmd, "dir") === "default";
+          if (
+            !isProglogError(error) || (!isDefault && error.code !== "disk_full")
+          ) throw error;
+          return {
+            observation: `the sync latency was not measured: ${error.message}`,
+            remedy: "Free some space, or pass another directory with --dir",
+            isNotice: isDefault,
+          };
+        }),
       ];
-      const { isReachable, clusterDiagnoses } = await checkCluster(options);
-      const diagnoses = [...localDiagnoses, ...clusterDiagnoses];
+      const cluster = await checkCluster(options);
+      const diagnoses = [...localDiagnoses, ...cluster.diagnoses];
       if (options.json) {
         printJson({
           diagnoses: diagnoses.map((diagnosis) => ({
@@ -78,9 +112,10 @@ export function doctorCommand(): AnyCommand {
             what: diagnosis.observation,
             ...(diagnosis.remedy !== undefined && { remedy: diagnosis.remedy }),
           })),
+          explanations: cluster.incidents.map(explanationToJson),
         });
-      } else printLines(diagnoses.flatMap(formatDiagnosis));
-      if (!isReachable) throw new ExitError(EXIT.failed);
+      } else printLines(formatReport(cluster, localDiagnoses));
+      if (!cluster.isReachable) throw new ExitError(EXIT.failed);
       if (!diagnoses.every(isOk)) throw new ExitError(EXIT.needsAttention);
     });
 }
@@ -102,7 +137,7 @@ function passOptionsOn(parent: AnyCommand, subcommand: AnyCommand): void {
 
 async function checkCluster(
   options: ClientOptions,
-): Promise<{ isReachable: boolean; clusterDiagnoses: Diagnosis[] }> {
+): Promise<ClusterReport> {
   try {
     const snapshot = await takeClusterSnapshot(options);
     const members = await withClient(options, (client) => client.members());
@@ -128,25 +163,36 @@ async function checkCluster(
       remedy: finding.remedy,
       isNotice: finding.kind === "deleted_jobs",
     }));
+    const notices = [
+      ...listClockNotices(snapshot),
+      ...listKafkaNotices(snapshot.nodes),
+      ...await listAccessNotices(snapshot, options),
+    ].map((observation) => ({ observation, isNotice: true }));
     const grpcDiagnoses = await checkStockGrpcClient(options);
     return {
       isReachable: true,
-      clusterDiagnoses: [
+      diagnoses: [
+        ...healthDiagnoses,
+        ...queueDiagnoses,
+        ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...nodeDiagnoses,
         ...grpcDiagnoses,
-        ...healthDiagnoses,
         ...checkCredentials(snapshot),
-        ...listTables(snapshot.nodes).flatMap(checkQuotas),
-        ...queueDiagnoses,
+        ...notices,
       ],
+      incidents: healthDiagnoses.length === 0
+        ? []
+        : explain(await readTimeline(snapshot, options))
+          .filter(({ timeMs }) => timeMs >= Date.now() - INCIDENT_AGE_MAX_MS)
+          .slice(-INCIDENTS_MAX),
     };
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    const clusterDiagnoses = [{
+    const diagnoses = [{
       observation: error.message,
       remedy: findHint(error, "doctor") || "Correct the connection options",
     }];
-    return { isReachable: false, clusterDiagnoses };
+    return { isReachable: false, diagnoses, incidents: [] };
   }
 }
 
@@ -177,13 +223,41 @@ function isOk({ remedy, isNotice = false }: Diagnosis): boolean {
   return remedy === undefined || isNotice;
 }
 
+/** Formats the problems, the notices, the recent incidents, and then the passed checks. */
+function formatReport(
+  { diagnoses, incidents }: ClusterReport,
+  localDiagnoses: readonly Diagnosis[],
+): Line[] {
+  const all = [...diagnoses, ...localDiagnoses];
+  const problems = all.filter((diagnosis) => !isOk(diagnosis));
+  const notices = all.filter(({ isNotice }) => isNotice);
+  const passed = all.filter(({ remedy, isNotice }) => !remedy && !isNotice);
+  const sections: Line[][] = [
+    problems.length === 0
+      ? [{ text: "no problems found", color: "green" }]
+      : problems.flatMap(formatDiagnosis),
+    notices.flatMap(formatDiagnosis),
+    incidents.length === 0 ? [] : [
+      {
+        text:
+          "recent incidents; `proglog doctor history` shows all, with evidence:",
+      },
+      ...incidents.flatMap((incident) =>
+        formatExplanation({ ...incident, evidence: [] })
+      ),
+    ],
+    passed.map(({ observation }) => ({ text: `ok  ${observation}` })),
+  ];
+  return sections.filter((lines) => lines.length > 0)
+    .flatMap((lines) => [{ text: "" }, ...lines]).slice(1);
+}
+
 function formatDiagnosis(
   { observation, remedy, isNotice }: Diagnosis,
 ): Line[] {
-  if (remedy === undefined) return [{ text: `ok  ${observation}` }];
   return [
     { text: `${isNotice ? "--" : "!!"}  ${observation}`, color: "yellow" },
-    { text: `    ${remedy}` },
+    ...remedy === undefined ? [] : [{ text: `    ${remedy}` }],
   ];
 }
 

@@ -98,7 +98,8 @@ export async function explainAsJson(options: ClientOptions): Promise<string> {
   );
 }
 
-function formatExplanation(
+/** Formats an incident, its cause and the log lines that show it. */
+export function formatExplanation(
   { timeMs, incident, cause, evidence }: Explanation,
 ): Line[] {
   return [
@@ -125,18 +126,25 @@ function formatTimestamp(timeMs: number): string {
 
 /** Converts a report to the JSON output, whose keys must stay stable. */
 function reportToJson({ explanations, events, findings }: IncidentReport) {
-  const eventToJson = ({ timeMs, ...rest }: TimelineEvent) => ({
-    time: new Date(timeMs).toISOString(),
-    ...rest,
-  });
   return {
-    explanations: explanations.map(({ timeMs, incident, cause, evidence }) => ({
-      time: new Date(timeMs).toISOString(),
-      what: incident,
-      why: cause,
-      evidence: evidence.map(eventToJson),
-    })),
+    explanations: explanations.map(explanationToJson),
     events: events.map(eventToJson),
     findings,
   };
+}
+
+/** Converts an explanation to its JSON output. */
+export function explanationToJson(
+  { timeMs, incident, cause, evidence }: Explanation,
+) {
+  return {
+    time: new Date(timeMs).toISOString(),
+    what: incident,
+    why: cause,
+    evidence: evidence.map(eventToJson),
+  };
+}
+
+function eventToJson({ timeMs, ...rest }: TimelineEvent) {
+  return { time: new Date(timeMs).toISOString(), ...rest };
 }

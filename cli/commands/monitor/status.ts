@@ -40,10 +40,12 @@ import {
 import { toPlainJson, toSafeJson } from "../../terminal/output.ts";
 import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
 import {
+  formatCount,
   formatQueueTable,
   listQueues,
   queueToJson,
 } from "../../shared/queue_table.ts";
+import { findQueueProblems } from "../../shared/queue_findings.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
@@ -222,7 +224,7 @@ function formatOverview(
     width,
   );
   const versions = formatVersions(snapshot);
-  const lines: Line[] = formatHeadlines(snapshot);
+  const lines = [formatVerdict(findings, queues), ...formatHeadlines(snapshot)];
   if (snapshot.featureLevel !== undefined) {
     lines.push({
       text: `feature level ${formatFeatureLevel(snapshot.featureLevel)}`,
@@ -295,10 +297,39 @@ const NODE_HEADINGS = [
 ];
 const OPTIONAL_NODE_COLUMNS = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
 /** The number of rows taken by headlines, table headings and blank lines. */
-const FIXED_ROWS = 9;
+const FIXED_ROWS = 10;
 /** Maximum number of logs shown, so that the overview fits on one screen. */
 const LOGS_MAX = 10;
 const QUEUES_MAX = 5;
+
+/**
+ * Formats the line that says whether the cluster is well. As in `--check`, the problems
+ * of work queues do not affect the cluster's health.
+ */
+function formatVerdict(
+  findings: readonly Finding[],
+  queues: readonly QueueInfo[],
+): Line {
+  const advice = "run `proglog doctor`";
+  if (findings.some(({ severity }) => severity === "down")) {
+    return {
+      text: `down: the cluster accepts no writes; ${advice}`,
+      color: "red",
+    };
+  }
+  if (findings.length > 0) {
+    const problems = formatCount(findings.length, "problem");
+    return { text: `needs attention: ${problems}; ${advice}`, color: "yellow" };
+  }
+  const hasQueueProblem = queues.flatMap(findQueueProblems)
+    .some(({ kind }) => kind !== "deleted_jobs");
+  return hasQueueProblem
+    ? {
+      text: `healthy, but a work queue needs attention; ${advice}`,
+      color: "yellow",
+    }
+    : { text: "healthy", color: "green" };
+}
 
 function formatHeadlines(
   { clusterId, log, leader, nodes }: ClusterSnapshot,

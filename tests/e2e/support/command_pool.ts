@@ -29,6 +29,7 @@ const PROCESS_ARGUMENT = /^(--exec|--config-file|-$|\/dev\/)/;
 /** Reports whether a command line needs a process of its own. */
 export function needsProcess(args: readonly string[]): boolean {
   return PROCESS_COMMANDS.includes(args[0] ?? "") ||
+    (args[0] === "cluster" && args[1] === "bench") ||
     args.some((arg) => PROCESS_ARGUMENT.test(arg));
 }
 

@@ -150,7 +150,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       "users create nobody --credential none --grant consume:default",
       /added/,
     );
-    await expect("consume --as nobody", /certs register/, FAILS);
+    await expect("consume --as nobody", /users cert add/, FAILS);
     await expect("certs register nobody", /added: certificate/);
     await expect("consume --as nobody", /^x/);
     await expect("certs revoke $D/nobody-client.pem", /certificate/);

@@ -32,15 +32,17 @@ import { type Parsed, parseDurationMs, parseHostPort } from "../text/units.ts";
 
 /**
  * Creates a command with a one-line summary and runnable examples in its help.
+ * `notes` is preformatted text that the help shows before the examples.
  */
 export function defineCommand(
   name: string,
-  help: { summary: string; examples: readonly string[] },
+  help: { summary: string; notes?: string; examples: readonly string[] },
 ): Command {
   const examples = help.examples.map((example) => `  $ ${example}`).join("\n");
+  const notes = help.notes === undefined ? "" : `${help.notes}\n`;
   return new Command(name)
     .description(help.summary)
-    .addHelpText("after", `\nExamples:\n${examples}\n`);
+    .addHelpText("after", `${notes}\nExamples:\n${examples}\n`);
 }
 
 /** Returns the root of the command tree that contains `command`. */

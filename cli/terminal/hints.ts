@@ -246,7 +246,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Set TMPDIR to a directory with enough space, or use an uncompressed file",
   too_old: "Install that version and try again; the data is intact",
   unknown_key:
-    "`proglog consume --log NAME --key KEY` prints the remaining records of a key",
+    "`proglog consume --topic NAME --key KEY` prints the remaining records of a key",
   unknown_log:
     "List the logs with `proglog logs`, or create it with `proglog logs create NAME`",
   upgrade:

@@ -50,6 +50,20 @@ function declareWorkCommand() {
   const command = defineCommand("work", {
     summary:
       "run a command for each job in a log: several workers can share the jobs",
+    notes: `
+Commands:
+  --exec runs with \`sh -c\`, and the job ends when that shell exits. The last
+  line of its stderr is the reason for a failure. In a topic, it also gets
+  PROGLOG_RECORD_PARTITION. Avoid the exit codes 126 and 127, which can mean
+  that the command cannot start: the worker then returns the job and exits with
+  1, as it does if a command fails after stdout was closed.
+
+Signals:
+  On its first SIGTERM or SIGINT, the worker waits for the running commands. On
+  the second it terminates them and returns their jobs, and on the third it
+  kills them. Under systemd, set KillMode=mixed, so that only the worker gets
+  the signal. \`kill -9\` of a worker leaves its commands running. If a job times
+  out or is lost, its process group gets SIGTERM, and SIGKILL after 5 s.`,
     examples: [
       "proglog work jobs --exec ./job.sh --workers 8 --by-key",
       "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",

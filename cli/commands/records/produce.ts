@@ -65,6 +65,22 @@ type ProduceCommand = CommandWith<ProduceValues>;
 function declareProduceCommand() {
   const command = defineCommand("produce", {
     summary: "append records: the arguments, or each line of stdin",
+    notes: `
+Following a file:
+  --follow writes to one partition. It identifies files by their content, and
+  finds rotated ones such as app.log.1 or app.log-20260131 beside the file or
+  its link target, or in a subdirectory. It reads up to 256 MiB from gzip files;
+  for more, or for another compressor, set logrotate's delaycompress. It reads
+  late writes to the last 16 rotated files, and keeps up to 256 files open
+  during an outage.
+
+  It misses a file that exists only while it is stopped or between two polls,
+  which are 250 ms apart, and can miss lines written during a copytruncate. It
+  fails if the topic is renamed or deleted or the cluster is restored, and
+  resumes when you start it again. After a copy or restore of the topic, or 7
+  idle days, it starts the file again, unless it may consume the topic and finds
+  its last line there. If it is killed and stays down for 7 days, it may repeat
+  its last batch.`,
     examples: [
       "proglog produce hello world",
       "proglog produce < access.log",

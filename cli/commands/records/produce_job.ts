@@ -9,7 +9,7 @@ import {
   ProglogError,
   withOutcome,
 } from "../../../core/errors.ts";
-import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+import { PROPOSAL_BYTES_MAX, RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import type { NewRecord } from "../../../core/log/record/record.ts";
 import {
   type Accepted,
@@ -174,7 +174,7 @@ export class ProduceJob {
     if (pendingBytes <= LINE_BYTES_MAX) return;
     throw new ProglogError(
       "too_large",
-      `Cannot append line ${nextLine}: it is longer than ${LINE_BYTES_MAX} bytes, the maximum size of a record`,
+      `Cannot append line ${nextLine}: it is longer than ${LINE_BYTES_MAX} bytes, which no agent accepts; by default, a record has at most ${RECORD_BYTES_DEFAULT} bytes`,
       { details: { kind: "long_line", line: nextLine } },
     );
   }

@@ -165,3 +165,11 @@ Deno.test("produce supports --file, --header, --key-separator and --delimiter", 
     const none = await proglog(["consume", ...until, ...flags]);
     assert.deepEqual(none, { code: 0, out: "", err: "" });
   }));
+
+Deno.test("produce names the default record limit for a line that no agent accepts", () =>
+  withAddress(async (flags) => {
+    const input = "x".repeat(33 * 1024 * 1024);
+    const { code, err } = await proglog(["produce", ...flags], { input });
+    assert.equal(code, 1);
+    assert.match(err, /by default, a record has at most 4193280 bytes/);
+  }));

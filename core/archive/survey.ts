@@ -175,7 +175,8 @@ export class Surveyor {
       damagedCount = this.#damaged.size;
       const catalog = Catalog.fromListing(listing).without(this.#damaged);
       const plan = planRestore(catalog, { kind: "latest" });
-      for (const object of plan ? [plan.point, ...plan.tails] : []) {
+      const objects = plan ? [plan.point, ...plan.tails] : [];
+      for (const object of objects) {
         const { key, sizeBytes } = object;
         if (receipts.has(key) || verified.has(key)) continue;
         await pause();

@@ -102,8 +102,10 @@ export function listDistinct<T>(
   getKey: (item: T) => unknown = (item) => item,
 ): Steps<T[]> {
   const keys = new Set<unknown>();
-  return filterInSteps(
-    items,
-    (item) => keys.size < keys.add(getKey(item)).size,
-  );
+  return filterInSteps(items, (item) => {
+    const key = getKey(item);
+    if (keys.has(key)) return false;
+    keys.add(key);
+    return true;
+  });
 }

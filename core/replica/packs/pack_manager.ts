@@ -1,9 +1,38 @@
 /**
- * Coordinates a replica's work on packs. Its task takes one step at a time: it
- * installs a manifest or, on the leader, runs a job. All work is derived from the
- * current state, so a failed or interrupted step is simply planned again.
- * If it falls behind, intake_controller.ts throttles appends.
+ * Coordinates a replica's work on packs, which README.md in this folder describes.
+ * If the work falls behind, intake_controller.ts throttles appends.
+ *
+ * One task takes one step at a time. After it has served a waiting `acceptLoss` and
+ * freed what the manifest has made obsolete, a step does the first of these that is due:
+ *
+ *   any node   install the published manifest       manifest_installer.ts
+ *   leader     replace one that it cannot install   replacement.ts
+ *   leader     request an erasure                   erasure.ts
+ *   leader     run a job, and publish its manifest  packer.ts
+ *
+ * Invariants:
+ * 1. Steps never overlap. A job's packs are in no manifest until it ends, so unlisted
+ *    packs are removed only between jobs.
+ * 2. A step derives its work from the current state, so a failed or interrupted step
+ *    is planned again. It is abandoned at its next pause if a snapshot replaces the
+ *    log or the manifest under it.
+ * 3. Segments and packs are dropped only for the manifest that is durable on this
+ *    node, never for one that is merely published.
+ * 4. An erasure is reported as complete only when no segment, pack or checkpoint of
+ *    this node holds a record that it covers. The reported index never decreases.
+ *
+ * A job whose command gets no response may still be published:
+ *
+ *   1. In term 4, A writes packs and proposes their manifest. The command reaches B.
+ *   2. A loses contact, and its job fails with an unknown outcome.
+ *   3. B wins term 5, and commits the command together with its own first entry.
+ *
+ * A therefore schedules no removal of those packs until it has applied an entry of a
+ * later term (`#releaseFailedJob`). A restart or other work may remove them sooner. That
+ * wastes the job but loses no record: no node drops its own copy for packs that no node
+ * has checked.
  */
+import { assert } from "../../assert.ts";
 import type { Transaction } from "../../cluster/transactions/types.ts";
 import { isProglogError, ProglogError, withOutcome } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
@@ -209,22 +238,29 @@ export class PackManager {
    * enough to run after each iteration of the event loop.
    */
   pollIfChanged(): void {
-    const { manifests, sections, reports, options } = this.#parts;
-    const { storage, transactions } = sections;
-    if (options.packs === undefined) return;
+    if (this.#parts.options.packs === undefined) return;
     this.intake.update();
-    if (!this.#task.isIdle) return;
+    if (this.#task.isIdle && this.#hasNewWork) {
+      this.#task.wake(this.#batchDelayMs);
+    }
+  }
+
+  /** Whether something has changed that the last step could not act on. */
+  get #hasNewWork(): boolean {
+    const { manifests, sections, reports, leadership } = this.#parts;
+    const { storage, transactions: { firstOpenIndex } } = sections;
     const { name, index } = manifests.stored.manifest;
-    const isDue = name !== this.#settledName || this.#manifestInstaller.isDue ||
+    const { wantedIndex } = this.#policy;
+    const needsAssessment = this.intake.isBehind && wantedIndex === 0 &&
+      this.#policy.backlogBytes > 0;
+    // A job stops before the first entry of an open transaction.
+    const canPackMore = leadership.role === "leader" &&
+      firstOpenIndex - 1 > index &&
+      Math.max(wantedIndex, reports.wantedIndex) > index;
+    return name !== this.#settledName || this.#manifestInstaller.isDue ||
       storage.erasure.index !== this.#seenErasureIndex ||
-      transactions.firstOpenIndex > this.#blockedIndex ||
-      this.#packer.hasMajorityCaughtUp ||
-      (this.intake.isBehind &&
-        this.#policy.wantedIndex === 0 && this.#policy.backlogBytes > 0) ||
-      (this.#parts.leadership.role === "leader" &&
-        transactions.firstOpenIndex - 1 > index &&
-        Math.max(this.#policy.wantedIndex, reports.wantedIndex) > index);
-    if (isDue) this.#task.wake(this.#batchDelayMs);
+      firstOpenIndex > this.#blockedIndex ||
+      this.#packer.hasMajorityCaughtUp || needsAssessment || canPackMore;
   }
 
   async #run(): Promise<void> {
@@ -290,9 +326,16 @@ export class PackManager {
       // Free the output of a job, unless its manifest may have been published.
       const isUnpublished = isProglogError(error, "disk_full") &&
         this.#hasPublishedManifest;
-      if (isUnpublished) await this.#localPacks.removeUnlisted();
+      if (isUnpublished) await this.#removeUnlistedPacks();
       throw error;
     }
+  }
+
+  /** Removes the packs that no manifest lists. Resolves to false if that must wait. */
+  #removeUnlistedPacks(): Promise<boolean> {
+    const { runningJob } = this.#jobParts.runner;
+    assert(runningJob === undefined, "Cannot remove packs during a job");
+    return this.#localPacks.removeUnlisted();
   }
 
   /** Whether this node's manifest is the last one that it knows to be published. */
@@ -376,7 +419,7 @@ export class PackManager {
     const { name } = manifests.stored.manifest;
     if (name !== this.#settledName) {
       if (missing.mayExist) missing.check();
-      this.#hasUnlistedPacks = !await this.#localPacks.removeUnlisted();
+      this.#hasUnlistedPacks = !await this.#removeUnlistedPacks();
       // Peers may now offer a base snapshot that makes damaged entries obsolete.
       if (log.damage.ranges.length > 0) repair.run();
       await reclaimer.dropDeadSegments();
@@ -385,7 +428,7 @@ export class PackManager {
       this.#settledName = name;
       this.#localPacks.repair();
     } else if (this.#hasUnlistedPacks) {
-      this.#hasUnlistedPacks = !await this.#localPacks.removeUnlisted();
+      this.#hasUnlistedPacks = !await this.#removeUnlistedPacks();
     }
     await this.#localPacks.removeDead();
     await pause();
@@ -422,6 +465,8 @@ export class PackManager {
       );
       return;
     }
+    // Invariant 4: check the segments, the packs, and the records that compaction must
+    // remove. Then erase the checkpoint, and the packs of earlier manifests.
     await this.#releaseSegments(index);
     const oldest = (await this.#localPacks.measure()).unerased.first;
     const isComplete = this.#erasure.wantedIndex === 0 &&
@@ -431,7 +476,9 @@ export class PackManager {
     if (await awaitsCompaction(state)) return;
     this.#laggedLogCount = await countLaggedLogs(state);
     if (!await this.#parts.checkpoints.erase()) return;
-    if (await this.#localPacks.removeUnlisted()) {
+    if (await this.#removeUnlistedPacks()) {
+      const { erasedIndex } = this.#erasureProgress;
+      assert(index > erasedIndex, "An erasure is completed only once");
       this.#erasureProgress.erasedIndex = index;
     }
   }

@@ -62,7 +62,8 @@ export function readConfigs(
       configs.set(key, formatLimit(limit));
     }
   }
-  for (const { kafkaKey: key, label } of compacts ? COMPACTION_DURATIONS : []) {
+  if (!compacts) return configs;
+  for (const { kafkaKey: key, label } of COMPACTION_DURATIONS) {
     const value = log.labels.get(label);
     if (value === undefined) configs.delete(key);
     else if (value !== toLabel(stored.get(key))) configs.set(key, value);

@@ -3,6 +3,10 @@
  * records fit into memory, a map of them decides. Otherwise the keys of old and new
  * records are joined in a spill file, which leaves one bit per record in memory.
  * Without space for that file, the pass ends where the map is full.
+ *
+ * The check of a compaction partitions its keys in the same way, from 32 MiB on. The
+ * work of both is linear up to 67 million new records and 2 GiB of packs per log.
+ * Beyond that, each further job reads the new records again.
  */
 import type { LogId } from "../../ids.ts";
 import { RecordCursor } from "../../log/record/record_walk.ts";

@@ -20,7 +20,7 @@ const CLIENT_READ_BYTES = 1_000;
 
 /**
  * The functions that may block on cold data. Exemption: they are rare, and match
- * the list in ARCHITECTURE.md.
+ * the list in core/replica/reads/README.md.
  */
 const BLOCKING_READERS = new RegExp([
   // Opening a replica, or the empty log after a snapshot.

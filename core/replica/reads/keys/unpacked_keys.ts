@@ -4,11 +4,12 @@
  * "keys". The index holds hashes: the caller must compare the whole key.
  *
  * Invariants:
- * 1. At most two tables are in memory. While neither can be written, the index
- *    does not grow.
+ * 1. At most two tables, of up to 14 MiB each, are in memory. While neither can be
+ *    written, the index does not grow.
  * 2. A file of an earlier process is used only if this node has applied the entry
  *    that it names. By Raft's log matching, it then describes the same records.
  * 3. A failure of a file loses only its table, which is built again.
+ * 4. The index holds only committed records, so a truncation never affects it.
  */
 import { type Cold, isCold, waitForRead } from "../../../cold_read.ts";
 import type { Disk, Random } from "../../../env.ts";

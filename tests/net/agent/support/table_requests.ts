@@ -20,7 +20,7 @@ const EXEMPT_CALLS = [
   /\/(ConsumeStream|Leave|Drain|TransferLeader|ForceElection)$/,
   // These seal the segment, whose removal would need a log that contains the state.
   /Storage\/(AcceptLoss|Erase)$/,
-  // These search the cursors or the logs in one step, as ARCHITECTURE.md states.
+  // These search the cursors or the logs in one step, as core/timing/README.md states.
   /(Logs\/Delete|Admin\/Trim|Backups\/ReadState)$/,
 ];
 

@@ -22,12 +22,7 @@ import type { BlockedElection } from "../raft/blocked_election.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { RepairMessage } from "./repair/messages.ts";
-import {
-  incompleteStateError,
-  notLeaderError,
-  replicaFailedError,
-  stoppingError,
-} from "./errors.ts";
+import { incompleteStateError, notLeaderError } from "./errors.ts";
 import type { ArchiveManager } from "./archive/archive_manager.ts";
 import type { Ownership } from "./archive/ownership.ts";
 import { bootstrap, readCreationTimeMs } from "./bootstrap.ts";
@@ -49,8 +44,8 @@ import type { CommitListener } from "./reads/commit_watchers.ts";
 import type { NewestRecords } from "./reads/reader.ts";
 import type { DiscardedSummary } from "./stored/discarded_entries.ts";
 import { ReplicaLog } from "./reads/replica_log.ts";
-import type { RaftCall, ReplicaRaft } from "./loop/ready_worker.ts";
-import { closeFiles, recover, type Recovered } from "./stored/recover.ts";
+import type { RaftCall } from "./loop/ready_worker.ts";
+import { recover, type Recovered } from "./stored/recover.ts";
 import { getReplicaStats, getReplicaStatus } from "./status.ts";
 import type {
   BootstrapMember,
@@ -62,9 +57,11 @@ import type {
   TransferBeforeStopOutcome,
   TransferOutcome,
 } from "./types.ts";
-import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { BackupLeases } from "./health/backup_leases.ts";
 import type { RestoredLogs } from "./retention/restored_logs.ts";
+import { proposeChange } from "./loop/membership_change.ts";
+import { Shutdown } from "./shutdown.ts";
+import { StorageReaction } from "./storage_reaction.ts";
 
 /**
  * The local member of a Raft group. Methods without a log ID act on the default
@@ -103,19 +100,8 @@ export class Replica {
   readonly leadership: Readonly<Leadership>;
   readonly #loop: ReplicaLoop;
   readonly #parts: Components;
-  /**
-   * Whether appends were rejected for lack of space at the last call of
-   * `#handleStorageChange`.
-   */
-  #wasFull = false;
-  /**
-   * Whether space was exhausted or records were missing at the last call of
-   * `#handleStorageChange`.
-   */
-  #wasImpaired = false;
-  /** The first failure that occurred during shutdown. */
-  #shutdownError: Error | undefined;
-  #stopping: Promise<void> | undefined;
+  readonly #storage: StorageReaction;
+  readonly #shutdown: Shutdown;
 
   /**
    * Opens or creates the replica in its directory. If this node is the sole
@@ -134,7 +120,7 @@ export class Replica {
   }
 
   private constructor(baseOptions: ReplicaOptions, recovered: Recovered) {
-    const onFailure = (cause: unknown) => this.#fail(toError(cause));
+    const onFailure = (cause: unknown) => this.#shutdown.fail(toError(cause));
     const options = {
       ...baseOptions,
       network: this.#fence.wrap(baseOptions.network),
@@ -161,8 +147,16 @@ export class Replica {
       fence: this.#fence,
       loop: this.#loop,
       readBarrier: (freshness, signal) => this.readBarrier(freshness, signal),
-      onChange: () => this.#handleStorageChange(),
+      onChange: () => this.#storage.handleChange(),
       onFailure,
+    });
+    this.#storage = new StorageReaction(this.#parts, this.#loop);
+    this.#shutdown = new Shutdown({
+      parts: this.#parts,
+      recovered,
+      fence: this.#fence,
+      loop: this.#loop,
+      watcher: options.watcher,
     });
     this.featureGate = this.#parts.featureGate;
     this.expiryClock = this.#parts.expiryClock;
@@ -170,7 +164,7 @@ export class Replica {
     this.backupLeases = this.#parts.reports.backupLeases;
     this.archiveOwnership = this.#parts.ownership;
     this.#loop.addTurnListener(() => {
-      if (this.#parts.reports.resumeIfSoleVoter()) this.#handleStorageChange();
+      if (this.#parts.reports.resumeIfSoleVoter()) this.#storage.handleChange();
     });
     this.#start();
   }
@@ -461,30 +455,10 @@ export class Replica {
     this.#loop.receive(message);
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       this.#parts.reports.receive(message);
-      this.#handleStorageChange();
+      this.#storage.handleChange();
     } else if (message.kind === "snapshot_response") {
       this.#parts.packs.recordSnapshotProgress(message);
     }
-  }
-
-  /**
-   * Reacts to a change in this node's storage or to a peer's storage report.
-   */
-  #handleStorageChange(): void {
-    const { fullError } = this.#parts.reports;
-    const isFull = fullError !== undefined;
-    const isImpaired = isFull || this.#parts.reports.local.hasMissingRecords;
-    const hasBecomeFull = isFull && !this.#wasFull;
-    this.#wasFull = isFull;
-    this.#parts.reclaimer.wakeIfUrgent();
-    if (!isImpaired && !this.#wasImpaired) return;
-    this.#wasImpaired = isImpaired;
-    this.#loop.call((raft, nowMs) => {
-      // Records that are already queued would exhaust the reserved disk space.
-      if (hasBecomeFull) this.#parts.requests.proposals.rejectAll(fullError);
-      if (this.#parts.space.canWriteEntries) raft.writeRecovered(nowMs);
-      this.#parts.leaderPreference.apply(raft, nowMs);
-    }).catch(() => undefined);
   }
 
   /** Handles a repair message from a peer. */
@@ -667,78 +641,12 @@ export class Replica {
    * closes its files.
    */
   stop(): Promise<void> {
-    this.#stopping ??= this.#stop();
-    return this.#stopping;
-  }
-
-  async #stop(): Promise<void> {
-    const hasFailed = this.#fence.failure !== undefined;
-    const error = this.#fence.fail(stoppingError());
-    this.#parts.space.cancelRetries();
-    this.capture.stop();
-    const flushing = hasFailed ? undefined : this.#parts.archive.flush();
-    if (flushing !== undefined) await flushing;
-    this.#parts.archive.cancel();
-    this.#parts.packs.cancel();
-    await this.#parts.repair.stop();
-    if (!hasFailed) await this.#parts.requests.drain(this.#loop);
-    this.#parts.retention.stop();
-    await this.#parts.reclaimer.stop();
-    this.#loop.stop();
-    this.#rejectAll(error, "the agent is stopping");
-    this.#parts.missing.stop();
-    if (!hasFailed) await this.#parts.passes.flush();
-    await Promise.all([
-      this.#parts.keyIndexer.stop(),
-      this.#parts.tasks.stop(),
-    ]);
-    await this.#parts.archive.waitUntilIdle();
-    await this.#loop.waitUntilIdle();
-    await this.#parts.worker.syncer.stop();
-    this.#parts.space.stop();
-    await closeFiles(this.#recovered, this.#parts.checkpoints, { hasFailed });
-    if (this.#shutdownError !== undefined) throw this.#shutdownError;
-  }
-
-  /**
-   * Rejects all requests and readers. Requests already in the log fail with an
-   * unknown outcome, and `explanation` is added to their error message.
-   */
-  #rejectAll(reason: ProglogError, explanation: string): void {
-    this.#parts.requests.close(reason, explanation);
-    this.#parts.reader.close(reason);
-    this.#parts.readiness.check();
+    return this.#shutdown.stop();
   }
 
   async #whenReady(): Promise<void> {
     await this.#parts.readiness.wait();
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
-  }
-
-  #fail(cause: Error): void {
-    this.#recovered.stateFile.distrustCache();
-    if (this.#fence.failure !== undefined) {
-      return this.#failWhileStopping(cause);
-    }
-    const error = this.#fence.fail(replicaFailedError(cause));
-    this.#loop.stop();
-    this.#parts.archive.cancel();
-    this.#parts.packs.cancel();
-    this.#rejectAll(
-      error,
-      `the log has failed: ${cause.message}`,
-    );
-    this.#options.watcher.failed(cause);
-  }
-
-  /**
-   * Records a failure during shutdown. `unavailable` only means that a snapshot
-   * installation was interrupted by the shutdown.
-   */
-  #failWhileStopping(cause: Error): void {
-    if (isProglogError(cause, "unavailable")) return;
-    this.#shutdownError ??= cause;
-    this.#parts.requests.endDrain();
   }
 }
 
@@ -752,31 +660,4 @@ function ignoreUnavailable(error: unknown): void {
 
 function toError(cause: unknown): Error {
   return cause instanceof Error ? cause : new Error(String(cause));
-}
-
-/** Proposes a membership change and waits for its outcome. */
-function proposeChange(
-  raft: ReplicaRaft,
-  { pendingEntries, change, nowMs }: {
-    readonly pendingEntries: PendingEntries;
-    readonly change: ConfigurationChange;
-    readonly nowMs: number;
-  },
-): ChangeOutcome | Promise<ChangeOutcome> {
-  const result = raft.proposeConfigurationChange(change, nowMs);
-  if (!result.ok) return result;
-  const { index } = result;
-  const { term } = raft.status;
-  return new Promise((resolve) =>
-    pendingEntries.wait({
-      index,
-      term,
-      committed: () => resolve({ ok: true }),
-      failed: ({ outcome }) =>
-        resolve({
-          ok: false,
-          reason: outcome === "unknown" ? "unknown" : "lost",
-        }),
-    })
-  );
 }

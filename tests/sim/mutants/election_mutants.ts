@@ -103,7 +103,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "trust_cache_after_failed_sync",
     edits: [{
-      file: "core/replica/replica.ts",
+      file: "core/replica/shutdown.ts",
       find: "    this.#recovered.stateFile.distrustCache();\n",
       replace: "",
     }],

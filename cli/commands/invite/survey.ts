@@ -1,6 +1,7 @@
 /**
  * Collects what an invitation must say about the cluster: from a running agent, or from
- * the data directory if the agent of this machine is stopped.
+ * the data directory if the agent of this machine is stopped. To reach the agent, it may
+ * first add this machine's address to the agent's certificate.
  */
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";

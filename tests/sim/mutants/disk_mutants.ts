@@ -21,7 +21,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     },
   ),
   mutant("keep_trim_on_first_agent", "tests/sim/node/broken_node_test.ts", {
-    file: "net/client/client.ts",
+    file: "net/client/cluster_admin.ts",
     find: "failsOverToLeader: true",
     replace: "failsOverToLeader: false",
   }),

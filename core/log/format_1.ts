@@ -1,5 +1,5 @@
 /**
- * Decodes segments in format 1, which held a single log. Only `proglog log
+ * Decodes segments in format 1, which held a single log. Only `proglog repair
  * upgrade` reads them. Records and metadata have the same encoding as in the
  * current format. All integers are big-endian.
  *

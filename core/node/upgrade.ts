@@ -1,6 +1,6 @@
 /**
  * Converts a data directory in format 1, the oldest on-disk format, to the
- * current format, in place or into another directory, for `proglog log
+ * current format, in place or into another directory, for `proglog repair
  * upgrade`. Entries keep their indexes and terms, so the nodes of a cluster can
  * be upgraded independently. The old files are never modified.
  *

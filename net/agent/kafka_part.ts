@@ -350,7 +350,7 @@ export class KafkaPart implements Part {
       fields: {
         leader,
         remedy:
-          `run version 0.5.0 or later with --kafka-addr on ${leader}, or run \`proglog transfer-leader --to ${this.#options.options.nodeName}\``,
+          `run version 0.5.0 or later with --kafka-addr on ${leader}, or run \`proglog cluster transfer-leader --to ${this.#options.options.nodeName}\``,
       },
     });
   }

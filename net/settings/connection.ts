@@ -88,7 +88,7 @@ export function selectCertificate(
 
 /**
  * Throws `not_found` if the directory of `certFile` has a CA but no client
- * certificate, as is the case for the output of `proglog certs bundle`.
+ * certificate, as on a node that was set up from another machine.
  */
 function rejectAgentDirectory(certFile: string): void {
   const directory = dirname(certFile);

@@ -127,7 +127,7 @@ function checkFeature(
   }
   // The other features raise the level when they are first used.
   return feature === FEATURES.queuesWithGaps
-    ? `${need} is at level ${level} until \`proglog feature-level raise\``
+    ? `${need} is at level ${level} until \`proglog cluster feature-level raise\``
     : undefined;
 }
 

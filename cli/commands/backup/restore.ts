@@ -1,7 +1,7 @@
 /**
- * `proglog restore FILE`: restores a backup into a new cluster, preserving
+ * `proglog backup restore FILE`: restores a backup into a new cluster, preserving
  * offsets and append times. With --log, it restores selected logs into any
- * running cluster. restore_archive.ts handles `proglog restore URL`.
+ * running cluster. restore_archive.ts handles `proglog backup restore URL`.
  */
 import {
   addOptions,
@@ -83,7 +83,7 @@ const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
   "the cluster keeps its own access: the backup's users, grants and denials are not restored";
 
-/** Creates the `proglog restore` command. */
+/** Creates the `proglog backup restore` command. */
 export function restoreCommand(): AnyCommand {
   return declareRestoreCommand().action(restore);
 }
@@ -95,12 +95,12 @@ function declareRestoreCommand() {
     summary:
       "restore a cluster from a backup or an archive, or logs from a backup",
     examples: [
-      "proglog restore monday.backup --addr new1:8400 --dry-run",
-      "proglog restore monday.backup --addr new1:8400",
-      "proglog restore monday.backup --log orders,payments=payments-monday",
-      "proglog restore s3://my-bucket/proglog --data-dir /var/lib/proglog/data",
-      "proglog restore s3://my-bucket/proglog --archive s3://drills/monday --data-dir drill",
-      "proglog restore file:///mnt/shared/proglog --data-dir restored --to 2h",
+      "proglog backup restore monday.backup --addr new1:8400 --dry-run",
+      "proglog backup restore monday.backup --addr new1:8400",
+      "proglog backup restore monday.backup --log orders,payments=payments-monday",
+      "proglog backup restore s3://my-bucket/proglog --data-dir /var/lib/proglog/data",
+      "proglog backup restore s3://my-bucket/proglog --archive s3://drills/monday --data-dir drill",
+      "proglog backup restore file:///mnt/shared/proglog --data-dir restored --to 2h",
     ],
   }).argument(
     "<file>",

@@ -1,5 +1,5 @@
 /**
- * `proglog bench`: runs a bounded workload against a running cluster and prints
+ * `proglog cluster bench`: runs a bounded workload against a running cluster and prints
  * throughput and latency. By default it appends to a temporary log, which is
  * deleted afterwards.
  */
@@ -57,14 +57,14 @@ interface Workload {
   readonly run: (env: LoadEnvironment) => Promise<LoadResult>;
 }
 
-/** Creates the `proglog bench` command. */
+/** Creates the `proglog cluster bench` command. */
 export function benchCommand(): AnyCommand {
   return defineCommand("bench", {
     summary: "benchmark a running cluster; uses a temporary log",
     examples: [
-      "proglog bench produce --in-flight 64",
-      "proglog bench stream --size 1KiB --records 500000",
-      "proglog bench consume --log orders",
+      "proglog cluster bench produce --in-flight 64",
+      "proglog cluster bench stream --size 1KiB --records 500000",
+      "proglog cluster bench consume --log orders",
     ],
   })
     .addCommand(produceCommand())
@@ -169,7 +169,7 @@ function latencyCommand(): AnyCommand {
 }
 
 function defineWorkloadCommand(name: string, summary: string) {
-  const examples = [`proglog bench ${name}`];
+  const examples = [`proglog cluster bench ${name}`];
   return addClientOptions(defineCommand(name, { summary, examples }));
 }
 
@@ -234,7 +234,7 @@ function failoverCommand(): AnyCommand {
   const command = defineCommand("failover", {
     summary:
       "measure the longest gap between acknowledgements during a failure",
-    examples: ["proglog bench failover --duration 10s"],
+    examples: ["proglog cluster bench failover --duration 10s"],
   });
   return addOptions(addClientOptions(command), targetLogOptions())
     .addOption(durationOption().default(6_000, "6s"))
@@ -333,7 +333,8 @@ async function withBenchLog<T>(
     if (yes === false) await requireEmptyLog(client, requestedLog);
     const advice = {
       log: requestedLog,
-      command: `proglog bench ${command.name()} --log ${requestedLog}/1`,
+      command:
+        `proglog cluster bench ${command.name()} --log ${requestedLog}/1`,
       purpose: "to measure another",
     };
     return await withTopicWarning(client, advice, () => use(requestedLog));

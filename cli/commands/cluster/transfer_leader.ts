@@ -1,4 +1,4 @@
-/** `proglog transfer-leader`: transfers leadership of a log to another node. */
+/** `proglog cluster transfer-leader`: transfers leadership of a log to another node. */
 import type { AnyCommand } from "../../options/commander.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -8,13 +8,13 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
-/** Creates the `proglog transfer-leader` command. */
+/** Creates the `proglog cluster transfer-leader` command. */
 export function transferLeaderCommand(): AnyCommand {
   const command = defineCommand("transfer-leader", {
     summary: "move leadership to another node",
     examples: [
-      "proglog transfer-leader",
-      "proglog transfer-leader --to node-2",
+      "proglog cluster transfer-leader",
+      "proglog cluster transfer-leader --to node-2",
     ],
   });
   return addClientOptions(command)

@@ -1,5 +1,5 @@
 /**
- * `proglog log discarded`: prints or deletes the entries that a node saved before
+ * `proglog repair discarded`: prints or deletes the entries that a node saved before
  * it discarded them. The agent may be running.
  */
 import { redactCommand } from "../../../core/cluster/access/redaction.ts";
@@ -48,7 +48,7 @@ const EXPLANATIONS: Readonly<Record<WithholdingReason, string>> = {
 /** The first and last offsets of the runs of withheld records, by reason. */
 type WithheldRanges = Map<WithholdingReason, [first: number, last: number][]>;
 
-/** Creates the `proglog log discarded` command. */
+/** Creates the `proglog repair discarded` command. */
 export function discardedCommand(): AnyCommand {
   return declareCommand().action(run);
 }
@@ -59,9 +59,9 @@ function declareCommand() {
   const command = defineCommand("discarded", {
     summary: "print the records that the cluster lost and this node saved",
     examples: [
-      "proglog log discarded ~/.local/state/proglog",
-      "proglog log discarded ~/.local/state/proglog --log orders | proglog produce --log orders --json-input",
-      "proglog log discarded ~/.local/state/proglog --delete",
+      "proglog repair discarded ~/.local/state/proglog",
+      "proglog repair discarded ~/.local/state/proglog --log orders | proglog produce --log orders --json-input",
+      "proglog repair discarded ~/.local/state/proglog --delete",
     ],
   })
     .argument("<dir>", "a data directory; its agent may be running")

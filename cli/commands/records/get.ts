@@ -21,7 +21,7 @@ const utf8 = new TextEncoder();
 /** Creates the `proglog get` command. */
 export function getCommand(): AnyCommand {
   const command = defineCommand("get", {
-    summary: "print the newest value of a key in a compacted log or topic",
+    summary: "print the newest value of a key in a compacted topic",
     examples: [
       "proglog get anna --log users",
       "proglog get anna --topic users --json",

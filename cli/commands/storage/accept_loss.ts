@@ -1,4 +1,4 @@
-/** `proglog storage accept-loss`: stops reporting packs that are lost for good. */
+/** `proglog repair accept-loss`: stops reporting packs that are lost for good. */
 import type { AcceptedLoss, ProglogClient } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
@@ -20,14 +20,14 @@ import { listQueues } from "../../shared/queue_table.ts";
 const FENCE_NOTICE =
   "accepting a loss fences all transactional Kafka producers, which must then restart";
 
-/** Creates the `proglog storage accept-loss` command. */
+/** Creates the `proglog repair accept-loss` command. */
 export function acceptLossCommand(): AnyCommand {
   const command = defineCommand("accept-loss", {
     summary:
       "give up the records of missing or damaged packs, and keep all others",
     examples: [
-      "proglog storage accept-loss --dry-run",
-      "proglog storage accept-loss --log orders",
+      "proglog repair accept-loss --dry-run",
+      "proglog repair accept-loss --log orders",
     ],
   });
   const parse = (value: string): Parsed<string> => ({ ok: true, value });
@@ -59,7 +59,7 @@ export function acceptLossCommand(): AnyCommand {
       });
       const advice = {
         log,
-        command: "proglog storage accept-loss",
+        command: "proglog repair accept-loss",
         purpose: "to cover all logs",
       };
       await withClient(options, async (client) => {

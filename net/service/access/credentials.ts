@@ -124,7 +124,7 @@ function findCertificateRejection(
 /** The form of a token's ID. */
 export const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;
 
-/** Returns the ID of a token, which `proglog tokens list` also shows. */
+/** Returns the ID of a token, which listings also show. */
 export function toTokenId(hash: string): string {
   return hash.slice(0, 12);
 }

@@ -18,6 +18,6 @@ RUN proglog --version && chmod -R go=rX /var/cache/proglog
 USER 65532:65532
 VOLUME /var/lib/proglog
 EXPOSE 8400 8401/tcp 8401/udp 8402 9092
-HEALTHCHECK --start-period=5m CMD ["proglog", "health", "--live"]
+HEALTHCHECK --start-period=5m CMD ["proglog", "status", "--check", "--live"]
 ENTRYPOINT ["proglog"]
 CMD ["agent"]

@@ -1,5 +1,6 @@
 # Alerting rules for proglog. Load them with `rule_files` in Prometheus, and
-# test them with `promtool test rules`. See docs/runbook.md for the responses.
+# test them with `promtool test rules`. The annotation `runbook` names the
+# section of the manual that has the full procedure.
 groups:
   - name: proglog
     rules:
@@ -14,6 +15,7 @@ groups:
         annotations:
           summary: "No agent of {{ or $labels.job \"proglog\" }} responds"
           description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
+          runbook: docs/runbook.md#no-leader
 
       - alert: ProglogAgentDown
         expr: up == 0 and on (job, instance) last_over_time(proglog_build_info[1w])
@@ -23,6 +25,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
+          runbook: docs/runbook.md#a-node-is-down
 
       - alert: ProglogNoLeader
         expr: proglog_server_has_leader == 0
@@ -31,7 +34,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has no leader"
-          description: "Nothing can be written through this node. `proglog health` lists the missing voters, and `proglog explain` shows why the last leader stepped down."
+          description: "Nothing can be written through this node. `proglog doctor` lists the missing voters, and `proglog doctor history` shows why the last leader stepped down."
+          runbook: docs/runbook.md#no-leader
 
       - alert: ProglogAccessRulesExpired
         expr: proglog_access_rules_expired == 1
@@ -40,7 +44,8 @@ groups:
           severity: critical
         annotations:
           summary: "The access rules of {{ $labels.instance }} have expired"
-          description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog health` shows whether it lacks a leader or has damaged entries."
+          description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog doctor` shows whether it lacks a leader or has damaged entries."
+          runbook: docs/reference/operations.md#expired-access-rules
 
       - alert: ProglogHighNumberOfLeaderChanges
         expr: max by (job) (increase(proglog_server_leader_changes_seen_total[15m])) > 3
@@ -49,7 +54,8 @@ groups:
           severity: warning
         annotations:
           summary: "The leader changed {{ $value | humanize }} times in 15 minutes"
-          description: "Slow disks, a slow network or CPU starvation can make a leader lose its quorum. `proglog explain` names the cause of each change."
+          description: "Slow disks, a slow network or CPU starvation can make a leader lose its quorum. `proglog doctor history` names the cause of each change."
+          runbook: docs/runbook.md#slow-cluster
 
       - alert: ProglogHighFsyncDurations
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(proglog_disk_fsync_duration_seconds_bucket[5m]))) > 0.5
@@ -59,6 +65,7 @@ groups:
         annotations:
           summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
           description: "Each write waits for a sync on a majority. Check what else uses that disk."
+          runbook: docs/runbook.md#slow-cluster
 
       - alert: ProglogAppendsBlocked
         expr: proglog_server_appends_blocked == 1
@@ -67,7 +74,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} rejects appends"
-          description: "Its disk is full, or the node is fenced. Check `proglog status`."
+          description: "Its disk is full, or another node has its identity. `proglog doctor` says which; for the latter, see docs/reference/disaster_recovery.md#duplicate-identity."
+          runbook: docs/runbook.md#full-disk
 
       # Uses the leader's view of the members. Gossip forgets a node after a day, and
       # also includes Serf agents that are only observers.
@@ -78,7 +86,8 @@ groups:
           severity: warning
         annotations:
           summary: "The leader has lost contact with {{ $value }} of its members"
-          description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog remove`."
+          description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog cluster remove`."
+          runbook: docs/runbook.md#a-node-is-down
 
       - alert: ProglogMembersDropped
         expr: sum by (job) (increase(proglog_server_absent_members_removed_total[1d])) > 0
@@ -87,6 +96,7 @@ groups:
         annotations:
           summary: "An absent member was removed from the cluster"
           description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. The node rejoins if it is restarted. This alert clears a day after the removal."
+          runbook: docs/runbook.md#a-node-is-down
 
       - alert: ProglogFollowerBehind
         expr: proglog_peer_lag_seconds > 60
@@ -96,6 +106,7 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is {{ $value | humanizeDuration }} behind"
           description: "It does not contribute to the quorum while it lags. Check its disk and network."
+          runbook: docs/runbook.md#slow-cluster
 
       - alert: ProglogDiskSpaceLow
         expr: proglog_storage_free_bytes / proglog_storage_total_bytes < 0.2
@@ -104,7 +115,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          description: "Lower --retention-bytes, or drop old records with `proglog trim`. A node with a full disk rejects appends."
+          description: "Lower a topic's --retention-bytes, or delete old records with `proglog topics trim`. A node with a full disk rejects appends."
+          runbook: docs/runbook.md#full-disk
 
       - alert: ProglogDiskSpaceLow
         expr: proglog_storage_free_bytes / proglog_storage_total_bytes < 0.1
@@ -113,7 +125,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          description: "Drop old records with `proglog trim` now. A node with a full disk rejects appends."
+          description: "Delete old records with `proglog topics trim` now. A node with a full disk rejects appends."
+          runbook: docs/runbook.md#full-disk
 
       - alert: ProglogMemoryLow
         expr: process_resident_memory_bytes / proglog_memory_budget_bytes > 0.9 or proglog_memory_exhausted == 1
@@ -122,7 +135,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is running out of memory"
-          description: "Restart it with a higher memory limit or --memory-budget. `proglog usage` shows its tables and pools."
+          description: "Restart it with a higher memory limit or --memory-budget. `proglog cluster usage` shows its tables and pools."
+          runbook: docs/reference/operations.md#memory
 
       - alert: ProglogCertificateExpires
         expr: proglog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -132,6 +146,7 @@ groups:
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
+          runbook: docs/runbook.md#certificates
 
       - alert: ProglogCredentialExpires
         expr: min by (job, subject, kind) (proglog_credential_expiry_timestamp_seconds{urgent="true"}) - time()
@@ -140,7 +155,8 @@ groups:
           severity: warning
         annotations:
           summary: "A {{ $labels.kind }} of {{ $labels.subject }} is in use, and expires in {{ $value | humanizeDuration }}"
-          description: "`proglog health` names the credential and its remedy. Clients that still use it are rejected when it expires."
+          description: "`proglog doctor` names the credential and its remedy. Clients that still use it are rejected when it expires."
+          runbook: docs/runbook.md#expiring-credentials
 
       - alert: ProglogDamagedLog
         expr: proglog_disk_damaged_ranges > 0
@@ -150,6 +166,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has unrepaired corruption on its disk"
           description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
+          runbook: docs/reference/disaster_recovery.md#damage
 
       - alert: ProglogRecordsMissing
         expr: proglog_disk_records_missing > 0
@@ -158,7 +175,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} lacks live records"
-          description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
+          description: "It fetches them if the leader has them. `proglog doctor` names the log and the offsets."
+          runbook: docs/reference/disaster_recovery.md#missing-records
 
       - alert: ProglogRetentionPaused
         expr: max by (job) (proglog_retention_paused_logs) > 0
@@ -167,7 +185,8 @@ groups:
           severity: warning
         annotations:
           summary: "A restore has paused the retention of some logs"
-          description: "They grow until you run `proglog logs release`. `proglog health` names them."
+          description: "They grow until you run `proglog topics release`. `proglog doctor` names them."
+          runbook: docs/reference/disaster_recovery.md#retention-after-a-restore
 
       - alert: ProglogPossibleLoss
         expr: max by (job) (proglog_server_possible_loss) > 0
@@ -176,7 +195,8 @@ groups:
           severity: critical
         annotations:
           summary: "A forced election may have lost acknowledged records"
-          description: "`proglog health` names the nodes that may have them. `proglog dismiss-loss` ends this alert."
+          description: "`proglog doctor` names the nodes that may have them. `proglog repair dismiss-loss` ends this alert."
+          runbook: docs/reference/disaster_recovery.md#discarded-records
 
       - alert: ProglogEntriesDiscarded
         expr: proglog_disk_discarded_entries > 0
@@ -184,7 +204,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} saved entries that the cluster lost"
-          description: "They may have been acknowledged. `proglog health` shows how to print them."
+          description: "They may have been acknowledged. `proglog doctor` shows how to print them."
+          runbook: docs/reference/disaster_recovery.md#discarded-records
 
       - alert: ProglogHighNumberOfFailedCalls
         expr: |
@@ -197,6 +218,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.grpc_method }} calls at {{ $labels.instance }} fail"
           description: "proglog_server_refused_calls_total has the reasons."
+          runbook: docs/runbook.md#failing-calls
 
       # Clients cause the other errors, such as not_leader, in normal operation.
       - alert: ProglogKafkaRequestsFailing
@@ -209,7 +231,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the Kafka {{ $labels.api }} requests at {{ $labels.instance }} fail"
-          description: "proglog_kafka_failed_requests_total has the reasons, and `proglog health` shows problems of the cluster."
+          description: "proglog_kafka_failed_requests_total has the reasons, and `proglog doctor` shows problems of the cluster."
+          runbook: docs/runbook.md#failing-calls
 
       - alert: ProglogGroupLosesRecords
         expr: min by (job, consumer_group, topic) (proglog_group_time_to_loss_seconds) < 3600
@@ -219,6 +242,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.consumer_group }} loses records of topic {{ $labels.topic }} in {{ $value | humanizeDuration }}"
           description: "Retention will delete them before they are read. Add members, or raise the limits with `proglog topics set`."
+          runbook: docs/runbook.md#lagging-readers
 
       - alert: ProglogGroupBehind
         expr: max by (job, consumer_group, topic) (proglog_group_lag_seconds) > 900
@@ -228,6 +252,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in topic {{ $labels.topic }}"
           description: "Its members are down, too slow or not committing. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
+          runbook: docs/runbook.md#lagging-readers
 
       # The two rules above cover the cursors of consumer groups, one for each
       # partition. Agents before 0.6.0 have no metrics of groups.
@@ -240,7 +265,8 @@ groups:
           severity: warning
         annotations:
           summary: "Cursor {{ $labels.cursor }} of log {{ $labels.log }} loses records in {{ $value | humanizeDuration }}"
-          description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog logs set`, or put a hold on the cursor."
+          description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog topics set`, or put a hold on the cursor."
+          runbook: docs/runbook.md#lagging-readers
 
       - alert: ProglogConsumerBehind
         expr: |
@@ -252,7 +278,8 @@ groups:
           severity: warning
         annotations:
           summary: "Cursor {{ $labels.cursor }} of log {{ $labels.log }} is {{ $value | humanizeDuration }} behind"
-          description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
+          description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog groups delete`, and give cursors that are read once a day a rule of their own."
+          runbook: docs/runbook.md#lagging-readers
 
       - alert: ProglogLagUnknown
         expr: |
@@ -263,7 +290,8 @@ groups:
           severity: warning
         annotations:
           summary: "The lag of some cursors, groups or queues is unknown"
-          description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
+          description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog doctor` reports damaged records and slow disks."
+          runbook: docs/runbook.md#lagging-readers
 
       - alert: ProglogQueueBehind
         expr: |
@@ -275,6 +303,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has a job that has waited for {{ $value | humanizeDuration }}"
           description: "`proglog queues` names the job, its failures and its worker. Add workers, or fix the cause of the failures."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogDeadLetters
         expr: |
@@ -285,6 +314,7 @@ groups:
         annotations:
           summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} failed permanently"
           description: "`proglog queues failures {{ $labels.log }} --queue {{ $labels.queue }}` lists the jobs and the reasons. Run them again with `proglog queues retry {{ $labels.log }} --queue {{ $labels.queue }} --all dead`."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogQueueAtLimit
         expr: |
@@ -295,7 +325,8 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is at its limit of waiting jobs"
-          description: "So many jobs are delayed, failed or blocked by their key that later jobs wait. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
+          description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. Discard some, or move long delays to a separate topic. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogQueueJobsDeleted
         expr: |
@@ -305,7 +336,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} were deleted before they were done"
-          description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog logs set`."
+          description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog topics set`."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogQueueHoldsRetention
         expr: |
@@ -317,7 +349,8 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has no workers and holds back retention"
-          description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete {{ $labels.queue }} --log {{ $labels.log }}`."
+          description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog groups delete {{ $labels.queue }} --kind queue --topic {{ $labels.log }}`."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogPausedQueueHoldsRetention
         expr: |
@@ -328,7 +361,8 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is paused and holds back retention"
-          description: "Retention keeps only 1 GiB of expired jobs. Resume the queue, or raise the age limit."
+          description: "Retention keeps only 1 GiB of expired jobs. Resume the queue with `proglog queues resume`, or raise the age limit."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogDeadLettersUnwritten
         expr: max by (job, log, queue) (proglog_queue_unwritten_letters) > 0
@@ -338,6 +372,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} cannot write its dead letters"
           description: "The jobs stay open until the cause is fixed. `proglog queues` shows it."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogQuotaFilling
         expr: max by (job, table, subject) (proglog_table_subject_entries / proglog_table_subject_quota_entries) >= 0.8
@@ -346,7 +381,8 @@ groups:
           severity: warning
         annotations:
           summary: "Subject {{ $labels.subject }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.table }}"
-          description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and --limit sets quotas."
+          description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and `proglog access quotas set` changes the quota."
+          runbook: docs/runbook.md#full-tables
 
       - alert: ProglogTableFilling
         expr: max by (job, table) (proglog_table_entries / proglog_table_limit_entries) >= 0.8
@@ -355,7 +391,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit of {{ $labels.table }}"
-          description: "`proglog usage` shows who holds the entries, and `proglog doctor` how to free them."
+          description: "`proglog cluster usage` shows who holds the entries, and `proglog doctor` how to free them."
+          runbook: docs/runbook.md#full-tables
 
       - alert: ProglogTransactionOpen
         expr: max by (job) (proglog_transaction_oldest_age_seconds) > 300
@@ -364,7 +401,8 @@ groups:
           severity: warning
         annotations:
           summary: "A transaction in {{ $labels.job }} has been open for {{ $value | humanizeDuration }}"
-          description: "It delays readers and packing. `proglog transactions` shows its ID and its owner."
+          description: "It delays readers and packing. `proglog cluster transactions` shows its ID and its owner."
+          runbook: docs/runbook.md#open-transactions
 
       - alert: ProglogPackBacklog
         expr: |
@@ -375,7 +413,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of segments that wait to be packed"
-          description: "Packing is blocked or too slow, so the disk fills. `proglog storage` shows the cause."
+          description: "Packing is blocked or too slow, so the disk fills. `proglog backup status` shows the cause."
+          runbook: docs/reference/operations.md#archive-and-packs
 
       - alert: ProglogPacksDamaged
         expr: proglog_packs_damaged > 0
@@ -384,7 +423,8 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} missing or damaged packs"
-          description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog storage` names the packs."
+          description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog backup status` names the packs."
+          runbook: docs/reference/operations.md#archive-and-packs
 
       - alert: ProglogErasureOverdue
         expr: proglog_erasure_overdue_seconds > 0
@@ -393,7 +433,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has not erased deleted records, {{ $value | humanizeDuration }} after the deadline"
-          description: "`proglog storage pack` shows what blocks the erasure."
+          description: "`proglog cluster pack` shows what blocks the erasure."
+          runbook: docs/reference/operations.md#archive-and-packs
 
       - alert: ProglogTaskPassOverdue
         expr: |
@@ -404,7 +445,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has not completed a pass of {{ $labels.task }} for {{ $value | humanizeDuration }}"
-          description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."
+          description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog backup status` shows the cause."
+          runbook: docs/reference/operations.md#long-tasks
 
       - alert: ProglogClockJumped
         expr: proglog_clock_jump_seconds > 3600
@@ -414,6 +456,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is ahead of the trusted time"
           description: "Unless the cluster was down or idle for that long, correct the clock. Retention accepts the new time after a day."
+          runbook: docs/reference/operations.md#wrong-clocks
 
       - alert: ProglogProducersEvicted
         expr: increase(proglog_early_evictions_total{bound=~"producer_histories|transaction_producers"}[15m]) > 0
@@ -421,7 +464,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} forgets producers early"
-          description: "Their retries may be stored twice. `proglog usage` shows the limit."
+          description: "Their retries may be stored twice. `proglog cluster usage` shows the limit. Make clients reuse their producers."
+          runbook: docs/reference/operations.md#shared-tables
 
       - alert: ProglogBackupBehind
         expr: proglog_backup_lag_seconds > proglog_backup_interval_seconds + 300
@@ -430,7 +474,8 @@ groups:
           severity: critical
         annotations:
           summary: "The backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
-          description: "A restore would lack the newest records. `proglog storage` shows the cause."
+          description: "A restore would lack the newest records. `proglog backup status` shows the cause."
+          runbook: docs/reference/operations.md#archive-and-packs
 
       - alert: ProglogArchiveNeedsOperator
         expr: proglog_archive_problem > 0
@@ -439,7 +484,8 @@ groups:
           severity: critical
         annotations:
           summary: "The archive of {{ $labels.job }} has the problem {{ $labels.problem }}"
-          description: "It does not end by itself. `proglog health` shows the cause and the command that resolves it."
+          description: "It does not end by itself. `proglog doctor` shows the cause and the command that resolves it."
+          runbook: docs/reference/operations.md#archive-and-packs
 
       - alert: ProglogArchiveFailing
         expr: sum by (job, instance) (increase(proglog_archive_request_failures_total[5m])) > 0
@@ -448,4 +494,5 @@ groups:
           severity: warning
         annotations:
           summary: "Requests of {{ $labels.instance }} to the archive fail"
-          description: "Old records cannot be read on this node. Repeat `proglog storage enable` to test the access of every node."
+          description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
+          runbook: docs/reference/operations.md#archive-and-packs

@@ -30,6 +30,7 @@ tests:
             exp_annotations:
               summary: "No agent of proglog responds"
               description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
+              runbook: docs/runbook.md#no-leader
       - alertname: ProglogAgentDown
         eval_time: 60m
         exp_alerts:
@@ -37,10 +38,12 @@ tests:
             exp_annotations:
               summary: "a does not respond"
               description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
+              runbook: docs/runbook.md#a-node-is-down
           - exp_labels: { job: proglog, instance: b, severity: warning }
             exp_annotations:
               summary: "b does not respond"
               description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
+              runbook: docs/runbook.md#a-node-is-down
 
   - name: no agent was ever scraped
     interval: 1m
@@ -55,6 +58,7 @@ tests:
             exp_annotations:
               summary: "No agent of proglog responds"
               description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
+              runbook: docs/runbook.md#no-leader
 
   - name: a stopped member is removed after the grace period
     interval: 1m
@@ -72,6 +76,7 @@ tests:
             exp_annotations:
               summary: "An absent member was removed from the cluster"
               description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. The node rejoins if it is restarted. This alert clears a day after the removal."
+              runbook: docs/runbook.md#a-node-is-down
 
   - name: a reader falls behind while the leader changes
     interval: 1m
@@ -94,7 +99,8 @@ tests:
             }
             exp_annotations:
               summary: "Cursor mail of log default is 20m 0s behind"
-              description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
+              description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog groups delete`, and give cursors that are read once a day a rule of their own."
+              runbook: docs/runbook.md#lagging-readers
 
   - name: a lag that stays unknown has an alert
     interval: 1m
@@ -118,13 +124,15 @@ tests:
               severity: warning
             exp_annotations:
               summary: "The lag of some cursors, groups or queues is unknown"
-              description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
+              description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog doctor` reports damaged records and slow disks."
+              runbook: docs/runbook.md#lagging-readers
           - exp_labels:
               job: queues
               severity: warning
             exp_annotations:
               summary: "The lag of some cursors, groups or queues is unknown"
-              description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
+              description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog doctor` reports damaged records and slow disks."
+              runbook: docs/runbook.md#lagging-readers
 
   - name: a consumer group has one alert for each topic, also when another agent leads
     interval: 1m
@@ -159,6 +167,7 @@ tests:
             exp_annotations:
               summary: "Group billing is 20m 0s behind in topic orders"
               description: "Its members are down, too slow or not committing. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
+              runbook: docs/runbook.md#lagging-readers
       - alertname: ProglogGroupLosesRecords
         eval_time: 15m
         exp_alerts:
@@ -170,6 +179,7 @@ tests:
             exp_annotations:
               summary: "Group billing loses records of topic orders in 10m 0s"
               description: "Retention will delete them before they are read. Add members, or raise the limits with `proglog topics set`."
+              runbook: docs/runbook.md#lagging-readers
       - alertname: ProglogConsumerLosesRecords
         eval_time: 15m
         exp_alerts: []
@@ -183,7 +193,8 @@ tests:
               severity: warning
             exp_annotations:
               summary: "Cursor kafka/billing of log orders is 20m 0s behind"
-              description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
+              description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog groups delete`, and give cursors that are read once a day a rule of their own."
+              runbook: docs/runbook.md#lagging-readers
 
   - name: Kafka requests fail on a, and clients of b are sent to the leader
     interval: 1m
@@ -207,7 +218,8 @@ tests:
               severity: warning
             exp_annotations:
               summary: "10% of the Kafka Produce requests at a fail"
-              description: "proglog_kafka_failed_requests_total has the reasons, and `proglog health` shows problems of the cluster."
+              description: "proglog_kafka_failed_requests_total has the reasons, and `proglog doctor` shows problems of the cluster."
+              runbook: docs/runbook.md#failing-calls
 
   - name: a queue reaches its limit, loses jobs and holds back retention
     interval: 1m
@@ -240,7 +252,8 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of log jobs is at its limit of waiting jobs"
-              description: "So many jobs are delayed, failed or blocked by their key that later jobs wait. `proglog queues jobs jobs --queue mail` lists them."
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. Discard some, or move long delays to a separate topic. `proglog queues jobs jobs --queue mail` lists them."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueJobsDeleted
         eval_time: 65m
         exp_alerts:
@@ -252,7 +265,8 @@ tests:
             }
             exp_annotations:
               summary: "3 jobs of queue mail of log jobs were deleted before they were done"
-              description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog logs set`."
+              description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog topics set`."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueHoldsRetention
         eval_time: 65m
         exp_alerts:
@@ -264,7 +278,8 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of log jobs has no workers and holds back retention"
-              description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete mail --log jobs`."
+              description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog groups delete mail --kind queue --topic jobs`."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
 
   - name: jobs of a queue wait and fail, also when another agent leads
     interval: 1m
@@ -297,6 +312,7 @@ tests:
             exp_annotations:
               summary: "Queue mail of log jobs has a job that has waited for 20m 0s"
               description: "`proglog queues` names the job, its failures and its worker. Add workers, or fix the cause of the failures."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogDeadLetters
         eval_time: 20m
         exp_alerts:
@@ -309,6 +325,7 @@ tests:
             exp_annotations:
               summary: "2 jobs of queue mail of log jobs failed permanently"
               description: "`proglog queues failures jobs --queue mail` lists the jobs and the reasons. Run them again with `proglog queues retry jobs --queue mail --all dead`."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogDeadLetters
         eval_time: 35m
         exp_alerts: []
@@ -327,7 +344,8 @@ tests:
           - exp_labels: { job: proglog, instance: a, severity: critical }
             exp_annotations:
               summary: "The access rules of a have expired"
-              description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog health` shows whether it lacks a leader or has damaged entries."
+              description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog doctor` shows whether it lacks a leader or has damaged entries."
+              runbook: docs/reference/operations.md#expired-access-rules
 
   - name: the leader and other nodes are lost
     interval: 1m
@@ -357,14 +375,16 @@ tests:
             }
             exp_annotations:
               summary: "a has no leader"
-              description: "Nothing can be written through this node. `proglog health` lists the missing voters, and `proglog explain` shows why the last leader stepped down."
+              description: "Nothing can be written through this node. `proglog doctor` lists the missing voters, and `proglog doctor history` shows why the last leader stepped down."
+              runbook: docs/runbook.md#no-leader
       - alertname: ProglogMembersDown
         eval_time: 6m
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
               summary: "The leader has lost contact with 2 of its members"
-              description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog remove`."
+              description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog cluster remove`."
+              runbook: docs/runbook.md#a-node-is-down
 
   - name: a slow disk causes leader changes
     interval: 1m
@@ -390,7 +410,8 @@ tests:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
               summary: "The leader changed 15 times in 15 minutes"
-              description: "Slow disks, a slow network or CPU starvation can make a leader lose its quorum. `proglog explain` names the cause of each change."
+              description: "Slow disks, a slow network or CPU starvation can make a leader lose its quorum. `proglog doctor history` names the cause of each change."
+              runbook: docs/runbook.md#slow-cluster
       - alertname: ProglogHighFsyncDurations
         eval_time: 25m
         exp_alerts:
@@ -402,6 +423,7 @@ tests:
             exp_annotations:
               summary: "Syncs of a take 814.6ms"
               description: "Each write waits for a sync on a majority. Check what else uses that disk."
+              runbook: docs/runbook.md#slow-cluster
 
   - name: problems that affect a single node
     interval: 1m
@@ -450,7 +472,8 @@ tests:
             }
             exp_annotations:
               summary: "a rejects appends"
-              description: "Its disk is full, or the node is fenced. Check `proglog status`."
+              description: "Its disk is full, or another node has its identity. `proglog doctor` says which; for the latter, see docs/reference/disaster_recovery.md#duplicate-identity."
+              runbook: docs/runbook.md#full-disk
       - alertname: ProglogFollowerBehind
         eval_time: 10m
         exp_alerts:
@@ -464,6 +487,7 @@ tests:
             exp_annotations:
               summary: "b is 2m 0s behind"
               description: "It does not contribute to the quorum while it lags. Check its disk and network."
+              runbook: docs/runbook.md#slow-cluster
       - alertname: ProglogConsumerLosesRecords
         eval_time: 10m
         exp_alerts:
@@ -476,14 +500,16 @@ tests:
             }
             exp_annotations:
               summary: "Cursor mail of log default loses records in 30m 0s"
-              description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog logs set`, or put a hold on the cursor."
+              description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog topics set`, or put a hold on the cursor."
+              runbook: docs/runbook.md#lagging-readers
       - alertname: ProglogDiskSpaceLow
         eval_time: 10m
         exp_alerts:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
               summary: "a has 15% of its disk left"
-              description: "Lower --retention-bytes, or drop old records with `proglog trim`. A node with a full disk rejects appends."
+              description: "Lower a topic's --retention-bytes, or delete old records with `proglog topics trim`. A node with a full disk rejects appends."
+              runbook: docs/runbook.md#full-disk
       - alertname: ProglogCertificateExpires
         eval_time: 60m
         exp_alerts:
@@ -496,6 +522,7 @@ tests:
             exp_annotations:
               summary: "The server certificate of a expires in 10d 0h 0m 0s"
               description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
+              runbook: docs/runbook.md#certificates
       - alertname: ProglogCredentialExpires
         eval_time: 60m
         exp_alerts:
@@ -507,7 +534,8 @@ tests:
             }
             exp_annotations:
               summary: "A token of shop is in use, and expires in 6d 0h 0m 0s"
-              description: "`proglog health` names the credential and its remedy. Clients that still use it are rejected when it expires."
+              description: "`proglog doctor` names the credential and its remedy. Clients that still use it are rejected when it expires."
+              runbook: docs/runbook.md#expiring-credentials
       - alertname: ProglogDamagedLog
         eval_time: 20m
         exp_alerts:
@@ -520,20 +548,23 @@ tests:
             exp_annotations:
               summary: "a has unrepaired corruption on its disk"
               description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
+              runbook: docs/reference/disaster_recovery.md#damage
       - alertname: ProglogRetentionPaused
         eval_time: 70m
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
               summary: "A restore has paused the retention of some logs"
-              description: "They grow until you run `proglog logs release`. `proglog health` names them."
+              description: "They grow until you run `proglog topics release`. `proglog doctor` names them."
+              runbook: docs/reference/disaster_recovery.md#retention-after-a-restore
       - alertname: ProglogPossibleLoss
         eval_time: 20m
         exp_alerts:
           - exp_labels: { job: proglog, severity: critical }
             exp_annotations:
               summary: "A forced election may have lost acknowledged records"
-              description: "`proglog health` names the nodes that may have them. `proglog dismiss-loss` ends this alert."
+              description: "`proglog doctor` names the nodes that may have them. `proglog repair dismiss-loss` ends this alert."
+              runbook: docs/reference/disaster_recovery.md#discarded-records
       - alertname: ProglogEntriesDiscarded
         eval_time: 20m
         exp_alerts:
@@ -545,7 +576,8 @@ tests:
             }
             exp_annotations:
               summary: "a saved entries that the cluster lost"
-              description: "They may have been acknowledged. `proglog health` shows how to print them."
+              description: "They may have been acknowledged. `proglog doctor` shows how to print them."
+              runbook: docs/reference/disaster_recovery.md#discarded-records
       - alertname: ProglogRecordsMissing
         eval_time: 20m
         exp_alerts:
@@ -557,7 +589,8 @@ tests:
             }
             exp_annotations:
               summary: "a lacks live records"
-              description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
+              description: "It fetches them if the leader has them. `proglog doctor` names the log and the offsets."
+              runbook: docs/reference/disaster_recovery.md#missing-records
       - alertname: ProglogHighNumberOfFailedCalls
         eval_time: 20m
         exp_alerts:
@@ -570,6 +603,7 @@ tests:
             exp_annotations:
               summary: "10% of the Produce calls at a fail"
               description: "proglog_server_refused_calls_total has the reasons."
+              runbook: docs/runbook.md#failing-calls
 
   - name: packing is slow on a and blocked on b, and keeps up on c
     interval: 1m
@@ -601,25 +635,29 @@ tests:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
               summary: "a has 2GiB of segments that wait to be packed"
-              description: "Packing is blocked or too slow, so the disk fills. `proglog storage` shows the cause."
+              description: "Packing is blocked or too slow, so the disk fills. `proglog backup status` shows the cause."
+              runbook: docs/reference/operations.md#archive-and-packs
           - exp_labels: { job: proglog, instance: b, severity: warning }
             exp_annotations:
               summary: "b has 1MiB of segments that wait to be packed"
-              description: "Packing is blocked or too slow, so the disk fills. `proglog storage` shows the cause."
+              description: "Packing is blocked or too slow, so the disk fills. `proglog backup status` shows the cause."
+              runbook: docs/reference/operations.md#archive-and-packs
       - alertname: ProglogPacksDamaged
         eval_time: 40m
         exp_alerts:
           - exp_labels: { job: proglog, instance: a, severity: critical }
             exp_annotations:
               summary: "a has 2 missing or damaged packs"
-              description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog storage` names the packs."
+              description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog backup status` names the packs."
+              runbook: docs/reference/operations.md#archive-and-packs
       - alertname: ProglogErasureOverdue
         eval_time: 40m
         exp_alerts:
           - exp_labels: { job: proglog, instance: b, severity: warning }
             exp_annotations:
               summary: "b has not erased deleted records, 40m 0s after the deadline"
-              description: "`proglog storage pack` shows what blocks the erasure."
+              description: "`proglog cluster pack` shows what blocks the erasure."
+              runbook: docs/reference/operations.md#archive-and-packs
 
   - name: the clock of a has jumped, and b evicts producers
     interval: 1m
@@ -640,6 +678,7 @@ tests:
             exp_annotations:
               summary: "The clock of a is ahead of the trusted time"
               description: "Unless the cluster was down or idle for that long, correct the clock. Retention accepts the new time after a day."
+              runbook: docs/reference/operations.md#wrong-clocks
       - alertname: ProglogProducersEvicted
         eval_time: 10m
         exp_alerts:
@@ -651,7 +690,8 @@ tests:
             }
             exp_annotations:
               summary: "b forgets producers early"
-              description: "Their retries may be stored twice. `proglog usage` shows the limit."
+              description: "Their retries may be stored twice. `proglog cluster usage` shows the limit. Make clients reuse their producers."
+              runbook: docs/reference/operations.md#shared-tables
 
   - name: a copy owns the archive of a, while the problem of b ends in time
     interval: 1m
@@ -672,7 +712,8 @@ tests:
             }
             exp_annotations:
               summary: "The archive of proglog has the problem archive_foreign"
-              description: "It does not end by itself. `proglog health` shows the cause and the command that resolves it."
+              description: "It does not end by itself. `proglog doctor` shows the cause and the command that resolves it."
+              runbook: docs/reference/operations.md#archive-and-packs
 
   - name: the archive fails for a, while b has a long backup interval and one failure
     interval: 1m
@@ -696,14 +737,16 @@ tests:
           - exp_labels: { job: proglog, instance: a, severity: critical }
             exp_annotations:
               summary: "The backup of proglog is 20m 0s behind"
-              description: "A restore would lack the newest records. `proglog storage` shows the cause."
+              description: "A restore would lack the newest records. `proglog backup status` shows the cause."
+              runbook: docs/reference/operations.md#archive-and-packs
       - alertname: ProglogArchiveFailing
         eval_time: 20m
         exp_alerts:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
               summary: "Requests of a to the archive fail"
-              description: "Old records cannot be read on this node. Repeat `proglog storage enable` to test the access of every node."
+              description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
+              runbook: docs/reference/operations.md#archive-and-packs
 
   - name: a table and a quota are 80% full, and a dead letter cannot be written
     interval: 1m
@@ -733,7 +776,8 @@ tests:
           - exp_labels: { job: proglog, table: logs, severity: warning }
             exp_annotations:
               summary: "proglog uses 80% of its limit of logs"
-              description: "`proglog usage` shows who holds the entries, and `proglog doctor` how to free them."
+              description: "`proglog cluster usage` shows who holds the entries, and `proglog doctor` how to free them."
+              runbook: docs/runbook.md#full-tables
       - alertname: ProglogQuotaFilling
         eval_time: 6m
         exp_alerts:
@@ -745,7 +789,8 @@ tests:
             }
             exp_annotations:
               summary: "Subject ci uses 80% of its quota of logs"
-              description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and --limit sets quotas."
+              description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and `proglog access quotas set` changes the quota."
+              runbook: docs/runbook.md#full-tables
       - alertname: ProglogDeadLettersUnwritten
         eval_time: 6m
         exp_alerts:
@@ -758,6 +803,7 @@ tests:
             exp_annotations:
               summary: "Queue mail of log jobs cannot write its dead letters"
               description: "The jobs stay open until the cause is fixed. `proglog queues` shows it."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
 
   - name: a transaction stays open across a change of leader
     interval: 1m
@@ -775,7 +821,8 @@ tests:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
               summary: "A transaction in proglog has been open for 7m 0s"
-              description: "It delays readers and packing. `proglog transactions` shows its ID and its owner."
+              description: "It delays readers and packing. `proglog cluster transactions` shows its ID and its owner."
+              runbook: docs/runbook.md#open-transactions
       - alertname: ProglogTransactionOpen
         eval_time: 8m
 
@@ -821,11 +868,13 @@ tests:
           - exp_labels: { instance: a, task: pack_scrub, severity: warning }
             exp_annotations:
               summary: "a has not completed a pass of pack_scrub for 31d 0h 0m 0s"
-              description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."
+              description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog backup status` shows the cause."
+              runbook: docs/reference/operations.md#long-tasks
           - exp_labels: { instance: a, task: archive_sweep, severity: warning }
             exp_annotations:
               summary: "a has not completed a pass of archive_sweep for 3d 0h 0m 0s"
-              description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."
+              description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog backup status` shows the cause."
+              runbook: docs/reference/operations.md#long-tasks
 
   - name: one agent approaches its memory budget, and another exhausts it
     interval: 1m

@@ -58,6 +58,7 @@ const PAGE_DIRECTORIES = [
   "docs/contributing",
   "docs/reference",
   "deploy/aws",
+  "deploy/helm/proglog",
   "net/client",
 ];
 

@@ -13,9 +13,51 @@ const MAIN = join(import.meta.dirname ?? ".", "../../cli/main.ts");
 
 const PAGE_HEADER = `# Metrics
 
-Every agent serves these metrics at \`/metrics\`. The labels are those of a new
-node; [Monitoring](../observability.md#metrics) has the labels of the series that
-appear later.
+Every agent serves these metrics at \`/metrics\`, and their names are stable across
+releases. Call metrics use the names of go-grpc-middleware, and a request to an
+HTTP stream counts as the corresponding gRPC method.
+
+## Series that appear later
+
+The series of these families appear on first use, and only the leader reports
+the first four:
+
+| metrics | describe | labels |
+| - | - | - |
+| \`proglog_peer_*\` | followers | \`group\`, \`peer\` |
+| \`proglog_consumer_*\` | cursors | \`log\`, \`cursor\` |
+| \`proglog_group_*\` | consumer groups | \`consumer_group\`, \`topic\` |
+| \`proglog_queue_*\` | work queues | \`log\`, \`queue\` |
+| \`proglog_kafka_*\` | Kafka requests | \`api\`, and \`code\` for failures |
+| \`proglog_certificate_*\` | the expiry of certificates | \`use\` |
+| \`proglog_credential_*\` | expiring client credentials | \`subject\`, \`kind\`, \`urgent\` |
+| \`proglog_archive_*\` | the archive | \`operation\` or \`problem\` |
+| \`proglog_table_*\`, \`proglog_limit_*\` | quotas and rate limits | \`subject\`, and \`table\` and \`port\` for tables |
+
+If a group has committed no offset in a partition of one of its topics, all
+records of that partition count as unread. \`proglog_group_uncommitted_records\` is
+that part of the lag.
+
+Clients create logs, cursors and groups, so their series are limited. The worst
+cases are those that lag most, are closest to losing records, or have lost most.
+Every queue has series.
+
+| series of | limit | the others |
+| - | - | - |
+| logs | the 100 oldest, and the 100 largest of the rest | \`proglog_logs_omitted\`; their size is under \`_other\` |
+| traffic of logs | the first 100 with traffic | summed under \`_other\` |
+| cursors | the 200 worst each of readers, queues and consumer groups | \`proglog_consumer_omitted_cursors\` |
+| consumer groups | the 1,000 worst pairs of a group and a topic | \`proglog_group_omitted_pairs\` |
+
+A scrape never waits for the disk or the archive. Ages can therefore be missing
+at first or while records are damaged, and are estimates for packed records.
+\`ProglogLagUnknown\` fires if ages are missing for 15 minutes. With more than
+2,000 cursors, or if a measurement takes over a second, the lag is that of the
+last complete measurement.
+
+## All metrics
+
+The labels are those of a new node.
 `;
 
 /** Returns the page, in Markdown, for a scrape in the Prometheus text format. */

@@ -1,4 +1,4 @@
-/** Follows the runbook's way below a feature level, beside a transactional application. */
+/** Follows the documented way below a feature level, beside a transactional application. */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
 import { certificateFiles } from "../support/agent_in_process.ts";
@@ -11,7 +11,7 @@ import { testWithRelease } from "./support/released_program.ts";
 
 testWithRelease(
   "0.5.0",
-  "docs/runbook.md: logs with transactions can be restored below their level",
+  "docs/reference/operations.md: logs with transactions can be restored below their level",
   ({ program }) =>
     Workspace.use(async (workspace) => {
       const cluster = await Cluster.start(workspace, {
@@ -34,9 +34,10 @@ testWithRelease(
         failed: [],
       });
       const finishTransfer = await ledger.open();
-      const { code } = (await readCodeBlocks("docs/runbook.md")).find((
-        { name },
-      ) => name === "downgrade");
+      const { code } = (await readCodeBlocks("docs/reference/operations.md"))
+        .find((
+          { name },
+        ) => name === "downgrade");
       const output = await runShell(workspace, code, {
         placeholders: {
           NAMES: "debits,credits",

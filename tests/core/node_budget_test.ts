@@ -10,10 +10,9 @@ function readFile(path: string): string {
   return Deno.readTextFileSync(new URL(`../../${path}`, import.meta.url));
 }
 
-/** Returns the rows of a table in docs/deployment.md, beginning with its heading. */
-function readTable(section: string): string[][] {
-  const text =
-    readFile("docs/deployment.md").split(`### ${section}\n`)[1].split("\n#")[0];
+/** Returns the rows of the table in a section of a page, beginning with its heading. */
+function readTable(page: string, section: string): string[][] {
+  const text = readFile(page).split(`## ${section}\n`)[1].split("\n#")[0];
   return text.split("\n").filter((line) => /^\| [^-]/.test(line)).map((line) =>
     line.split("|").slice(1, -1).map((cell) => cell.trim())
   );
@@ -33,7 +32,10 @@ Deno.test("computePoolLimits() leaves room for the largest batch in any budget",
 });
 
 Deno.test("computePoolLimits() returns the limits in the manual", () => {
-  const [headings, ...rows] = readTable("Pools");
+  const [headings, ...rows] = readTable(
+    "docs/reference/operations.md",
+    "Pools",
+  );
   for (const column of [1, 2, 3, 4]) {
     const mib = headings[column] === "maximum"
       ? Infinity
@@ -52,7 +54,7 @@ Deno.test("computePoolLimits() returns the limits in the manual", () => {
 Deno.test("the sizing table covers the Helm chart's memory, and every peak fits its budget", () => {
   const { requests, limits } =
     parse(readFile("deploy/helm/proglog/values.yaml")).resources;
-  const rows = readTable("Sizing").slice(1);
+  const rows = readTable("docs/deployment.md", "Sizing").slice(1);
   const findBudget = (role: string) =>
     parseMib(rows.find(([budget]) => budget.includes(role))[0]);
   assert.equal(findBudget("request"), parseMib(requests.memory));

@@ -25,9 +25,9 @@ import {
 const NODE = "node-1";
 
 /** Returns the arguments of the commands from a text to the end of its section. */
-function readCommands(page: string, start: string): string[][] {
+function readCommands(start: string): string[][] {
   const text = readFileSync(
-    new URL(`../../docs/${page}`, import.meta.url),
+    new URL("../../docs/reference/disaster_recovery.md", import.meta.url),
     "utf8",
   );
   const [section] = text.split(start)[1].split("\n#");
@@ -78,7 +78,7 @@ Deno.test("Copies and rollbacks, and Move an archive: the backup resumes with wh
       cpSync(cluster.dataDirectory(NODE), path, { recursive: true });
     const followRow = async (cause: string, symptom: RegExp) => {
       await untilStatus(cluster, symptom);
-      await cluster.run(...readCommands("runbook.md", cause)[0]);
+      await cluster.run(...readCommands(cause)[0]);
       await untilBackedUp(cluster);
       await ledger.untilCommitted();
     };
@@ -101,7 +101,6 @@ Deno.test("Copies and rollbacks, and Move an archive: the backup resumes with wh
     const prefix =
       /, prefix (\S+)/.exec(await runStorage(cluster, "status"))![1];
     const [, restore, verify] = readCommands(
-      "storage.md",
       "Another bucket name",
     );
     Deno.mkdirSync(workspace.path("new"));
@@ -148,7 +147,7 @@ testWith(
 
       await cluster.run("logs", "delete", "big", "--yes");
       assert.ok(await finishTransfer());
-      for (const command of readCommands("runbook.md", "### A full archive")) {
+      for (const command of readCommands("## A full archive")) {
         const { code, stderr } = await workspace.run([
           ...command,
           ...cluster.addresses,

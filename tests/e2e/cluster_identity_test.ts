@@ -1,7 +1,7 @@
 /**
  * Tests node identity: a bootstrap node that loses its disk, a data directory
  * without its log, and copied data directories. See
- * docs/runbook.md#duplicate-identity.
+ * docs/reference/disaster_recovery.md#duplicate-identity.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";

@@ -1,5 +1,5 @@
 /**
- * Follows "Blocked election" and "Discarded records" in docs/runbook.md after a power
+ * Follows "Blocked election" in docs/reference/disaster_recovery.md after a power
  * loss that leaves committed, aborted and open transactions on a single node.
  */
 import assert from "node:assert/strict";
@@ -14,7 +14,7 @@ const FIRST_LOST = "the first lost record";
 /** The range of the state file that holds the commit hint, which is not synced. */
 const HINT_RANGE = [8192, 8208] as const;
 
-Deno.test("docs/runbook.md: an operator forces a blocked election, and recovers whole transactions", () =>
+Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked election, and recovers whole transactions", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { hasKafka: true });
     await using ledger = await Ledger.start(cluster);
@@ -100,13 +100,13 @@ Deno.test("docs/runbook.md: an operator forces a blocked election, and recovers 
     await ledger.check({ mayLose: true });
   }));
 
-/** Runs the code block of the runbook that has a name. */
+/** Runs a named code block of the page. */
 async function runBlock(
   cluster: Cluster,
   name: string,
   placeholders: Record<string, string> = {},
 ): Promise<string> {
-  const blocks = await readCodeBlocks("docs/runbook.md");
+  const blocks = await readCodeBlocks("docs/reference/disaster_recovery.md");
   const { code } = blocks.find((block) => block.name === name)!;
   const addresses = cluster.addresses.filter((arg) => arg !== "--addr");
   return await runShell(cluster.workspace, code, { placeholders, addresses });

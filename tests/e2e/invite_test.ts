@@ -13,16 +13,18 @@ import {
   untilVoters,
   useFirstMachine,
 } from "./support/invitations.ts";
-import { readShellBlocks } from "./support/page_commands.ts";
+import { assertShownOutput, readScript } from "./support/page_commands.ts";
 
 testWith(
   overlayMounts(),
   "invite grows a node into a cluster of three, and connects a laptop",
   () =>
     useFirstMachine(async (machines) => {
-      const page = await readShellBlocks("deployment.md");
-      const [second, third] = page.get("Add machines");
-      const [client, useClient] = page.get("Connect an application");
+      const page = "deployment.md";
+      const second = await readScript(page, "invite-second");
+      const third = await readScript(page, "invite-third");
+      const client = await readScript(page, "invite-client");
+      const useClient = await readScript(page, "use-client");
 
       const output = await follow(machines, second);
       assert.match(
@@ -30,8 +32,7 @@ testWith(
         /secret: its holder is trusted with the whole cluster/,
       );
       assert.match(output, /Two nodes tolerate no failure/);
-      const blocks = await readCodeBlocks("docs/deployment.md");
-      assert.equal(blocks[1].code.trim(), output.trim());
+      await assertShownOutput(output, { page, name: "invite-second" });
       const readme = (await readCodeBlocks("README.md")).find(({ name }) =>
         name === "invite"
       );
@@ -88,7 +89,10 @@ testWith(
 
       await follow(machines, client);
       await machines.interrupt("log1");
-      assert.equal(await machines.run("log4", useClient), "0\nhello\n");
+      await assertShownOutput(await machines.run("log4", useClient), {
+        page,
+        name: "use-client",
+      });
       assert.match(
         await machines.run("log4", "! proglog consume 2>&1"),
         /shop/,
@@ -102,14 +106,17 @@ testWith(
     }),
 );
 
-/** Follows the runbook on log2 after the loss of log1, which had the CA's key. */
+/** Replaces the CA on log2 after the loss of log1, which had the CA's key. */
 async function replaceLostCa(machines) {
   assert.match(
     await machines.run("log2", "! proglog invite node log1.example.net 2>&1"),
     /If the key is lost, replace the CA with `proglog certs rotate-ca`/,
   );
-  const [begin, sign, finish] = (await readShellBlocks("runbook.md"))
-    .get("Lost CA key");
+  const [begin, sign, finish] = await Promise.all(
+    ["add-ca", "reissue", "remove-ca"].map((name) =>
+      readScript("reference/disaster_recovery.md", name)
+    ),
+  );
   const run = (commands) => machines.run("log2", `. ./token\n${commands}`);
   const reloading = async (change) => {
     for (const name of ["log2", "log3"]) {

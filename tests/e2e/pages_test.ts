@@ -119,66 +119,6 @@ const PAGES: readonly Page[] = [
     ],
   },
   {
-    page: "docs/storage.md",
-    coveredElsewhere: [0],
-    before: [...START, "proglog logs create orders"],
-    replacements: {
-      "/mnt/shared": "$HOME/shared",
-      "9400": `${FIRST_PORT}`,
-      "9401": `${FIRST_PORT + 1}`,
-      // The page tells the reader to wait for the first restore point.
-      "proglog restore":
-        "until proglog storage | grep -q 'it can restore'; do sleep 0.2; done; proglog restore",
-    },
-    expected: [
-      /^$/,
-      /archive/,
-      /restore/,
-      /^$/,
-      /restored/,
-      /serving/,
-      /^orders /m,
-    ],
-  },
-  {
-    page: "docs/security.md",
-    before: [
-      ...START,
-      "cp ~/.proglog/gossip.key old.key",
-      "proglog topics create orders",
-      "proglog produce --topic orders plums",
-      "proglog tokens issue bob",
-    ],
-    expected: [
-      /would add: setting/,
-      /added: setting/,
-      /added: user/,
-      /plums/,
-      /is allowed/,
-      /disabled/,
-      // Grants and roles
-      /group:billing/,
-      /role analysts/,
-      /bob/,
-      /deny/,
-      /EFFECT/,
-      /alice +allow +consume/,
-      // Export and import
-      /^$/,
-      /would apply 0/,
-      /applied 0/,
-      /token \w+ of bob/,
-      // Gossip key
-      /^$/,
-      /./,
-      /./,
-      // Tokens
-      /\w{20}/,
-      /serving/,
-      /alice/,
-    ],
-  },
-  {
     page: "docs/work_queues.md",
     before: START,
     files: { "job.sh": BILL },
@@ -470,26 +410,6 @@ Deno.test("CONTRIBUTING.md: the commands install a pre-commit hook", () =>
     const hook = join(directory, ".git/hooks/pre-commit");
     assert.match(Deno.readTextFileSync(hook), /^#!\/bin\/sh\ndeno fmt --check/);
     assert.equal(Deno.statSync(hook).mode! & 0o100, 0o100);
-  }));
-
-Deno.test("docs/deployment.md and docs/security.md: the example files are valid", () =>
-  Workspace.use(async (workspace) => {
-    const config = (await readCodeBlocks("docs/deployment.md"))
-      .find(({ language }) => language === "yaml");
-    Deno.writeTextFileSync(workspace.path("config.yaml"), config?.code ?? "");
-    const checked = await workspace.run([
-      "config",
-      "check",
-      workspace.path("config.yaml"),
-    ]);
-    assert.equal(checked.code, 0, checked.stdout);
-    const policy = (await readCodeBlocks("docs/security.md"))
-      .find(({ language }) => language === "csv");
-    const file = workspace.path("config/policy.csv");
-    Deno.writeTextFileSync(file, policy?.code ?? "");
-    const agent = await workspace.agent();
-    const expected = await workspace.run(["produce", "x", ...agent.address]);
-    assert.equal(expected.stdout, "0\n", expected.stderr);
   }));
 
 Deno.test("generateMetricsPage() lists every metric of a new agent", async () => {

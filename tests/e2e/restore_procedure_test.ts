@@ -1,4 +1,4 @@
-/** Follows the runbook's restore of a lost cluster, beside a transactional application. */
+/** Follows the documented restore of a lost cluster, beside a transactional application. */
 import assert from "node:assert/strict";
 import { readCodeBlocks } from "../support/code_blocks.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -14,14 +14,14 @@ import {
   untilBackedUp,
 } from "./support/storage.ts";
 
-Deno.test("docs/runbook.md: a restore keeps its packs and records until they are released", () =>
+Deno.test("docs/reference/disaster_recovery.md: a restore keeps its packs and records until they are released", () =>
   Workspace.use(async (workspace) => {
     const archive = directoryArchive(workspace);
     const cluster = await Cluster.start(workspace, {
       count: 1,
       hasKafka: true,
     });
-    const blocks = await readCodeBlocks("docs/runbook.md");
+    const blocks = await readCodeBlocks("docs/reference/disaster_recovery.md");
     const placeholders = {
       URL: archive.url,
       DATA: cluster.dataDirectory("node-1"),

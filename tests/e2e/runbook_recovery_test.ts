@@ -1,5 +1,5 @@
 /**
- * Follows the sections of docs/runbook.md that recover from real damage and loss.
+ * Follows docs/reference/disaster_recovery.md after real damage and loss.
  * Transactions commit and abort throughout, and one is open during each procedure.
  */
 import assert from "node:assert/strict";
@@ -7,7 +7,7 @@ import { cp, readFile, rm, writeFile } from "node:fs/promises";
 import { KAFKA_ERROR } from "../../net/protocol/kafka/error_codes.ts";
 import { Cluster } from "./support/cluster.ts";
 import { CREDITS, DEBITS, Ledger } from "./support/ledger.ts";
-import { readShellBlocks, runShell } from "./support/page_commands.ts";
+import { readScript, runShell } from "./support/page_commands.ts";
 import { Workspace } from "./support/process.ts";
 import {
   destroyNodes,
@@ -21,15 +21,15 @@ import {
 const NODE = "node-1";
 const PADDING_COUNT = 25;
 
-async function runSection(
+async function runBlock(
   { workspace }: Cluster,
-  heading: string,
+  name: string,
   placeholders,
 ): Promise<void> {
-  const blocks = (await readShellBlocks("runbook.md")).get(heading)!;
-  // An operator continues after `log verify` has reported the damage.
-  const commands = blocks.join("").replace(
-    "proglog log verify DATA",
+  const script = await readScript("reference/disaster_recovery.md", name);
+  // An operator continues after `repair verify` has reported the damage.
+  const commands = script.replace(
+    "proglog repair verify DATA",
     "if $&; then exit 1; fi",
   );
   await runShell(workspace, commands, { placeholders });
@@ -54,7 +54,7 @@ async function assertFenced(
   assert.equal(ledger.fatalErrors.at(-1)?.code, KAFKA_ERROR.PRODUCER_FENCED);
 }
 
-Deno.test("docs/runbook.md, Damage: a repair keeps a transaction open, and a trim fences it", () =>
+Deno.test("disaster_recovery.md,  Damage: a repair keeps a transaction open, and a trim fences it", () =>
   Workspace.use(async (workspace) => {
     const args = () => ["--segment-bytes-max", "1MiB"];
     const cluster = await Cluster.start(workspace, {
@@ -80,7 +80,7 @@ Deno.test("docs/runbook.md, Damage: a repair keeps a transaction open, and a tri
     await cluster.agent(NODE).stop("SIGKILL");
     await cp(paths.DATA, paths.COPY, { recursive: true });
     await damageFirstCommand(paths.DATA);
-    await runSection(cluster, "Damage", paths);
+    await runBlock(cluster, "repair", paths);
     await cluster.launch(NODE);
     assert.equal(await finish(), true);
 
@@ -103,7 +103,7 @@ Deno.test("docs/runbook.md, Damage: a repair keeps a transaction open, and a tri
   }));
 
 for (const home of ["on disk", "in an archive"]) {
-  Deno.test(`docs/runbook.md, Lost records ${home}: accept-loss fences the producers, unlike its dry run`, () =>
+  Deno.test(`disaster_recovery.md,  Lost records ${home}: accept-loss fences the producers, unlike its dry run`, () =>
     Workspace.use(async (workspace) => {
       const cluster = await Cluster.start(workspace, {
         count: 1,
@@ -120,20 +120,20 @@ for (const home of ["on disk", "in an archive"]) {
       await ledger.untilCommitted(3);
       let finish = await ledger.open();
       const findDamage = isArchived
-        ? ["storage", "verify", "--deep"]
+        ? ["backup", "verify", "--deep"]
         : ["consume", "--log", DEBITS, "--consistency", "leader"];
       const found = await workspace.run([...findDamage, ...cluster.addresses]);
       assert.notEqual(found.code, 0);
       assert.match(found.stdout + found.stderr, isArchived ? /debits/ : /pack/);
       assert.match(
-        await cluster.run("storage", "accept-loss", "--dry-run"),
+        await cluster.run("repair", "accept-loss", "--dry-run"),
         /debits[^]*fences/,
       );
       assert.equal(await finish(), true);
 
       finish = await ledger.open();
       const loss = JSON.parse(
-        await cluster.run("storage", "accept-loss", "--json"),
+        await cluster.run("repair", "accept-loss", "--json"),
       );
       await assertFenced(ledger, finish);
       const end = Math.max(...loss.lost.map(({ end_offset }) => end_offset));
@@ -144,7 +144,7 @@ for (const home of ["on disk", "in an archive"]) {
     }));
 }
 
-Deno.test("docs/runbook.md, Lost majority: a producer whose debit was lost cannot commit its credit", () =>
+Deno.test("disaster_recovery.md,  Lost majority: a producer whose debit was lost cannot commit its credit", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { hasKafka: true });
     await using ledger = await Ledger.start(cluster);
@@ -153,7 +153,7 @@ Deno.test("docs/runbook.md, Lost majority: a producer whose debit was lost canno
     const finish = await ledger.open();
     await ledger.untilCommitted();
     await destroyNodes(cluster, cluster.others(survivor));
-    await runSection(cluster, "Lost majority", {
+    await runBlock(cluster, "recover", {
       DATA: cluster.dataDirectory(survivor),
     });
     await cluster.launch(survivor);

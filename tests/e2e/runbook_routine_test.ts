@@ -34,13 +34,13 @@ const SECTIONS: Record<
       "--to",
       "0",
     );
-    assert.match(await run("usage"), /groups.*\n +root +1 /);
-    await run("groups delete", { SUBJECT: "root" });
+    assert.match(await run("cluster usage"), /groups.*\n +root +1 /);
+    await run("groups delete", { USER: "root" });
     assert.match(await cluster.run("groups"), /recent/);
   },
   "Open transactions": async (_cluster, run, ledger) => {
     const finishTransfer = await ledger.open("stuck");
-    assert.match(await run("transactions", { ID: "stuck" }), /stuck/);
+    assert.match(await run("cluster transactions", { ID: "stuck" }), /stuck/);
     assert.equal(await finishTransfer(), false);
   },
   "Duplicate identity": async (cluster) => {
@@ -54,7 +54,7 @@ const SECTIONS: Record<
   },
   "Add, replace, move": async (cluster, run) => {
     const leader = await cluster.leader();
-    await run("leave", {}, leader);
+    await run("cluster leave", {}, leader);
     await cluster.untilVoters(cluster.others(leader));
   },
 };
@@ -105,15 +105,16 @@ async function checkFailingJob(cluster: Cluster, run: Run): Promise<void> {
     await (await jobs.next()).value.retry({ reason: "no server" });
     await until(
       "the dead letter is written",
-      async () => /no server/.test(await run("queues failures", { LOG: log })),
+      async () =>
+        /no server/.test(await run("queues failures", { TOPIC: log })),
     );
-    assert.match(await run("queues show", { LOG: log, N: "0" }), /dead/);
-    await run("queues retry", { LOG: log });
+    assert.match(await run("queues show", { TOPIC: log, OFFSET: "0" }), /dead/);
+    await run("queues retry", { TOPIC: log });
     const { value: job } = await jobs.next();
     assert.equal(new TextDecoder().decode(job.value), "mail");
     await job.done();
   }
-  await run("cursors delete", { LOG: log, QUEUE: "workers" });
+  await run("groups delete", { TOPIC: log, QUEUE: "workers" });
   assert.deepEqual(await Array.fromAsync(client.queues.list()), []);
 }
 

@@ -1,14 +1,15 @@
 /**
- * Runs the commands of docs/runbook.md and the backup of docs/storage.md, each
- * on a cluster in the state that its section describes. Transactions commit and
- * abort throughout, and one is open during each procedure.
+ * Runs the commands of docs/runbook.md, the backup of docs/storage.md and two repairs
+ * of docs/reference/disaster_recovery.md, each on a cluster in the state that its section
+ * describes. Transactions commit and abort throughout, and one is open during each.
  */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { Cluster } from "./support/cluster.ts";
 import { Ledger } from "./support/ledger.ts";
 import {
-  readShellBlocks,
+  assertShownOutput,
+  readScript,
   runShell,
   type ShellOptions,
 } from "./support/page_commands.ts";
@@ -26,55 +27,55 @@ type Run = (
   options?: { readonly at?: string },
 ) => Promise<string>;
 
-/** The sections that three_machines_test.ts and invite_test.ts cover. */
-const ON_MACHINES = [
-  "Add, replace, move",
-  "Lost CA key",
-  "Upgrade and roll back",
-];
+/** The pages of the blocks that are not in the runbook. */
+const PAGES = {
+  "backup-file": "storage.md",
+  "repair": "reference/disaster_recovery.md",
+  "recover": "reference/disaster_recovery.md",
+};
 
 /**
- * The test for each section, by heading. Each must leave the cluster healthy
+ * The test for each code block, by name. Each must leave the cluster healthy
  * for the next.
  */
 const SECTIONS: readonly [
-  heading: string,
+  name: string,
   test: (cluster: Cluster, run: Run, ledger: Ledger) => Promise<void>,
 ][] = [
-  ["First look", async (cluster, run) => {
+  ["first-look", async (cluster, run) => {
     const output = await run();
-    assert.match(output, /^healthy: 3 of 3 voters reachable/);
+    await assertShownOutput(output, { page: "runbook.md", name: "first-look" });
     for (const name of cluster.names) assert.match(output, new RegExp(name));
   }],
-  ["Backup files", checkBackup],
-  ["Full disk", async (cluster, run) => {
-    await run({ NAME: LOG, OFFSET: "1" });
+  ["backup-file", checkBackup],
+  ["trim", async (cluster, run) => {
+    await run({ NAME: LOG, AGE: "1" });
     assert.equal(await cluster.run("consume", "--log", LOG), "b\nc\n");
   }],
-  ["Lagging readers", async (cluster, run) => {
+  ["lag", async (cluster, run) => {
     const read = ["consume", "--log", LOG, "--cursor", "reader"];
     await cluster.run(...read, "--count", "1");
     assert.match(await run({ NAME: LOG }), /reader/);
   }],
-  ["Slow cluster", async (cluster, run) => {
+  ["slow", async (cluster, run) => {
     const [next = ""] = cluster.others(await cluster.leader());
     await run({ NODE: next, DIRECTORY: cluster.workspace.directory });
     assert.equal(await cluster.leader(), next);
   }],
-  ["Failing calls", async (cluster, run) => {
+  ["log-level", async (cluster, run) => {
     const [name = ""] = cluster.names;
     await run({}, { at: name });
     await cluster.agent(name).untilLogged("act=SetLogLevel");
   }],
-  ["Certificates", async (cluster, run) => {
+  ["renew", async (cluster, run) => {
     assert.match(await run(), /364 days left/);
     for (const name of cluster.names) {
       await cluster.agent(name).untilLogged("reloaded the certificates");
     }
   }],
-  ["No leader", checkNoLeader],
-  ["A node is down", checkNodeDown],
-  ["Damage", async (cluster, run) => {
+  ["local-read", checkNoLeader],
+  ["remove", checkNodeDown],
+  ["repair", async (cluster, run) => {
     const [first = "", second = ""] = cluster.names;
     for (const name of [first, second]) {
       await cluster.agent(name).stop("SIGTERM");
@@ -86,18 +87,10 @@ const SECTIONS: readonly [
     for (const name of [first, second]) await cluster.launch(name);
     await cluster.untilVoters(cluster.names);
   }],
-  ["Lost majority", checkLostMajority],
+  ["recover", checkLostMajority],
 ];
 
 Deno.test("docs/runbook.md: every command has the documented effect", async (t) => {
-  const blocks = new Map([
-    ...await readShellBlocks("runbook.md"),
-    ...await readShellBlocks("storage.md"),
-  ]);
-  assert.deepEqual(
-    [...blocks.keys()].sort(),
-    [...SECTIONS.map(([heading]) => heading), ...ON_MACHINES].sort(),
-  );
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { hasKafka: true });
     await using ledger = await Ledger.start(cluster);
@@ -106,8 +99,8 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
       const values = ["produce", "a", "b", "c", "--log", log];
       assert.equal(await cluster.run(...values), "0..2\n");
     }
-    for (const [heading, test] of SECTIONS) {
-      const commands = (blocks.get(heading) ?? []).join("");
+    for (const [name, test] of SECTIONS) {
+      const commands = await readScript(PAGES[name] ?? "runbook.md", name);
       const run: Run = (values = {}, { at } = {}) => {
         const addresses = at === undefined
           ? listAddresses(cluster)
@@ -117,11 +110,11 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
           addresses,
         });
       };
-      const passed = await t.step(heading, async () => {
+      const passed = await t.step(name, async () => {
         const finishTransfer = await ledger.open();
         await test(cluster, run, ledger);
         // Only a procedure that may lose history fences the producers.
-        assert.equal(await finishTransfer(), heading !== "Lost majority");
+        assert.equal(await finishTransfer(), name !== "recover");
         await ledger.untilCommitted();
       });
       if (!passed) return;

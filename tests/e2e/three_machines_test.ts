@@ -1,14 +1,14 @@
 /**
- * Runs the commands of docs/deployment.md and docs/runbook.md verbatim on
- * simulated machines: a manual setup, a systemd setup, certificate renewal, an
- * upgrade, and the replacement of a machine.
+ * Runs the commands of docs/deployment.md, docs/reference/operations.md and
+ * docs/runbook.md verbatim on simulated machines: a manual setup, a systemd setup,
+ * certificate renewal, an upgrade, and the replacement of a machine.
  */
 import assert from "node:assert/strict";
 import { overlayMounts, systemdAnalyze } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { follow } from "./support/invitations.ts";
 import { Machines } from "./support/machines.ts";
-import { readShellBlocks } from "./support/page_commands.ts";
+import { readScript } from "./support/page_commands.ts";
 import { until } from "./support/process.ts";
 
 const INITIAL_NODES = ["log1", "log2", "log3"];
@@ -17,18 +17,15 @@ const RELEASE = "cd /srv/proglog\n";
 /** A command that selects the CA of the first service. */
 const ON_SERVICE = "export CONFIG_DIR=/etc/proglog\n";
 
-/**
- * The simulated machines, and the commands from the two documentation pages.
- */
-interface Site {
-  readonly machines: Machines;
-  /** Returns the code blocks under a heading of docs/deployment.md. */
-  readonly deployment: (heading: string) => readonly string[];
-  /** Returns the code blocks under a heading of docs/runbook.md. */
-  readonly runbook: (heading: string) => readonly string[];
-}
+const deployment = (name: string) => readScript("deployment.md", name);
+const operations = (name: string) =>
+  readScript("reference/operations.md", name);
+const runbook = (name: string) => readScript("runbook.md", name);
 
-const STEPS: readonly [name: string, run: (site: Site) => Promise<void>][] = [
+const STEPS: readonly [
+  name: string,
+  run: (machines: Machines) => Promise<void>,
+][] = [
   ["start three agents manually", startManually],
   ["install three systemd services", installServices],
   ["check the health on each machine", checkHealth],
@@ -41,33 +38,23 @@ testWith(
   allOf(overlayMounts(), systemdAnalyze()),
   "docs/deployment.md and docs/runbook.md: the commands set up, upgrade and repair three machines",
   async (t) => {
-    const deployment = await loadCommands("deployment.md");
-    const runbook = await loadCommands("runbook.md");
     await Machines.use([...INITIAL_NODES, "log4"], async (machines) => {
       for (const [name, run] of STEPS) {
-        const site = { machines, deployment, runbook };
-        assert.ok(await t.step(name, () => run(site)), name);
+        assert.ok(await t.step(name, () => run(machines)), name);
       }
     });
   },
 );
 
-async function loadCommands(page: string): Promise<Site["runbook"]> {
-  const blocks = await readShellBlocks(page);
-  return (heading) =>
-    blocks.get(heading) ?? assert.fail(`${page} has no "${heading}"`);
-}
-
-async function startManually({ machines, deployment }: Site): Promise<void> {
-  const [make = "", copy = "", agent = "", use = ""] = deployment(
-    "Three machines",
-  );
+async function startManually(machines: Machines): Promise<void> {
+  const agent = await operations("agent");
+  const use = "proglog produce hello; proglog consume; proglog status";
   const install = "install dist/proglog /usr/local/bin";
   for (const name of INITIAL_NODES) await machines.run(name, RELEASE + install);
-  await machines.run("log1", make + copy);
+  await machines.run("log1", await operations("certificates"));
   for (const name of INITIAL_NODES) machines.start(name, agent);
   await untilVoters(machines, INITIAL_NODES);
-  assert.match(await machines.run("log2", use), /^0\nhello\ncluster /);
+  assert.match(await machines.run("log2", use), /^0\nhello\n(.*\n)?cluster /);
   assert.equal(await machines.run("log3", "proglog consume"), "hello\n");
   for (const name of INITIAL_NODES) {
     assert.deepEqual(await machines.interrupt(name), [0]);
@@ -75,8 +62,8 @@ async function startManually({ machines, deployment }: Site): Promise<void> {
 }
 
 /** Invites a machine, or renews its certificates, and lets root run commands there. */
-async function invite({ machines, deployment }: Site, name: string) {
-  const [, , copy = ""] = deployment("systemd");
+async function invite(machines: Machines, name: string) {
+  const copy = await deployment("copy-root");
   await follow(
     machines,
     `${ON_SERVICE}proglog invite node ${name}.example.net`,
@@ -84,14 +71,13 @@ async function invite({ machines, deployment }: Site, name: string) {
   await machines.run("log1", copy.replace("log2", name));
 }
 
-async function installServices(site: Site): Promise<void> {
-  const { machines, deployment } = site;
-  const [install, start = ""] = deployment("systemd");
+async function installServices(machines: Machines): Promise<void> {
+  const install = await deployment("unit");
   for (const name of INITIAL_NODES) {
     await machines.run(name, `rm -r .proglog\n${RELEASE}${install}`);
   }
-  await machines.run("log1", start);
-  for (const name of ["log2", "log3"]) await invite(site, name);
+  await machines.run("log1", await deployment("first-service"));
+  for (const name of ["log2", "log3"]) await invite(machines, name);
   const asService = "setpriv --reuid proglog --regid proglog --clear-groups";
   await machines.run("log1", `! ${asService} test -r /etc/proglog/ca-key.pem`);
   await machines.run(
@@ -114,20 +100,19 @@ async function installServices(site: Site): Promise<void> {
   for (const n of [1, 2, 3]) assert.ok(members.includes(`10.0.0.${n}:9092`));
 }
 
-async function checkHealth({ machines, runbook }: Site): Promise<void> {
-  const [commands = ""] = runbook("First look");
+async function checkHealth(machines: Machines): Promise<void> {
+  const commands = await runbook("first-look");
   for (const name of INITIAL_NODES) {
     assert.match(await machines.run(name, commands), /^healthy: 3 of 3 voters/);
   }
 }
 
-async function renew(site: Site): Promise<void> {
-  const { machines, runbook } = site;
+async function renew(machines: Machines): Promise<void> {
   for (const name of INITIAL_NODES) {
     await machines.run(name, ": > /var/log/proglog");
   }
-  await machines.run("log1", ON_SERVICE + runbook("Certificates")[0]);
-  for (const name of ["log2", "log3"]) await invite(site, name);
+  await machines.run("log1", ON_SERVICE + await runbook("renew"));
+  for (const name of ["log2", "log3"]) await invite(machines, name);
   const countReloads = "grep -c 'reloaded the certificates' /var/log/proglog";
   for (const name of INITIAL_NODES) {
     await until(`${name} reloads its certificates`, async () => {
@@ -136,8 +121,8 @@ async function renew(site: Site): Promise<void> {
   }
 }
 
-async function upgrade({ machines, runbook }: Site): Promise<void> {
-  const [commands] = runbook("Upgrade and roll back");
+async function upgrade(machines: Machines): Promise<void> {
+  const commands = await runbook("install");
   for (const name of INITIAL_NODES) {
     assert.match(await machines.run(name, RELEASE + commands), /^healthy/m);
   }
@@ -145,15 +130,14 @@ async function upgrade({ machines, runbook }: Site): Promise<void> {
 }
 
 /** Destroys log3, adds log4 and removes log3. Then log2 leaves the cluster. */
-async function replace(site: Site): Promise<void> {
-  const { machines, deployment, runbook } = site;
-  const [install] = deployment("systemd");
-  const [leave = ""] = runbook("Add, replace, move");
-  const [remove = ""] = runbook("A node is down");
+async function replace(machines: Machines): Promise<void> {
+  const install = await deployment("unit");
+  const leave = await runbook("leave");
+  const remove = await runbook("remove");
   await machines.destroy("log3");
   assert.equal(await machines.run("log2", "proglog produce three"), "2\n");
   await machines.run("log4", RELEASE + install);
-  await invite(site, "log4");
+  await invite(machines, "log4");
   await untilVoters(machines, [...INITIAL_NODES, "log4"]);
   await machines.run("log1", remove.replaceAll("NODE", "log3"));
   await untilVoters(machines, ["log1", "log2", "log4"]);

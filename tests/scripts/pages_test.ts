@@ -205,15 +205,15 @@ Deno.test("each page that a release names exists, or the changelog lists its suc
   assert.deepEqual(lost, []);
 });
 
-Deno.test("the runbook's table of alerts lists exactly the alerts that exist", () => {
-  const listed = readSection("docs/runbook.md", "First look").match(
-    /Proglog\w+/g,
+Deno.test("every alert names its section of the manual", () => {
+  const [, ...alerts] = read("deploy/prometheus/alerts.yaml").split(
+    "- alert: ",
   );
-  const alerts = read("deploy/prometheus/alerts.yaml").match(
-    /(?<=alert: )\w+/g,
+  assert.ok(alerts.length >= 40, `${alerts.length} alerts`);
+  const unlinked = alerts.filter((alert) =>
+    !/^ +runbook: docs\/\S+#\S+$/m.test(alert)
   );
-  assert.ok(alerts);
-  assert.deepEqual(new Set(listed), new Set(alerts));
+  assert.deepEqual(unlinked, []);
 });
 
 /**

@@ -1,4 +1,4 @@
-/** The data model of the access that a cluster stores. docs/access.md defines its meaning. */
+/** The data model of the access that a cluster stores. docs/reference/access.md defines its meaning. */
 
 /** The recipient of a grant. The name is empty for "everyone". */
 export interface Principal {

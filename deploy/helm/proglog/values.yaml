@@ -79,7 +79,7 @@ kafka:
   # node to its pods. A pod without the label has no rack.
   rackLabel: ""
 
-# Access to an archive in S3. Enable it with `proglog storage enable`.
+# Access to an archive in S3. Enable it with `proglog backup enable`.
 archive:
   # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty
   # with IAM roles for service accounts (IRSA) or EKS Pod Identity.

@@ -1,5 +1,5 @@
 /**
- * Decides whether a caller may make a change, as "Who may change access" in docs/access.md
+ * Decides whether a caller may make a change, as "Who may change access" in docs/reference/access.md
  * defines. It judges effects, including cascades, so the form of a request does not matter.
  */
 import { isRevocation } from "../../../core/cluster/access/changes.ts";

@@ -6,19 +6,17 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { Cluster } from "../../e2e/support/cluster.ts";
-import { readShellBlocks } from "../../e2e/support/page_commands.ts";
 import { program, type Workspace } from "../../e2e/support/process.ts";
 import { readCodeBlocks } from "../../support/code_blocks.ts";
 import type { Released } from "./released_program.ts";
 
 const EXECUTABLE = "/usr/local/bin/proglog";
 const DROP_IN = "/etc/systemd/system/proglog.service.d/pin.conf";
-const RUNBOOK = await readShellBlocks("runbook.md");
-/** The named code blocks of both pages, and the runbook's installation steps. */
+
+/** The named code blocks of both pages. */
 const BLOCKS = [
   ...await readCodeBlocks("CHANGELOG.md"),
   ...await readCodeBlocks("docs/runbook.md"),
-  { name: "install", code: RUNBOOK.get("Upgrade and roll back")![0]! },
 ];
 
 /** The executable that an operator installs. */

@@ -5,25 +5,45 @@
 import assert from "node:assert/strict";
 import { chmod, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { readCodeBlocks } from "../../support/code_blocks.ts";
+import {
+  matchesOutput,
+  parseSteps,
+  toScript,
+} from "../../support/transcript_text.ts";
 import { program, type Workspace } from "./process.ts";
 
 const DOCS = join(import.meta.dirname ?? ".", "../../../docs");
 
 /**
- * Returns the `sh` code blocks of a page, grouped by second-level heading and
- * in page order.
+ * Returns the commands of the named code blocks of a page in docs/ as one shell
+ * script. Fails if the page lacks one of them.
  */
-export async function readShellBlocks(
+export async function readScript(
   page: string,
-): Promise<ReadonlyMap<string, readonly string[]>> {
-  const [, ...sections] = (await readFile(join(DOCS, page), "utf8"))
-    .split("\n## ");
-  const blocks = sections.map((section) => {
-    const [heading = ""] = section.split("\n");
-    const found = [...section.matchAll(/```sh\n([^]*?)```/g)];
-    return [heading, found.map(([, block = ""]) => block)] as const;
-  });
-  return new Map(blocks.filter(([, found]) => found.length > 0));
+  ...names: readonly string[]
+): Promise<string> {
+  const blocks = await readCodeBlocks(`docs/${page}`);
+  return names.map((name) =>
+    toScript(
+      blocks.find((block) => block.name === name) ??
+        assert.fail(`${page} has no block "${name}"`),
+    )
+  ).join("");
+}
+
+/** Asserts that `output` is what the commands of a `console` block show in the page. */
+export async function assertShownOutput(
+  output: string,
+  { page, name }: { readonly page: string; readonly name: string },
+): Promise<void> {
+  const blocks = await readCodeBlocks(`docs/${page}`);
+  const { code } = blocks.find((block) => block.name === name)!;
+  const shown = parseSteps(code).flatMap((step) => step.output);
+  assert.ok(
+    matchesOutput(shown, output),
+    `${page} shows:\n${code}\nThe output is:\n${output}`,
+  );
 }
 
 /**

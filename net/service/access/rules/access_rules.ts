@@ -1,6 +1,6 @@
 /**
  * The authorizer: it decides requests from a node's policy file and the replicated
- * grants, as docs/access.md defines. ownership.ts adds the rules for owners.
+ * grants, as docs/reference/access.md defines. ownership.ts adds the rules for owners.
  */
 import {
   type AccessPolicy,

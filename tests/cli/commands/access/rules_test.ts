@@ -17,8 +17,8 @@ const toFile = (lines: string[]) =>
   `proglog-access 1\n${lines.join("\n")}\nend`;
 const parse = (text: string) => parseRules({ text, path: "f" });
 
-Deno.test("parseRules() reads the example of docs/security.md", async () => {
-  const { code } = (await readCodeBlocks("docs/security.md")).find((
+Deno.test("parseRules() reads the example of docs/reference/access.md", async () => {
+  const { code } = (await readCodeBlocks("docs/reference/access.md")).find((
     { language },
   ) => language === "text");
   assert.equal(parse(code).length, 7);

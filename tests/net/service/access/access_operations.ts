@@ -1,4 +1,4 @@
-/** The methods of the service Access. The permissions are those of docs/access.md. */
+/** The methods of the service Access. The permissions are those of docs/reference/access.md. */
 import { Access } from "../../../../net/rpc/gen/proglog/v1/access_pb.ts";
 import { type Operation, row } from "./operation.ts";
 import { AUTHENTICATED, CLUSTER_ADMIN, NO_CLIENT } from "./permissions.ts";

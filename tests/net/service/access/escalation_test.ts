@@ -1,4 +1,4 @@
-/** Checks random changes of a limited caller against a separate model of docs/access.md. */
+/** Checks random changes of a limited caller against a separate model of docs/reference/access.md. */
 import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";

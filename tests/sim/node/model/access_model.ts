@@ -1,6 +1,6 @@
 /**
  * The model of replicated access. It keeps every revision that the operator has sent,
- * and derives from docs/access.md the oldest one that each node may still use.
+ * and derives from docs/reference/access.md the oldest one that each node may still use.
  */
 import { fail } from "../../world/fail.ts";
 import type { NodeWorld } from "../node_world.ts";

@@ -39,7 +39,7 @@ async function checkGrants(shell: Transcript): Promise<void> {
   };
   const output = await shell.type(`
     ${createUser("reader", "read it with a cursor")}
-    proglog consume --topic orders --cursor billing --token-file reader.token
+    proglog consume --topic orders --cursor billing --count 1 --token-file reader.token
     ${createUser("monitor", "monitor the cluster")}
     proglog status --token-file monitor.token || [ $? = 3 ]
     ${createUser("worker", "work on its jobs")}

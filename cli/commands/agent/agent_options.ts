@@ -272,7 +272,7 @@ function membershipOptions() {
     .addOption(
       listOption(
         "--join <seed>",
-        "gossip address of an agent: host[:port], dns:name:port or srv:name; or a file from `proglog invite node`",
+        "gossip address of an agent: host[:port], dns:name:port or srv:name; or a file from `proglog invite node`, whose name contains / or ends in .invite, .txt or .eml",
         parseSeed,
       )
         .default([], "none"),

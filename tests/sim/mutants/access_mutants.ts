@@ -16,6 +16,32 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     }],
   },
   {
+    name: "grant_the_dead_letters_of_a_denied_partition",
+    edits: [{
+      file: "net/service/access/rules/holds.ts",
+      find: "overlapsLogs(denied, source)",
+      replace: "overlaps(denied, source)",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/decisions_test.ts",
+      filter: "holds()",
+    }],
+  },
+  {
+    name: "grant_a_shortened_dead_letter_log_by_prefix",
+    edits: [{
+      file: "net/service/access/rules/holds.ts",
+      find: "completeShortenedName(given)",
+      replace: "given.name",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/decisions_test.ts",
+      filter: "holds()",
+    }],
+  },
+  {
     name: "give_a_recreated_user_the_file",
     edits: [{
       file: "net/service/access/rules/access_rules.ts",

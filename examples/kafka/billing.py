@@ -1,5 +1,5 @@
 # Writes a bill to the topic "bills" for each record of "orders", exactly once, with
-# confluent-kafka. Run it in the directory of the certificates (docs/transactions.md).
+# confluent-kafka. Run it in the directory of the certificates (docs/kafka.md).
 # After an error, start it again: it continues at the last committed offset.
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 

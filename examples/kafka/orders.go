@@ -1,6 +1,5 @@
-// Appends a record to the topic "orders" with Sarama 1.22, and reads it in a
+// Appends a record to the topic "orders" with Sarama 1.62, and reads it in a
 // consumer group. Run it in the directory of the certificates (docs/kafka.md).
-// Set Version, because its default selects a message format that agents reject.
 package main
 
 import (
@@ -10,7 +9,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/Shopify/sarama"
+	"github.com/IBM/sarama"
 )
 
 func main() {
@@ -19,7 +18,6 @@ func main() {
 	roots.AppendCertsFromPEM(must(os.ReadFile("ca.pem")))
 
 	brokers, config := []string{"127.0.0.1:9092"}, sarama.NewConfig()
-	config.Version = sarama.V2_1_0_0
 	config.Net.TLS.Enable = true
 	config.Net.TLS.Config = &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots}
 	config.Producer.Return.Successes = true

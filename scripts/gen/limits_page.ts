@@ -95,7 +95,7 @@ function listRequestLimits(): Row[] {
   );
   const jsonElements = readConstant("net/rpc/json*.ts", "ELEMENTS_MAX");
   return [
-    row`record | \`--record-bytes-max\`, by default ${record} less ${framing}, because gRPC libraries reject larger messages. A topic's \`max.message.bytes\` can raise it to the request limit less ${framing}, and [further](../kafka.md#large-records) for Kafka clients`,
+    row`record | \`--record-bytes-max\`, by default ${record} less ${framing}, because gRPC libraries reject larger messages. A topic's \`max.message.bytes\` can raise it to the request limit less ${framing}, and [further](kafka_behavior.md#large-records) for Kafka clients`,
     row`request | \`--message-bytes-max\`, by default ${
       size(LIMITS.MESSAGE_BYTES_DEFAULT)
     }; ${readConstant("net/rpc/*.ts", "REQUEST_RECORDS_MAX")} records; ${
@@ -208,7 +208,7 @@ function listKafkaTransactionLimits(): Row[] {
       size(LIMITS.PENDING_OFFSET_BYTES_MAX)
     } of group offsets in total`,
     row`size of a transactional ID | ${LIMITS.TRANSACTIONAL_ID_BYTES_MAX} bytes`,
-    row`[idle transactional IDs](../transactions.md#idle-ids) | ${
+    row`[idle transactional IDs](kafka_behavior.md#idle-ids) | ${
       size(LIMITS.COMPACT_ID_BYTES_MAX)
     }, half for one subject; below feature level 11, ${LIMITS.TRANSACTIONAL_ID_COUNT_MAX} IDs, and a new one evicts the oldest`,
     row`transactional IDs in one listing | ${

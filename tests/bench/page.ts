@@ -1,7 +1,8 @@
 // deno-lint-ignore-file no-console
 /**
- * Measures the rows of docs/performance.md, and writes the page, its chart and
- * the README's figures: `deno task bench:page [OPTION...] [ROW...]`.
+ * Measures the published rows, and writes docs/performance.md, its chart, the
+ * README's figures and docs/contributing/measurements.md:
+ * `deno task bench:page [OPTION...] [ROW...]`.
  *
  * Without names, it measures the rows for which the file of `--out` has no valid
  * result, so it can continue a run. `bench:page --from FILE` measures nothing. With
@@ -23,6 +24,7 @@ import {
   listMissingRows,
   PUBLISHED_ROWS,
   selectTables,
+  SUMMARY,
 } from "./page/tables.ts";
 import { readResults, type Results } from "./results.ts";
 import { run } from "./rig/processes.ts";
@@ -56,7 +58,7 @@ async function publish(all: Results): Promise<void> {
   };
   const files: Record<string, string> = {
     [PUBLISHED_RESULTS]: JSON.stringify(results),
-    [CHART]: drawChart(selectTables(results)),
+    [CHART]: drawChart(selectTables(results, SUMMARY)),
   };
   for (const [path, format] of Object.entries(DOCUMENTS)) {
     const document = Deno.readTextFileSync(join(ROOT, path));

@@ -4,38 +4,31 @@
  */
 import assert from "node:assert/strict";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
-import { readCodeBlocks } from "../support/code_blocks.ts";
 import { freePort } from "../support/free_port.ts";
-import { testWith } from "../support/requirements.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
+import { runPage } from "../support/transcript.ts";
+import { javaArguments, kafkaJars } from "./jvm/maven.ts";
 import {
   confluentKafka,
+  goWithModules,
   KAFKA_PYTHON,
   kafkaJs,
   kcat,
-  sarama,
 } from "./programs.ts";
 
-const PAGE = "docs/kafka.md";
 const DOCUMENTED_ADDRESS = "127.0.0.1:9092";
 
-/**
- * Returns a named code block of the page, or else a file of examples/kafka, with
- * `address` in place of the documented one.
- */
+/** The module that pins the version of Sarama. */
+const GO_MODULE = new URL("restarts/go", import.meta.url).pathname;
+
+/** Returns a file of examples/kafka, with `address` in place of the documented one. */
 async function readExample(
   { name, address }: { name: string; address: string },
 ): Promise<string> {
-  const block = (await readCodeBlocks(PAGE)).find((b) => b.name === name);
   const file = new URL(`../../examples/kafka/${name}`, import.meta.url);
-  const code = block?.code ?? await Deno.readTextFile(file);
+  const code = await Deno.readTextFile(file);
   return code.replaceAll(DOCUMENTED_ADDRESS, address);
-}
-
-/** Returns the words of each command of a shell example, without comments. */
-function splitCommands(code: string): string[][] {
-  return code.trim().split("\n")
-    .map((line) => line.replace(/ +# .*/, "").split(" "));
 }
 
 async function runCommand(
@@ -50,7 +43,7 @@ async function runCommand(
 
 /** An example that prints the record that it has appended. */
 interface Example {
-  /** The name of the code block or the file. */
+  /** The name of the file. */
   readonly name: string;
   readonly interpreter: readonly string[];
   readonly env?: Record<string, string>;
@@ -62,11 +55,9 @@ function checkExample(example: Example): Promise<void> {
   const { name, interpreter, env = {} } = example;
   return Workspace.use(async (workspace) => {
     const address = `127.0.0.1:${await freePort()}`;
-    const [start = [], create = []] = splitCommands(
-      await readExample({ address, name: "start" }),
-    );
-    const agent = await workspace.agent({ args: start.slice(2) });
-    await runCommand(workspace, agent, create.slice(1));
+    const agent = await workspace.agent({ args: ["--kafka-addr", address] });
+    const create = ["topics", "create", "orders", "--partitions", "3"];
+    await runCommand(workspace, agent, create);
 
     const file = workspace.path(name);
     await Deno.writeTextFile(file, await readExample({ address, name }));
@@ -92,10 +83,21 @@ function checkExample(example: Example): Promise<void> {
   });
 }
 
+const JARS = kafkaJars();
 testWith(
-  kcat(),
-  "docs/kafka.md: the kcat example works",
-  () => checkExample({ name: "kcat", interpreter: ["sh", "-e"] }),
+  allOf(kcat(), JARS),
+  "docs/kafka.md: kcat and the Java client print what the page shows",
+  () =>
+    runPage("docs/kafka.md", {
+      before: ["proglog certs init"],
+      replacements: {
+        "kafka-console-consumer.sh": [
+          "java",
+          ...javaArguments(`'${JARS.classPath}'`),
+          "org.apache.kafka.tools.consumer.ConsoleConsumer",
+        ].join(" "),
+      },
+    }),
 );
 
 const KAFKA_JS = kafkaJs();
@@ -115,7 +117,7 @@ testWith(
 
 testWith(
   confluentKafka(),
-  "docs/transactions.md: the Kafka example works",
+  "docs/kafka.md: the example with transactions works",
   () =>
     Workspace.use(async (workspace) => {
       const address = `127.0.0.1:${await freePort()}`;
@@ -150,14 +152,16 @@ testWith(
     }),
 );
 
-const SARAMA = sarama();
 testWith(
-  SARAMA,
+  goWithModules(),
   "docs/kafka.md: the Go example works",
   () =>
     checkExample({
       name: "orders.go",
-      interpreter: ["go", "run"],
-      env: SARAMA.env,
+      // The program runs in the directory of the certificates, outside the module.
+      interpreter: [
+        ...["sh", "-ec"],
+        `go build -C "${GO_MODULE}" -o "$PWD/orders" "$0"; exec ./orders`,
+      ],
     }),
 );

@@ -204,15 +204,12 @@ export function golang() {
   };
 }
 
-/** Requires Go with Debian's package of the Kafka client Sarama. */
-export function sarama() {
-  const gopath = "/usr/share/gocode";
+/** Requires Go, which downloads the modules of a program from its proxy. */
+export function goWithModules() {
   return {
-    name: "go with sarama",
-    env: { GO111MODULE: "off", GOPATH: gopath, GOFLAGS: "-p=1" },
-    isMet: succeeds("go", ["version"]) &&
-      pathExists(`${gopath}/src/github.com/Shopify/sarama`),
-    remedy: "apt-get install golang-go golang-github-shopify-sarama-dev",
+    name: "go",
+    isMet: succeeds("go", ["version"]),
+    remedy: "install Go, with access to its module proxy",
   };
 }
 

@@ -1,4 +1,4 @@
-/** Formats the results of a run for docs/performance.md and the README. */
+/** Formats the results of a run for the README and the pages that publish figures. */
 import { renderTable } from "../../../scripts/gen/markdown_table.ts";
 import { formatGoals } from "../compare/goals.ts";
 import {
@@ -7,7 +7,13 @@ import {
   type Measurement,
   type Results,
 } from "../results.ts";
-import { advantage, type Line, selectTables, type Table } from "./tables.ts";
+import {
+  advantage,
+  type Line,
+  selectTables,
+  SUMMARY,
+  type Table,
+} from "./tables.ts";
 
 /** The results from which the published figures are generated. */
 export const PUBLISHED_RESULTS = "tests/bench/page/results.json";
@@ -15,49 +21,33 @@ export const CHART = "docs/images/performance.svg";
 
 const BEGIN = "<!-- figures: written by `deno task bench:page` -->";
 const END = "<!-- end of figures -->";
+const RATIO_NOTE =
+  "The two systems take turns, and each round gives one ratio. The table shows the median and the range of those ratios. That median is not the quotient of the two results, which can come from different rounds.";
 const NO_FIGURES = "No figures are published for this version.";
 
 /** The documents that hold figures, each with the function that formats them. */
 export const DOCUMENTS = {
-  "docs/performance.md": formatPage,
+  "docs/performance.md": formatSummary,
+  "docs/contributing/measurements.md": formatPage,
   "README.md": formatHeadline,
 };
 
-/** The rows whose figures the README repeats, with their wording there. */
+/** The lines that the README repeats, by row and metric, with their wording there. */
 const HEADLINES: Readonly<Record<string, string>> = {
-  "many": "With 64 writers, one node appends",
-  "stream": "From one stream of 128-byte records, one node appends",
-  "cloud-many":
-    "With 64 writers, 3 ms syncs and 2 ms round trips, three nodes append",
-  "java-produce-1k": "Kafka's ProducerPerformance writes records of 1 KiB at",
-  "java-consume-1k": "Kafka's ConsumerPerformance reads them at",
+  "many: records_per_s": "With 64 writers and syncs, one node appends",
+  "java-produce-1k: megabytes_per_s": "Kafka's ProducerPerformance writes",
+  "java-produce-1k: peak_memory_in_mb": "The node's memory then peaks at",
 };
 
-/** How the README names a row in which a peer is ahead. The default is its label. */
-const WORKLOADS: Readonly<Record<string, string>> = {
-  "one": "single writes to one node",
-  "many": "concurrent writes to one node",
-  "live": "latency to a live reader",
-  "stream": "streams of small records",
-  "huge": "writes of 1 MiB records",
-  "fan-out": "CPU use with many readers",
-  "cloud-one": "single writes to a cluster",
-  "cloud-many": "concurrent writes to a cluster",
-  "cloud-stream": "streams to a cluster",
-  "java-produce-100": "ProducerPerformance",
-  "java-produce-1k": "ProducerPerformance",
-  "java-consume-100": "ConsumerPerformance",
-  "java-consume-1k": "ConsumerPerformance",
-  "java-latency": "EndToEndLatency",
-  "java-latency-1000": "EndToEndLatency",
-  "write-16": "writes to many partitions",
-  "write-100": "writes to many partitions",
-  "write-lz4": "writes to many partitions",
-  "read-1": "reads with librdkafka",
-  "read-16": "reads with librdkafka",
-  "read-lz4": "reads with librdkafka",
-  "read-lz4-packs": "reads with librdkafka",
-};
+/** The workloads for which the README gives a peer's largest lead. */
+const LEADS = [
+  {
+    peer: "Kafka",
+    rows: /^(java-produce|write)-/,
+    wording: "Without syncs, Kafka writes up to",
+  },
+  { peer: "Redis", rows: /^one$/, wording: "Redis serves a single writer" },
+];
 
 /** Returns a document with `figures` between its two marker comments. */
 export function replaceFigures(document: string, figures: string): string {
@@ -67,23 +57,39 @@ export function replaceFigures(document: string, figures: string): string {
   return `${before}\n\n${figures}\n\n${document.slice(to)}`;
 }
 
-/** Formats the chart's link and the tables. */
+/** Formats the chart's link and the tables of the performance page. */
+export function formatSummary(results: Results): string {
+  const tables = selectTables(results, SUMMARY);
+  if (tables.length === 0) return NO_FIGURES;
+  return [
+    "![The factor by which proglog or a peer is ahead in each row below](images/performance.svg)",
+    describeRun(results, tables),
+    ...tables.map(formatTable),
+  ].join("\n\n");
+}
+
+/** Formats all tables and the goals. */
 export function formatPage(results: Results): string {
   const tables = selectTables(results);
   if (tables.length === 0) return NO_FIGURES;
-  const { date, machine, versions = [] } = results;
+  const goals = formatGoals(results);
+  return [
+    describeRun(results, tables),
+    ...tables.map(formatTable),
+    ...goals === "" ? [] : ["## Goals", RATIO_NOTE, goals],
+  ].join("\n\n");
+}
+
+function describeRun(
+  { date, machine, versions = [] }: Results,
+  tables: readonly Table[],
+): string {
   const burstsMin = Math.min(
     ...tables.flatMap(({ lines }) => lines.map(({ ours }) => ours.runs.length)),
   );
-  const goals = formatGoals(results);
-  return [
-    `Measured on ${date.slice(0, 10)} with ${
-      versions.join(", ")
-    }; ${machine}. Each figure of a comparison is the median of at least ${burstsMin} bursts, and the best is bold. [Method](#method) describes the work.`,
-    "![The factor by which proglog or a peer is ahead in each row of the tables below](images/performance.svg)",
-    ...tables.map(formatTable),
-    ...goals === "" ? [] : ["## Goals", goals],
-  ].join("\n\n");
+  return `Measured on ${date.slice(0, 10)} with ${
+    versions.join(", ")
+  }; ${machine}. Each figure is the median of at least ${burstsMin} bursts, and the best is bold.`;
 }
 
 function formatTable({ title, lines }: Table): string {
@@ -111,39 +117,25 @@ function formatCells(
   return [label, ...cells];
 }
 
-/** Formats the headline figures, and names the workloads in which a peer is ahead. */
+/** Formats the headline figures, and the leads of the peers. */
 export function formatHeadline(results: Results): string {
   const tables = selectTables(results);
   if (tables.length === 0) return NO_FIGURES;
   const lines = tables.flatMap(({ lines }) => lines);
   const headlines = lines
-    .filter(({ row, variant, ours }) =>
-      row in HEADLINES && isRate(ours) && variant === undefined
+    .filter(({ ours, variant }) =>
+      ours.name in HEADLINES && variant === undefined
     )
-    .map(({ row, ours, peers }) => {
-      const others = peers.map((peer) =>
-        `${withVersion(peer.system, results)}: ${formatRate(peer)}`
-      )
+    .map(({ ours, peers }) => {
+      const others = peers.map((peer) => `${peer.system}: ${formatRate(peer)}`)
         .join("; ");
       const unit = ours.unit === "/s" ? " records a second" : "";
-      return `- ${HEADLINES[row]} ${formatRate(ours)}${unit}${
+      return `- ${HEADLINES[ours.name]} ${formatRate(ours)}${unit}${
         others && ` (${others})`
       }.`;
     });
-  const leads = peerNames(lines).flatMap((name) => describeLeads(name, lines));
-  const version = results.versions?.find((text) => text.startsWith("proglog"));
-  const source = version ? [`These figures are from ${version}.`] : [];
-  return `${headlines.join("\n")}\n\n${[...leads, ...source].join(" ")}`;
-}
-
-/** Returns the name of a system with the version that was measured. */
-function withVersion(system: string, { versions = [] }: Results): string {
-  const product = system.split(" ").at(-1);
-  const text = versions.find((text) => text.startsWith(`${product} `));
-  if (text === undefined) {
-    throw new Error(`The results have no version of ${system}`);
-  }
-  return `${system} ${text.split(" ")[1]}`;
+  const leads = LEADS.flatMap((lead) => describeLead(lead, lines));
+  return `${headlines.join("\n")}\n\n${leads.join(" ")}`;
 }
 
 /** Formats a rate. A rate of records has no unit. */
@@ -151,15 +143,19 @@ function formatRate(rate: Measurement): string {
   return formatMeasurement(rate).replace(/(?<=\d)\/s/, "");
 }
 
-/** Returns a sentence about where a peer is ahead, or none if it never is. */
-function describeLeads(name: string, lines: readonly Line[]): string[] {
-  const workloads = lines.filter(({ ours, peers }) =>
-    ours.unit !== "bytes" &&
-    peers.some((peer) => peer.system === name && advantage(ours, peer) < 1)
-  ).map(({ row, label }) => WORKLOADS[row] ?? label);
-  if (workloads.length === 0) return [];
-  const list = new Intl.ListFormat("en").format(new Set(workloads));
-  return [`${name[0]!.toUpperCase()}${name.slice(1)} is ahead in ${list}.`];
+/** Returns a sentence with a peer's largest lead in rate, or none if it is not ahead. */
+function describeLead(
+  { peer, rows, wording }: typeof LEADS[number],
+  lines: readonly Line[],
+): string[] {
+  const factors = lines
+    .filter(({ row, ours }) => rows.test(row) && isRate(ours))
+    .flatMap(({ ours, peers }) =>
+      peers.filter(({ system }) => system === peer)
+        .map((theirs) => 1 / advantage(ours, theirs))
+    );
+  const factor = Math.max(...factors);
+  return factor > 1 ? [`${wording} ${factor.toFixed(1)} times as fast.`] : [];
 }
 
 function peerNames(lines: readonly Line[]): string[] {

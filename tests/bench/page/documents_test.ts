@@ -11,7 +11,12 @@ import {
   PUBLISHED_RESULTS,
   replaceFigures,
 } from "./documents.ts";
-import { listMissingRows, selectTables } from "./tables.ts";
+import {
+  listMissingRows,
+  PUBLISHED_ROWS,
+  selectTables,
+  SUMMARY,
+} from "./tables.ts";
 
 const ROOT = new URL("../../../", import.meta.url).pathname;
 const read = (path: string) => Deno.readTextFileSync(ROOT + path);
@@ -48,7 +53,7 @@ Deno.test("the README, the performance page and its chart show the published res
     const expected = replaceFigures(read(path), format(results));
     assert.equal(normalize(read(path)), normalize(expected), path);
   }
-  const tables = selectTables(results);
+  const tables = selectTables(results, SUMMARY);
   const chart = read("docs/performance.md").includes("performance.svg")
     ? read(CHART)
     : drawChart([]);
@@ -78,12 +83,23 @@ Deno.test("formatPage() shows medians and marks the best rate and the best time"
   ]);
 });
 
-Deno.test("formatHeadline() repeats the page's figures and names where each peer is ahead", () => {
-  assert.deepEqual(formatHeadline(RESULTS).split("\n"), [
-    "- With 64 writers, one node appends 30,000 records a second (NATS 2.1: 6,000; Redis 8.0: 50,000).",
-    "",
-    "NATS is ahead in latency to a live reader. Redis is ahead in concurrent writes to one node.",
+Deno.test("formatHeadline() repeats the page's figures and gives a peer's lead", () => {
+  const withRedisAt = (rate: number) =>
+    formatHeadline({
+      ...RESULTS,
+      figures: [
+        ...RESULTS.figures,
+        ...measure("one: records_per_s", "/s", {
+          proglog: [100],
+          Redis: [rate],
+        }),
+      ],
+    }).split("\n\n");
+  assert.deepEqual(withRedisAt(250), [
+    "- With 64 writers and syncs, one node appends 30,000 records a second (NATS: 6,000; Redis: 50,000).",
+    "Redis serves a single writer 2.5 times as fast.",
   ]);
+  assert.equal(withRedisAt(90)[1], "");
 });
 
 Deno.test("selectTables() omits a row that failed for a peer", () => {
@@ -92,9 +108,9 @@ Deno.test("selectTables() omits a row that failed for a peer", () => {
   assert.deepEqual(table?.lines.map(({ row }) => row), ["live"]);
 });
 
-Deno.test("formatHeadline() rejects a peer's figure without its version", () => {
-  const results = { ...RESULTS, versions: ["Redis 8.0"] };
-  assert.throws(() => formatHeadline(results), /no version of NATS/);
+Deno.test("the performance page shows only rows that a run measures", () => {
+  const rows = Object.values(SUMMARY).flat().map(({ row }) => row);
+  assert.deepEqual(rows.filter((row) => !PUBLISHED_ROWS.includes(row)), []);
 });
 
 const KAFKA_RESULTS: Results = {
@@ -109,8 +125,8 @@ const KAFKA_RESULTS: Results = {
 
 Deno.test("the documents show both configurations of Kafka, and a missed goal", () => {
   assert.deepEqual(formatHeadline(KAFKA_RESULTS).split("\n\n"), [
-    "- Kafka's ProducerPerformance writes records of 1 KiB at 30 MB/s (Kafka 4.4.0: 60 MB/s; syncing Kafka 4.4.0: 10 MB/s).",
-    "Kafka is ahead in ProducerPerformance.",
+    "- Kafka's ProducerPerformance writes 30 MB/s (Kafka: 60 MB/s; syncing Kafka: 10 MB/s).",
+    "Without syncs, Kafka writes up to 2.0 times as fast.",
   ]);
   assert.match(
     formatPage(KAFKA_RESULTS),
@@ -127,6 +143,6 @@ Deno.test("the documents show no figure or ratio of a peer that was warming up",
   const page = formatPage(results);
   assert.match(page, /still warming up \| at least 0\.6 \| unknown \|$/);
   const all = page + formatHeadline(results) + drawChart(selectTables(results));
-  assert.doesNotMatch(all, /60 MB|0\.50|2\.0×|\*\*/);
+  assert.doesNotMatch(all, /60 MB|0\.50|2\.0(×| times)|\*\*/);
   assert.ok(listMissingRows(results).includes("java-produce-1k"));
 });

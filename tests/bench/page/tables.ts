@@ -31,7 +31,7 @@ export interface Line extends LineSource {
   readonly coldPeers: readonly string[];
 }
 
-/** One table of docs/performance.md. */
+/** One table of published figures. */
 export interface Table {
   readonly title: string;
   readonly lines: readonly Line[];
@@ -44,7 +44,38 @@ const RATE = "records_per_s";
 const MEMORY = "peak_memory_in_mb";
 const HTTP = "proglog over HTTP";
 
-const SOURCES: Readonly<Record<string, readonly LineSource[]>> = {
+/** The lines of each table, by its title. */
+type Sources = Readonly<Record<string, readonly LineSource[]>>;
+
+/** The tables of docs/performance.md. Each line is also in `SOURCES`. */
+export const SUMMARY: Sources = {
+  "One node": [
+    line("1 writer", "one", RATE),
+    line("64 writers", "many", RATE),
+    line("p99 to a live reader", "live", "p99_ms"),
+    line("stream of 128 B records", "stream", RATE),
+    line("stream of 1 MiB records", "huge", BYTE_RATE),
+    line("reading 128 B records", "read-small", RATE),
+    line("reading 1 KiB records", "read-large", RATE),
+  ],
+  "Three nodes": [
+    line("1 writer", "cloud-one", RATE),
+    line("64 writers", "cloud-many", RATE),
+    line("stream of 1 KiB records", "cloud-stream", BYTE_RATE),
+  ],
+  "Kafka clients": [
+    line("ProducerPerformance", "java-produce-1k", BYTE_RATE),
+    line("memory for ProducerPerformance", "java-produce-1k", MEMORY),
+    line("ConsumerPerformance", "java-consume-1k", BYTE_RATE),
+    line("EndToEndLatency, mean", "java-latency", "mean_ms"),
+    line("librdkafka writes to 16 partitions", "write-16", RATE),
+    line("librdkafka writes to 100 partitions", "write-100", RATE),
+    line("librdkafka reads 16 partitions", "read-16", RATE),
+  ],
+};
+
+/** The tables of docs/contributing/measurements.md. */
+const SOURCES: Sources = {
   "Loopback": [
     line("1 writer", "one", RATE),
     line("64 writers", "many", RATE),
@@ -140,9 +171,9 @@ function line(
  * Returns the tables that have figures. It omits a row that failed for any
  * contender, so that a failure cannot hide a peer that is ahead.
  */
-export function selectTables(results: Results): Table[] {
+export function selectTables(results: Results, tables = SOURCES): Table[] {
   const failed = new Set(results.failures?.map(({ name }) => name));
-  return Object.entries(SOURCES).map(([title, sources]) => ({
+  return Object.entries(tables).map(([title, sources]) => ({
     title,
     lines: sources.filter(({ row }) => !failed.has(row)).flatMap((source) => {
       const name = measurementName(source.row, source.metric);

@@ -1,13 +1,14 @@
 /** The client libraries of the restart scenario. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { type Requirement, succeeds } from "../../support/requirements.ts";
+import type { Requirement } from "../../support/requirements.ts";
 import { JavaProgram } from "../jvm/java_program.ts";
 import { kafkaJars } from "../jvm/maven.ts";
 import type { ClientSettings, KafkaCluster } from "../kafka/cluster.ts";
 import {
   cacheDirectory,
   confluentKafka,
+  goWithModules,
   INTEROP_DIRECTORY,
   KAFKA_PYTHON,
   kafkaJs,
@@ -67,11 +68,7 @@ export function kafkaJsLibrary(settings: ClientSettings = {}): Library {
 export function goLibrary(name: "franz-go" | "sarama"): Library {
   return {
     name,
-    requirement: {
-      name: "go",
-      isMet: succeeds("go", ["version"]),
-      remedy: "install Go, with access to its module proxy",
-    },
+    requirement: goWithModules(),
     mayFailOnCrash: true,
     async prepare(cluster) {
       const executable = cacheDirectory("restart-clients");

@@ -5,19 +5,14 @@
 import assert from "node:assert/strict";
 import { until } from "../e2e/support/process.ts";
 import { startKafkaBroker } from "../interop/jvm/kafka_broker.ts";
-import {
-  javaArguments,
-  KAFKA_VERSION,
-  kafkaJars,
-  mavenJars,
-} from "../interop/jvm/maven.ts";
+import { javaArguments, kafkaJars, mavenJars } from "../interop/jvm/maven.ts";
 import { kcat } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Transcript } from "../support/transcript.ts";
 
 const MIRROR_JARS = mavenJars(
   ["connect-mirror", "connect-runtime"]
-    .map((name) => `org.apache.kafka:${name}:${KAFKA_VERSION}`),
+    .map((name) => `org.apache.kafka:${name}:4.2.1`),
 );
 const REQUIREMENTS = allOf(kcat(), kafkaJars(), MIRROR_JARS);
 const EXAMPLE = new URL("../../examples/kafka/mm2.properties", import.meta.url);

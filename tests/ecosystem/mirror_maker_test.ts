@@ -12,7 +12,7 @@ import { Transcript } from "../support/transcript.ts";
 
 const MIRROR_JARS = mavenJars(
   ["connect-mirror", "connect-runtime"]
-    .map((name) => `org.apache.kafka:${name}:4.2.1`),
+    .map((name) => `org.apache.kafka:${name}:3.9.1`),
 );
 const REQUIREMENTS = allOf(kcat(), kafkaJars(), MIRROR_JARS);
 const EXAMPLE = new URL("../../examples/kafka/mm2.properties", import.meta.url);

@@ -1,5 +1,5 @@
 /**
- * Runs the invitations of README.md and docs/deployment.md on simulated machines, and
+ * Runs the invitations of docs/deployment.md on simulated machines, and
  * follows the steps that they print. log4 is a laptop.
  */
 import assert from "node:assert/strict";
@@ -33,15 +33,6 @@ testWith(
       );
       assert.match(output, /Two nodes tolerate no failure/);
       await assertShownOutput(output, { page, name: "invite-second" });
-      const readme = (await readCodeBlocks("README.md")).find(({ name }) =>
-        name === "invite"
-      );
-      for (const line of readme.code.trim().split("\n")) {
-        assert.ok(
-          (second + output + client).includes(line.replace(/ +#.*/, "")),
-          line,
-        );
-      }
       assert.doesNotMatch(
         await machines.run("log2", "ls .proglog"),
         /ca-key|root/,

@@ -19,7 +19,8 @@ const PAGES = [
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
-  "README.md": ["e2e/readme_test.ts", "e2e/invite_test.ts"],
+  "README.md": ["e2e/guides/readme_test.ts"],
+  "docs/compatibility.md": ["ecosystem/mirror_maker_test.ts"],
   "docs/recipes.md": [
     "interop/recipes_page_test.ts",
     "e2e/pages_test.ts",

@@ -127,12 +127,3 @@ export interface TableSection extends StateMachine {
    */
   adopt(source: this): void;
 }
-
-/** Describes a section that is registered in addition to the built-in ones. */
-export interface SectionDefinition {
-  readonly tag: SectionTag;
-  /** The section's name, for error messages. */
-  readonly name: string;
-  /** Creates the section in its initial state. */
-  create(): ReplicatedState;
-}

@@ -21,11 +21,13 @@ import {
   varint,
 } from "../bytes/layout.ts";
 import { isProglogError } from "../errors.ts";
+import type { LogIndex } from "../ids.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
 import type { Steps } from "../timing/steps.ts";
 import type {
   Command,
   CommandResult,
+  CommittedEntry,
   TableSection,
 } from "./replicated_state.ts";
 import { RESTORE } from "./section_tags.ts";
@@ -57,10 +59,10 @@ export interface RestoreTarget {
   /** Reports whether the group has no logs, records or cursors. */
   readonly isUnused: () => boolean;
   /**
-   * Replaces all other sections. If `state` is invalid, it throws and changes
-   * nothing.
+   * Installs the state of a backup for the entry at `index`. If `state` is
+   * invalid, it throws and changes nothing.
    */
-  readonly install: (state: Uint8Array) => void;
+  readonly install: (state: Uint8Array, index: LogIndex) => void;
 }
 
 /**
@@ -110,9 +112,9 @@ export class RestoreState implements TableSection {
   }
 
   /** Executes a restore command. The response is empty. */
-  execute(bytes: Uint8Array): CommandResult {
+  execute(bytes: Uint8Array, { index }: CommittedEntry): CommandResult {
     try {
-      return this.#execute(decodeRestoreCommand(bytes));
+      return this.#execute(decodeRestoreCommand(bytes), index);
     } catch (error) {
       if (!isProglogError(error)) throw error;
       return createRejection(error.code, error.message);
@@ -142,7 +144,7 @@ export class RestoreState implements TableSection {
     return undefined;
   }
 
-  #execute(command: RestoreCommand): CommandResult {
+  #execute(command: RestoreCommand, index: LogIndex): CommandResult {
     const { kind, backup } = command;
     if (this.isInProgress && backup !== this.#backupId) {
       return restoreInProgressRejection(this.#backupId);
@@ -151,7 +153,7 @@ export class RestoreState implements TableSection {
       case "part":
         return this.isInProgress ? SUCCESS : this.#storePart(command);
       case "begin":
-        return this.isInProgress ? SUCCESS : this.#begin(command);
+        return this.isInProgress ? SUCCESS : this.#begin(command, index);
       case "end":
         if (this.isInProgress) this.#phase = "ended";
         return SUCCESS;
@@ -188,10 +190,11 @@ export class RestoreState implements TableSection {
       RestoreCommand,
       { kind: "begin" }
     >,
+    index: LogIndex,
   ): CommandResult {
     const rejection = this.#checkBegin(backup);
     if (rejection !== undefined) return rejection;
-    this.#target.install(concatBytes(this.#parts));
+    this.#target.install(concatBytes(this.#parts), index);
     this.#phase = "open";
     this.#restoredEpochMax = Math.max(this.#restoredEpochMax, restoredEpochMax);
     this.#clearParts();

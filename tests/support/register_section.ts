@@ -3,10 +3,10 @@
  * it executes.
  */
 import { allocateWindow, byteWindow } from "../../core/bytes/bytes.ts";
+import type { SectionDefinition } from "../../core/cluster/life_cycle.ts";
 import type {
   CommandResult,
   ReplicatedState,
-  SectionDefinition,
 } from "../../core/cluster/replicated_state.ts";
 import { crc32 } from "../../core/bytes/crc32.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -76,6 +76,21 @@ export class Register implements ReplicatedState {
 export function registerSection(
   onExecuted?: (command: Uint8Array, position: number) => void,
 ): SectionDefinition {
-  const create = () => new Register(onExecuted);
-  return { tag: REGISTER, name: "register", create };
+  return defineTestSection(REGISTER, () => new Register(onExecuted));
+}
+
+/** Returns the definition of a section that refers to no log. */
+export function defineTestSection(
+  tag: number,
+  state: () => ReplicatedState,
+): SectionDefinition {
+  return {
+    tag,
+    state,
+    deletion: { unaffected: "it refers to no log" },
+    backup: { unaffected: "it refers to no log" },
+    restore: { isReplaced: true },
+    damage: { frozen: "its state depends on all commands" },
+    loss: { tolerated: "only tests use it" },
+  };
 }

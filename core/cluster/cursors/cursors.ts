@@ -131,11 +131,6 @@ export class Cursors implements TableSection {
     return this.#cursors.values();
   }
 
-  /** Deletes all cursors of a log. */
-  deleteByLog(logId: LogId): void {
-    this.deleteByLogs(new Set([logId]));
-  }
-
   /** Deletes the cursors of several logs in one pass. */
   deleteByLogs(logIds: ReadonlySet<LogId>): void {
     for (const cursor of this.#cursors.values()) {

@@ -14,7 +14,10 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
+import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
+import type { Command } from "../replicated_state.ts";
+import { LOGS } from "../section_tags.ts";
 
 /**
  * A retention limit: a number, Infinity for unlimited, or the agent's default.
@@ -130,4 +133,27 @@ export function encodeLogCommand(command: LogCommand): Uint8Array {
 /** Decodes a log command. Throws `corrupt` if it is malformed. */
 export function decodeLogCommand(bytes: Uint8Array): LogCommand {
   return decode(COMMAND, bytes, "a log command");
+}
+
+/**
+ * Decodes a command for the logs section. Returns undefined if it is malformed or
+ * for another section.
+ */
+export function tryDecodeLogCommand(
+  command: Command | undefined,
+): LogCommand | undefined {
+  if (command?.section !== LOGS) return undefined;
+  try {
+    return decodeLogCommand(command.bytes);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return undefined;
+  }
+}
+
+/** Returns the ID of the log that a command deletes or renames, if any. */
+export function findDeletedOrRenamedLog(command: Command): LogId | undefined {
+  const decoded = tryDecodeLogCommand(command);
+  const releasesName = decoded?.kind === "delete" || decoded?.kind === "rename";
+  return releasesName ? decoded.id : undefined;
 }

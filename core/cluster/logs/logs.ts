@@ -22,6 +22,7 @@ import {
   decodeLogCommand,
   type LogChange,
   type LogCommand,
+  tryDecodeLogCommand,
 } from "./log_commands.ts";
 import { type NameRange, scanNames, scanRows } from "./log_scans.ts";
 import {
@@ -41,7 +42,6 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import type { Holdings } from "../subject_counts.ts";
-import { LOGS } from "../section_tags.ts";
 
 /** The state of one log as of the last applied entry. */
 export interface LogState extends LogSettings {
@@ -722,41 +722,6 @@ export class Logs implements TableSection {
 }
 
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
-
-/**
- * Decodes a command for this section. Returns undefined if it is malformed or
- * for another section.
- */
-export function tryDecodeLogCommand(
-  command: Command | undefined,
-): LogCommand | undefined {
-  if (command?.section !== LOGS) return undefined;
-  try {
-    return decodeLogCommand(command.bytes);
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
-}
-
-/**
- * Returns the ID of the log that a command deletes, if any. The default log
- * cannot be deleted.
- */
-export function findDeletedLog(
-  command: Command | undefined,
-): LogId | undefined {
-  const decoded = tryDecodeLogCommand(command);
-  const isDeleted = decoded?.kind === "delete" && decoded.id !== DEFAULT_LOG_ID;
-  return isDeleted ? decoded.id : undefined;
-}
-
-/** Returns the ID of the log that a command deletes or renames, if any. */
-export function findDeletedOrRenamedLog(command: Command): LogId | undefined {
-  const decoded = tryDecodeLogCommand(command);
-  const releasesName = decoded?.kind === "delete" || decoded?.kind === "rename";
-  return releasesName ? decoded.id : undefined;
-}
 
 /**
  * Reports whether a command helps to free disk space and may therefore use the

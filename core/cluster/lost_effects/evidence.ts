@@ -5,6 +5,8 @@
  * commands could have other outcomes than their clients saw. Those commands also
  * show what the state must have been, such as the epoch of their producer.
  */
+import type { LogId } from "../../ids.ts";
+import type { CursorState } from "../cursors/cursors.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
@@ -25,6 +27,24 @@ export interface Correction {
 export interface LostRange {
   readonly firstIndex: number;
   readonly lastIndex: number;
+}
+
+/** A range of lost entries, as a replay finds it. */
+export interface Loss {
+  readonly range: LostRange;
+  readonly evidence: Evidence;
+  /** The cursors at the last damage that may have held a command. */
+  readonly cursors: readonly CursorState[] | undefined;
+  /** Reports whether the range may have held records of a log. */
+  readonly hasLostRecords: (logId: LogId) => boolean;
+}
+
+/** The inference of a section's lost effects during one replay. */
+export interface Inference {
+  /** Yields the corrections that an entry needs. The caller must apply each at once. */
+  infer(sections: Sections, entry: CommittedEntry): Iterable<Correction>;
+  /** Returns the inference for a replay that starts where this one has ended. */
+  fork(): Inference;
 }
 
 /** The facts that only later entries reveal. They are collected before a replay. */

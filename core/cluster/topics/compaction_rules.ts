@@ -18,13 +18,17 @@ import {
   findDeadLetterLog,
 } from "../queues/dead_letter_log.ts";
 import { FEATURES } from "../features/feature_levels.ts";
-import type { LogChange, LogCommand } from "../logs/log_commands.ts";
 import {
   applyLogChange,
   DEFAULT_LOG_SETTINGS,
   type LogSettings,
 } from "../logs/log_settings.ts";
-import { type Logs, tryDecodeLogCommand } from "../logs/logs.ts";
+import {
+  type LogChange,
+  type LogCommand,
+  tryDecodeLogCommand,
+} from "../logs/log_commands.ts";
+import type { Logs } from "../logs/logs.ts";
 import { findOpenedQueueLogId } from "../queues/queue_commands.ts";
 import type { Queues } from "../queues/queues.ts";
 import type { Command } from "../replicated_state.ts";

@@ -12,9 +12,13 @@ import {
   isOverlongDeadLetterLogName,
 } from "../queues/dead_letter_log.ts";
 import { type Feature, FEATURES } from "../features/feature_levels.ts";
-import type { LogChange, LogCommand } from "../logs/log_commands.ts";
 import { DEFAULT_LOG_SETTINGS } from "../logs/log_settings.ts";
-import { type Logs, tryDecodeLogCommand } from "../logs/logs.ts";
+import {
+  type LogChange,
+  type LogCommand,
+  tryDecodeLogCommand,
+} from "../logs/log_commands.ts";
+import type { Logs } from "../logs/logs.ts";
 import type { Command } from "../replicated_state.ts";
 import { type TopicCommand, tryDecodeTopicCommand } from "./topic_commands.ts";
 import {

@@ -16,9 +16,11 @@ import { assert } from "../../assert.ts";
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { collectInSteps, sortInSteps, type Steps } from "../../timing/steps.ts";
-import type { Cursors } from "../cursors/cursors.ts";
-import type { LogChange } from "../logs/log_commands.ts";
-import { findDeletedOrRenamedLog, type Logs } from "../logs/logs.ts";
+import {
+  findDeletedOrRenamedLog,
+  type LogChange,
+} from "../logs/log_commands.ts";
+import type { Logs } from "../logs/logs.ts";
 import type { Queues } from "../queues/queues.ts";
 import type {
   Command,
@@ -63,7 +65,6 @@ export interface Partition {
 /** The sections that topic commands read and change. */
 export interface TopicDependencies {
   readonly logs: Logs;
-  readonly cursors: Pick<Cursors, "deleteByLogs">;
   readonly queues: Pick<Queues, "listByLog" | "values">;
   readonly features: { readonly level: number };
 }
@@ -276,7 +277,6 @@ export class Topics implements TableSection {
 
   #delete(listed: readonly LogId[], timeMs: number): void {
     const logIds = this.#findDeletedLogs(listed);
-    this.#sections.cursors.deleteByLogs(logIds);
     for (const id of logIds) this.#forget(id);
     this.#logs.deleteAll(logIds);
     this.recordDeletion(timeMs);

@@ -10,16 +10,14 @@
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CursorState } from "../../cluster/cursors/cursors.ts";
 import { FEATURES } from "../../cluster/features/feature_levels.ts";
-import {
-  CursorInference,
-  describeCursor,
-} from "../../cluster/lost_effects/cursor_inference.ts";
+import { describeCursor } from "../../cluster/lost_effects/cursor_inference.ts";
 import { DoubtfulRecords } from "../../cluster/lost_effects/doubtful_records.ts";
 import {
   type Correction,
   Evidence,
+  type Inference,
+  type Loss,
 } from "../../cluster/lost_effects/evidence.ts";
-import { TransactionInference } from "../../cluster/lost_effects/transaction_inference.ts";
 import type { CommittedEntry } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { requestFence } from "../../cluster/transactions/fence_label.ts";
@@ -64,7 +62,7 @@ export class LossCorrector implements ReplayObserver {
   readonly #evidence: Evidence;
   /** The cursors at `#range.to`, if this node applied the entries before they were damaged. */
   readonly #appliedCursors: readonly CursorState[];
-  #inferences: (TransactionInference | CursorInference)[] = [];
+  #inferences: Inference[] = [];
   #needsFence = false;
   /** The append times around the lost entries. */
   readonly #period = { fromMs: 0, toMs: Infinity };
@@ -111,24 +109,25 @@ export class LossCorrector implements ReplayObserver {
   }
 
   onDamage(sections: Sections, range: DamagedRange): void {
-    const { atomicWrites, logs, transactions } = sections;
-    const lost = { firstIndex: this.#range.from, lastIndex: range.lastIndex };
+    const { logs, transactions } = sections;
     this.#needsFence ||= (range.mayHoldCommand ?? true) ||
       transactions.open.size > 0;
     if (range.mayHoldCommand ?? true) {
       this.#cursorsAtLoss = [...sections.cursors.values()];
       this.#period.toMs = Infinity;
     }
-    this.#inferences = [
-      new TransactionInference(this.#evidence, lost),
-      new CursorInference(this.#evidence, lost, this.#cursorsAtLoss),
-    ];
     const ends = this.#parts.log.findEndOffsets(range);
-    for (const logId of atomicWrites.listLogs()) {
-      // Parts precede all other records, so the lost records were their publication.
-      const hasLostRecords = ends === undefined ||
-        (ends.get(logId) ?? 0) > logs.nextOffset(logId)!;
-      if (hasLostRecords) atomicWrites.dropPartsBefore(logId, Infinity);
+    const event: Loss = {
+      range: { firstIndex: this.#range.from, lastIndex: range.lastIndex },
+      evidence: this.#evidence,
+      cursors: this.#cursorsAtLoss,
+      hasLostRecords: (logId) =>
+        ends === undefined || (ends.get(logId) ?? 0) > logs.nextOffset(logId)!,
+    };
+    this.#inferences = [];
+    for (const { loss } of sections.definitions) {
+      if ("infer" in loss) this.#inferences.push(loss.infer(event));
+      if ("skip" in loss) loss.skip(sections, event);
     }
   }
 
@@ -156,6 +155,7 @@ export class LossCorrector implements ReplayObserver {
       if (corrections.length === 0) {
         this.#finish(base.sections, replay);
         this.#checkRecords(doubtful);
+        this.#preserveApplied(base.sections);
         this.#correctAccess(base.sections, replay.sections);
         return this.#checkCursors(base.sections, replay.sections);
       }
@@ -244,16 +244,19 @@ export class LossCorrector implements ReplayObserver {
     if (this.#needsFence) requestFence(base.logs);
   }
 
-  /**
-   * Keeps the access that this node applied before the entries were damaged. A base
-   * may be ahead in this section, because commands for earlier revisions have no effect.
-   */
+  /** Keeps what this node applied before the entries were damaged, if a command may be lost. */
+  #preserveApplied(base: Sections): void {
+    if (this.#cursorsAtLoss === undefined) return;
+    const applied = this.#parts.sections;
+    for (const { loss } of base.definitions) {
+      if ("preserve" in loss) loss.preserve(base, { applied });
+    }
+  }
+
+  /** Raises the level that the access section needs, and warns if a change may be lost. */
   #correctAccess(base: Sections, end: Sections): void {
     if (this.#cursorsAtLoss === undefined) return;
     const { access, features, isSuspended } = this.#parts.sections;
-    if (access.revision >= base.access.revision) {
-      base.access.adopt(access);
-    }
     const isInUse = access.revision > 0 || end.access.revision > 0;
     if (isInUse && end.features.level < FEATURES.access.level) {
       base.features.raiseTo(FEATURES.access);

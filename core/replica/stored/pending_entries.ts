@@ -15,7 +15,7 @@ import type {
   CommandResult,
   SectionTag,
 } from "../../cluster/replicated_state.ts";
-import { tryDecodeLogCommand } from "../../cluster/logs/logs.ts";
+import { tryDecodeLogCommand } from "../../cluster/logs/log_commands.ts";
 import { findLogWithChangedLimits } from "../../cluster/retention/retention.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ProglogError } from "../../errors.ts";

@@ -4,7 +4,7 @@ import {
   type CursorRef,
   decodeCursorCommand,
 } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { tryDecodeLogCommand } from "../../../core/cluster/logs/logs.ts";
+import { tryDecodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { decodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";

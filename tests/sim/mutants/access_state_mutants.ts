@@ -39,14 +39,14 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("access_loss_undoes_applied_revocation", LOSS_TEST, {
-    file: "core/replica/stored/loss_corrector.ts",
+    file: "core/cluster/section_table.ts",
     find: "base.access.adopt(access);",
-    replace: "",
+    replace: "return;",
   }),
   mutant("access_restore_replaces_own", BACKUP_TEST, {
-    file: "core/cluster/sections.ts",
-    find: "tag === ACCESS && this.access.revision > 0",
-    replace: "false",
+    file: "core/cluster/section_table.ts",
+    find: "access.revision === 0",
+    replace: "true",
   }),
   mutant("access_model_restart_trusts_rules", STALE_TEST, {
     file: "net/service/access/access_age.ts",

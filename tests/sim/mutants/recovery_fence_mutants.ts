@@ -106,9 +106,9 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
     "lost_entry_exposes_aborted_records",
     "Kafka transactions after the loss of one",
     {
-      file: CORRECTOR,
-      find: "new TransactionInference(this.#evidence, lost),",
-      replace: "",
+      file: "core/cluster/section_table.ts",
+      find: "new TransactionInference(evidence, range)",
+      replace: "new CursorInference(evidence, range)",
     },
   ),
   lossMutant(
@@ -146,8 +146,8 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   lossMutant("lost_publication_is_repeated", "publication was lost", {
-    file: CORRECTOR,
-    find: "if (hasLostRecords)",
-    replace: "if (false)",
+    file: "core/cluster/section_table.ts",
+    find: ".filter(hasLostRecords)",
+    replace: ".filter(() => false)",
   }),
 ];

@@ -7,7 +7,7 @@
  * - Each command has one position, which its response reports.
  * - A command is ordered after all commands that completed before it was sent.
  */
-import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
+import type { SectionDefinition } from "../../../core/cluster/life_cycle.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { byteWindow } from "../../../core/bytes/bytes.ts";
 import {

@@ -4,7 +4,7 @@
  * writes and fill up.
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
+import type { SectionDefinition } from "../../../core/cluster/life_cycle.ts";
 import { decodeState } from "../../../core/cluster/applied_state.ts";
 import type { SectionOptions } from "../../../core/cluster/sections.ts";
 import { Reserve } from "../../../core/disk/reserve.ts";

@@ -12,8 +12,6 @@ import {
   type CursorCommand,
   encodeCursorCommand,
 } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { findDeletedLog } from "../../../../core/cluster/logs/logs.ts";
 import {
   loadSection,
   toSectionBytes,
@@ -22,7 +20,6 @@ import type { LogId } from "../../../../core/ids.ts";
 import { CURSORS_PER_CREATOR_MAX } from "../../../../core/limits.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { fc } from "../../../support/property.ts";
-import { LOGS } from "../../../../core/cluster/section_tags.ts";
 
 const ALL_LOGS_EXIST = { nextOffset: () => 0 };
 
@@ -222,17 +219,9 @@ Deno.test("deleting a log deletes only its own cursors", () => {
     const command = { ...ref, offset: 0, holdBytesMax: undefined };
     execute(cursors, { kind: "put", ...command }, logId);
   };
-  const deleteLog = (id: number) => {
-    const bytes = encodeLogCommand({ kind: "delete", id: id as LogId });
-    const deleted = findDeletedLog({ section: LOGS, bytes });
-    if (deleted !== undefined) cursors.deleteByLog(deleted);
-  };
   const logs = () => [...cursors.values()].map(({ logId }) => Number(logId));
   [1, 2, 3].forEach(put);
-  deleteLog(2);
-  assert.deepEqual(logs(), [1, 3]);
-  // The default log cannot be deleted, so its cursor remains.
-  deleteLog(1);
+  cursors.deleteByLogs(new Set([2 as LogId]));
   assert.deepEqual(logs(), [1, 3]);
 });
 

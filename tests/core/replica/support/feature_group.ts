@@ -4,6 +4,7 @@ import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
 import { encodeRestoreCommand } from "../../../../core/cluster/restore_state.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../../core/ids.ts";
+import { defineTestSection } from "../../../support/register_section.ts";
 import {
   bootstrapMember,
   ReplicaWorld,
@@ -59,11 +60,7 @@ export class Group {
     const features = [FEATURES.logs, FEATURES.queues];
     const future = {
       features: [...features, FUTURE],
-      sections: [{
-        tag: FUTURE.section,
-        name: "future",
-        create: futureSection,
-      }],
+      sections: [defineTestSection(FUTURE.section, futureSection)],
     };
     return this.world.open(id, {
       ...(supportedLevel === 3 ? future : { features }),

@@ -155,29 +155,6 @@ export const SECTIONS: readonly SectionDefinition[] = [
     loss: { tolerated: "an operator can pause or resume the queue again" },
   },
   {
-    tag: tags.PRODUCERS,
-    state: ({ producers }) => producers,
-    deletion: {
-      unaffected: "log IDs are not reused, and idle producers are evicted",
-    },
-    backup: ({ producers }, { isKept }) => producers.retainLogs(isKept),
-    restore: REPLACED,
-    damage: { appliesEntries: true },
-    loss: { tolerated: "it loses only the requests whose records are lost" },
-  },
-  {
-    tag: tags.FINISHED_PRODUCERS,
-    state: ({ producers }) => producers.finished,
-    deletion: {
-      unaffected: "log IDs are not reused, and old histories are evicted",
-    },
-    backup: { handledBy: tags.PRODUCERS },
-    restore: REPLACED,
-    // Applying the records of a producer moves its history out of this section.
-    damage: { appliesEntries: true },
-    loss: { tolerated: "a missing history cannot cause a duplicate" },
-  },
-  {
     tag: tags.TRANSACTIONS,
     state: ({ transactions }) => transactions,
     deletion: ({ transactions }, ids) =>
@@ -201,6 +178,30 @@ export const SECTIONS: readonly SectionDefinition[] = [
     restore: REPLACED,
     damage: FROZEN,
     loss: { handledBy: tags.TRANSACTIONS },
+  },
+  // After the transactions, whose abort in a backup finishes their producers.
+  {
+    tag: tags.PRODUCERS,
+    state: ({ producers }) => producers,
+    deletion: {
+      unaffected: "log IDs are not reused, and idle producers are evicted",
+    },
+    backup: ({ producers }, { isKept }) => producers.retainLogs(isKept),
+    restore: REPLACED,
+    damage: { appliesEntries: true },
+    loss: { tolerated: "it loses only the requests whose records are lost" },
+  },
+  {
+    tag: tags.FINISHED_PRODUCERS,
+    state: ({ producers }) => producers.finished,
+    deletion: {
+      unaffected: "log IDs are not reused, and old histories are evicted",
+    },
+    backup: { handledBy: tags.PRODUCERS },
+    restore: REPLACED,
+    // Applying the records of a producer moves its history out of this section.
+    damage: { appliesEntries: true },
+    loss: { tolerated: "a missing history cannot cause a duplicate" },
   },
   {
     tag: tags.ATOMIC_WRITES,

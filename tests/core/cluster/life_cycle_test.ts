@@ -3,6 +3,8 @@
  * both the section's sample and its declaration.
  */
 import assert from "node:assert/strict";
+import { reduceToBackup } from "../../../core/cluster/backup/backup_state.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { SECTIONS } from "../../../core/cluster/section_table.ts";
@@ -22,6 +24,7 @@ import {
   OPTIONS,
   restore,
   SAMPLES,
+  writeTransaction,
 } from "./section_samples.ts";
 
 const DELETIONS = [
@@ -203,4 +206,12 @@ Deno.test("Sections.apply() runs no deletion hook for a log that still exists", 
     history.sections.apply(commandEntry(100, { section: tags.LOGS, bytes }));
   }
   assert.equal(history.sections.cursors.size, 3);
+});
+
+Deno.test("reduceToBackup() does not raise the level for the producers of open transactions", () => {
+  const history = new History();
+  history.createLogs();
+  writeTransaction(history, KEPT);
+  reduceToBackup(history.sections, () => true);
+  assert.equal(history.sections.features.level, FEATURES.transactions.level);
 });

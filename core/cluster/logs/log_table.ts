@@ -84,6 +84,11 @@ export class LogTable {
     }
   }
 
+  /** Reports whether the log in a row has no live records. */
+  isEmpty(row: number): boolean {
+    return this.startOffset[row] === this.nextOffset[row];
+  }
+
   /** Calls `visit` with each row of `rows`. It is several times faster. */
   forEachRow(visit: (row: number) => void): void {
     for (let row = 0; row < this.#names.length; row++) {

@@ -19,6 +19,14 @@ import { DEFAULT_LOG } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { mayHaveGaps } from "./compaction_settings.ts";
 import {
+  createRejection,
+  type LogModification,
+  modifyLog,
+  nameTakenRejection,
+  type Rejection,
+  SUCCESS,
+} from "./log_changes.ts";
+import {
   decodeLogCommand,
   type LogChange,
   type LogCommand,
@@ -27,14 +35,18 @@ import {
 import { type NameRange, scanNames, scanRows } from "./log_scans.ts";
 import {
   applyLogChange,
-  changesRetention,
-  checkLabelChange,
   checkLabelLimits,
   DEFAULT_LOG_SETTINGS,
   type LogSettings,
 } from "./log_settings.ts";
 import { readLogs, writeLogs } from "./log_table_codec.ts";
 import { LogTable, type RecordLocation, RecordLocations } from "./log_table.ts";
+import {
+  estimateBytesFrom,
+  findFirstLiveIndex,
+  type RangeFilter,
+  sumDeletionOffsets,
+} from "./log_totals.ts";
 import type {
   Command,
   CommandResult,
@@ -199,12 +211,6 @@ export class Logs implements TableSection {
     return row === undefined ? undefined : this.#table.nextOffset[row]!;
   }
 
-  /** Returns the name of a log, or undefined if the log does not exist. */
-  findName(id: LogId): string | undefined {
-    const row = this.#table.findRow(id);
-    return row === undefined ? undefined : this.#table.name(row);
-  }
-
   /** Reports whether a log exists and its offsets may have gaps. */
   mayHaveGaps(id: LogId): boolean {
     const row = this.#table.findRow(id);
@@ -221,7 +227,7 @@ export class Logs implements TableSection {
     if (row === undefined) return;
     const currentNextOffset = table.nextOffset[row]!;
     if (minNextOffset <= currentNextOffset) return;
-    if (this.#isEmpty(row)) table.startOffset[row] = minNextOffset;
+    if (this.#table.isEmpty(row)) table.startOffset[row] = minNextOffset;
     table.nextOffset[row] = minNextOffset;
   }
 
@@ -279,44 +285,15 @@ export class Logs implements TableSection {
    * Infinity if there are none. `isIncluded` selects the logs by their ID and
    * their range of offsets; by default, all count.
    */
-  firstLiveIndex(
-    isIncluded?: (
-      id: LogId,
-      startOffset: number,
-      nextOffset: number,
-    ) => boolean,
-  ): number {
-    const table = this.#table;
-    const { firstIndex, startOffset, nextOffset } = table;
-    let lowestIndex = Infinity;
-    table.forEachRow((row) => {
-      if (this.#isEmpty(row) || firstIndex[row]! >= lowestIndex) return;
-      if (
-        isIncluded?.(table.id(row), startOffset[row]!, nextOffset[row]!) ?? true
-      ) {
-        lowestIndex = firstIndex[row]!;
-      }
-    });
-    return lowestIndex;
+  firstLiveIndex(isIncluded?: RangeFilter): number {
+    return findFirstLiveIndex(this.#table, isIncluded);
   }
 
   /** The current summary of all deletions. */
   get deletionMark(): DeletionMark {
-    const table = this.#table;
-    let offsetSum = 0;
-    let [settings, isCompacted] = [DEFAULT_LOG_SETTINGS, false];
-    table.forEachRow((row) => {
-      // Neighbors usually share their settings.
-      if (settings !== table.settings(row)) {
-        settings = table.settings(row);
-        isCompacted = mayHaveGaps(settings);
-      }
-      offsetSum += table.startOffset[row]! +
-        (isCompacted ? table.nextOffset[row]! : 0);
-    });
     return {
-      logCount: this.#nextId - 1 - table.size,
-      offsetSum: offsetSum % 2 ** 52,
+      logCount: this.#nextId - 1 - this.#table.size,
+      offsetSum: sumDeletionOffsets(this.#table),
     };
   }
 
@@ -325,16 +302,7 @@ export class Logs implements TableSection {
    * `getOffset` returns for each, assuming that a log's records are equally large.
    */
   estimateBytesFrom(getOffset: (id: LogId) => number): number {
-    const table = this.#table;
-    let bytes = 0;
-    table.forEachRow((row) => {
-      if (this.#isEmpty(row)) return;
-      const start = table.startOffset[row]!;
-      const next = table.nextOffset[row]!;
-      const count = next - Math.max(start, getOffset(table.id(row)));
-      bytes += table.sizeBytes[row]! * Math.max(0, count) / (next - start);
-    });
-    return bytes;
+    return estimateBytesFrom(this.#table, getOffset);
   }
 
   /**
@@ -346,7 +314,7 @@ export class Logs implements TableSection {
     predicate: (log: LogSummary) => boolean,
   ): Generator<LogId | undefined> {
     return this.#scan((row) => {
-      if (this.#isEmpty(row)) return false;
+      if (this.#table.isEmpty(row)) return false;
       const table = this.#table;
       const id = table.id(row);
       const firstIndex = table.firstIndex[row]!;
@@ -482,11 +450,6 @@ export class Logs implements TableSection {
     for (const id of ids) if (id !== undefined) yield this.get(id)!;
   }
 
-  #isEmpty(row: number): boolean {
-    return this.#table.startOffset[row]! ===
-      this.#table.nextOffset[row]!;
-  }
-
   /** Yields all log IDs in ascending order, which is creation order. */
   *ids(): Generator<LogId> {
     const table = this.#table;
@@ -556,10 +519,7 @@ export class Logs implements TableSection {
       this.#locations.raiseFirstIndex(command.beforeIndex);
       return SUCCESS;
     }
-    const row = this.#table.findRow(command.id);
-    return row === undefined
-      ? logNotFoundRejection(command.id)
-      : this.#modify(row, command);
+    return this.#modify(command);
   }
 
   /**
@@ -599,10 +559,7 @@ export class Logs implements TableSection {
     const decoded = tryDecodeLogCommand(command);
     if (decoded?.kind === "create") this.skipIds(1);
     if (decoded?.kind !== "trim" && decoded?.kind !== "delete") return;
-    const row = this.#table.findRow(decoded.id);
-    return row === undefined
-      ? logNotFoundRejection(decoded.id)
-      : this.#modify(row, decoded);
+    return this.#modify(decoded);
   }
 
   /** Skips the IDs of logs whose creation is not executed because of damage. */
@@ -610,42 +567,16 @@ export class Logs implements TableSection {
     this.#nextId += count;
   }
 
-  #modify(
-    row: number,
-    command: Exclude<LogCommand, { kind: "create" | "carried" }>,
-  ): CommandResult {
-    const table = this.#table;
-    switch (command.kind) {
-      case "alter": {
-        const { id, change } = command;
-        const problem = checkLabelChange(this, { id, change });
-        if (problem !== undefined) return createRejection("too_large", problem);
-        table.setSettings(row, applyLogChange(table.settings(row), change));
-        return SUCCESS;
-      }
-      case "delete":
-        if (command.id === DEFAULT_LOG_ID) return defaultLogRejection("delete");
-        this.#locations.remove(command.id);
-        table.remove(row);
-        this.#nameChangeCount += 1;
-        return SUCCESS;
-      case "rename":
-        if (command.id === DEFAULT_LOG_ID) return defaultLogRejection("rename");
-        if (table.findId(command.name) !== undefined) {
-          return nameTakenRejection(command.name);
-        }
-        table.rename(row, command.name);
-        this.#nameChangeCount += 1;
-        return SUCCESS;
-      case "trim":
-        this.#trim(row, command);
-        return SUCCESS;
-      case "adjust_size": {
-        const sizeBytes = table.sizeBytes[row]! + command.deltaBytes;
-        table.sizeBytes[row] = Math.max(0, sizeBytes);
-        return SUCCESS;
-      }
-    }
+  #modify(command: LogModification): CommandResult {
+    const parts = {
+      logs: this,
+      table: this.#table,
+      locations: this.#locations,
+    };
+    const result = modifyLog(parts, command);
+    const releasesName = command.kind === "delete" || command.kind === "rename";
+    if (result.ok && releasesName) this.#nameChangeCount += 1;
+    return result;
   }
 
   #create(
@@ -678,21 +609,6 @@ export class Logs implements TableSection {
     return id;
   }
 
-  #trim(row: number, command: Extract<LogCommand, { kind: "trim" }>): void {
-    const table = this.#table;
-    const next = table.nextOffset[row]!;
-    const startOffset = Math.min(command.startOffset, next);
-    const before = table.startOffset[row]!;
-    if (startOffset <= before) return;
-    // Assume equal record sizes. The leader later measures the remaining
-    // records and corrects the estimate.
-    const remainingFraction = (next - startOffset) / (next - before);
-    const sizeBytes = table.sizeBytes[row]! * remainingFraction;
-    table.sizeBytes[row] = Math.round(sizeBytes);
-    table.startOffset[row] = startOffset;
-    this.#locations.trim(row, command.firstIndex);
-  }
-
   /**
    * Encodes the section: the next log ID, the table and the record locations.
    */
@@ -719,41 +635,4 @@ export class Logs implements TableSection {
     this.#firstUnknownIndex = Infinity;
     this.#isCreateCommandLost = false;
   }
-}
-
-const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
-
-/**
- * Reports whether a command helps to free disk space and may therefore use the
- * space that is reserved for recovering from a full disk.
- */
-export function freesSpace(command: Command): boolean {
-  const decoded = tryDecodeLogCommand(command);
-  if (decoded?.kind === "alter") return changesRetention(decoded.change);
-  return decoded !== undefined && decoded.kind !== "create" &&
-    decoded.kind !== "rename";
-}
-
-type Rejection = Extract<CommandResult, { ok: false }>;
-
-function createRejection(
-  reason: Rejection["reason"],
-  message: string,
-): Rejection {
-  return { ok: false, reason, message };
-}
-
-function logNotFoundRejection(id: LogId): Rejection {
-  return createRejection("not_found", `Log ${id} no longer exists`);
-}
-
-function nameTakenRejection(name: string): Rejection {
-  return createRejection("already_exists", `Log "${name}" already exists`);
-}
-
-function defaultLogRejection(action: string): Rejection {
-  return createRejection(
-    "invalid_argument",
-    `Cannot ${action} the log "${DEFAULT_LOG}": it serves requests that do not name a log`,
-  );
 }

@@ -9,7 +9,7 @@ import { checkConditionReadable } from "../../cluster/logs/log_ends.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
 import { FEATURES } from "../../cluster/features/feature_levels.ts";
-import { freesSpace } from "../../cluster/logs/logs.ts";
+import { freesSpace } from "../../cluster/logs/log_changes.ts";
 import { tryDecodeTopicCommand } from "../../cluster/topics/topic_commands.ts";
 import { mayEndTransaction } from "../../cluster/transactions/commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";

@@ -264,7 +264,7 @@ async function resolveMove(
 
 /** Returns the name of a partition's log. Throws `not_found` if it was deleted. */
 function findLogName({ replica }: RaftGroup, { topic, logId }: Target): string {
-  const name = replica.logs.findName(logId);
+  const name = replica.logs.name(logId);
   if (name !== undefined) return name;
   const message = `Topic "${topic}" was deleted during the reset`;
   throw new ProglogError("not_found", message);

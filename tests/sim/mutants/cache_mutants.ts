@@ -83,13 +83,13 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("keep_name_lookups_after_a_deletion", LOGS_TEST, {
     file: LOGS,
-    find: "table.remove(row);\n        this.#nameChangeCount += 1;",
-    replace: "table.remove(row);",
+    find: 'releasesName = command.kind === "delete" || ',
+    replace: "releasesName = ",
   }),
   mutant("keep_name_lookups_after_a_rename", LOGS_TEST, {
     file: LOGS,
-    find: "command.name);\n        this.#nameChangeCount += 1;",
-    replace: "command.name);",
+    find: ' || command.kind === "rename"',
+    replace: "",
   }),
   mutant("keep_name_lookups_after_a_snapshot", LOGS_TEST, {
     file: LOGS,

@@ -163,7 +163,7 @@ export async function trimPartitions(
     const results = names.map(({ topic, before }, index) => {
       const partition = partitions[index]!;
       if (partition instanceof ProglogError) return partition;
-      const log = raftGroup.replica.logs.findName(partition.logId) ?? topic;
+      const log = raftGroup.replica.logs.name(partition.logId) ?? topic;
       const beforeOffset = before === "end" ? partition.log.endOffset : before;
       if (beforeOffset < 0 || !Number.isSafeInteger(beforeOffset)) {
         return outOfRangeError(partition.log, beforeOffset);

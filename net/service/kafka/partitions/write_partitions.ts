@@ -195,7 +195,7 @@ function startWrite(
   const { raftGroup, call, request } = task;
   if (request.isAcknowledged && call.isClosed) return cancelledError();
   const { logId } = partition;
-  const name = raftGroup.replica.logs.findName(logId);
+  const name = raftGroup.replica.logs.name(logId);
   if (name === undefined) {
     return new ProglogError("not_found", "The topic was deleted");
   }

@@ -123,7 +123,7 @@ export class TestBroker {
     const logById = (id) =>
       withColdReads(
         replica.log(id),
-        () => this.intercept(replica.sections.logs.findName(id)!),
+        () => this.intercept(replica.sections.logs.name(id)!),
       );
     const authorize = (_caller, topic: string) => {
       if (!this.forbidden.has(topic)) return;

@@ -14,13 +14,13 @@ import type {
   Section,
   SectionTag,
 } from "./replicated_state.ts";
-import type { Sections } from "./sections.ts";
+import type { SectionSet } from "./section_set.ts";
 
 /** A section and its life cycle. The hooks of `deletion` and `restore` must be deterministic. */
 export interface SectionDefinition {
   readonly tag: SectionTag;
   /** Returns the section in its initial state. It is called once per `Sections`. */
-  readonly state: (sections: Sections) => Section;
+  readonly state: (sections: SectionSet) => Section;
   /** Removes the references to logs that a command has just deleted. */
   readonly deletion: Hook<ReadonlySet<LogId>> | NoHook;
   /** Reduces a copy of the state to what a backup contains. */
@@ -33,7 +33,7 @@ export interface SectionDefinition {
 }
 
 /** A function that changes a section in response to an event. */
-export type Hook<Event> = (sections: Sections, event: Event) => void;
+export type Hook<Event> = (sections: SectionSet, event: Event) => void;
 
 /** The decision that a section needs no hook for an event. */
 export type NoHook =
@@ -59,7 +59,7 @@ export interface ExecutedCommand {
 /** What happens to a section when a restore begins. */
 export interface RestoreDecision {
   /** Whether the section of the backup replaces that of the cluster. */
-  readonly isReplaced: boolean | ((cluster: Sections) => boolean);
+  readonly isReplaced: boolean | ((cluster: SectionSet) => boolean);
   /** Adjusts the section after all sections have been replaced. */
   readonly finish?: Hook<{
     /** The index of the entry that begins the restore. */
@@ -84,7 +84,7 @@ export type DamageDecision =
 
 /** Executes a command of a section if its effect does not depend on earlier ones. */
 export type DamageExecutor = (
-  sections: Sections,
+  sections: SectionSet,
   command: Command,
   entry: CommittedEntry,
 ) => CommandResult | undefined | void;
@@ -103,4 +103,4 @@ export type LossDecision =
   /** Changes the replayed state in place of the lost entries. */
   | { readonly skip: Hook<Loss> }
   /** Copies to the new base what this node had applied before the damage. */
-  | { readonly preserve: Hook<{ readonly applied: Sections }> };
+  | { readonly preserve: Hook<{ readonly applied: SectionSet }> };

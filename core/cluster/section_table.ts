@@ -12,7 +12,7 @@ import { CursorInference } from "./lost_effects/cursor_inference.ts";
 import { TransactionInference } from "./lost_effects/transaction_inference.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import * as tags from "./section_tags.ts";
-import type { Sections } from "./sections.ts";
+import type { SectionSet } from "./section_set.ts";
 
 /** The sections whose commands can delete cursors, and thereby queues. */
 const CURSOR_DELETERS: readonly SectionTag[] = [
@@ -281,6 +281,6 @@ export const SECTIONS: readonly SectionDefinition[] = [
   },
 ];
 
-function existsIn({ logs }: Sections): (logId: LogId) => boolean {
+function existsIn({ logs }: SectionSet): (logId: LogId) => boolean {
   return (logId) => logs.name(logId) !== undefined;
 }

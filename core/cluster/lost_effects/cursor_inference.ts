@@ -47,7 +47,7 @@ import {
   encodeQueueCommand,
 } from "../queues/queue_commands.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
-import type { Sections } from "../sections.ts";
+import type { SectionSet } from "../section_set.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";
 import { ATOMIC_WRITES, CURSORS, QUEUES } from "../section_tags.ts";
 
@@ -87,7 +87,7 @@ export class CursorInference {
   }
 
   /** Yields the corrections that an entry needs. The caller must apply each at once. */
-  *infer(sections: Sections, entry: CommittedEntry): Generator<Correction> {
+  *infer(sections: SectionSet, entry: CommittedEntry): Generator<Correction> {
     const { command, index } = entry;
     assert(index > this.#lost.lastIndex, "An entry must follow the lost range");
     if (command?.section === CURSORS) {
@@ -113,7 +113,7 @@ export class CursorInference {
   }
 
   *#inferFromCursorCommand(
-    sections: Sections,
+    sections: SectionSet,
     bytes: Uint8Array,
   ): Generator<Correction> {
     const command = tryDecode(decodeCursorCommand, bytes);
@@ -141,7 +141,7 @@ export class CursorInference {
    * the cursor since the loss, a different offset is a real conflict.
    */
   *#inferOffset(
-    sections: Sections,
+    sections: SectionSet,
     reset: CursorRef & { readonly expectedOffset?: number | undefined },
   ): Generator<Correction> {
     const offsetAtLoss = this.#offsetsAtLoss.get(toKey(reset));
@@ -154,7 +154,7 @@ export class CursorInference {
   }
 
   /** Infers the lease or the reset that assigned an epoch. */
-  *#inferLease(sections: Sections, lease: Lease): Generator<Correction> {
+  *#inferLease(sections: SectionSet, lease: Lease): Generator<Correction> {
     if (this.#isLost(sections, lease)) {
       yield changeCursor(sections, lease, { epoch: lease.epoch });
     }
@@ -162,7 +162,7 @@ export class CursorInference {
 
   /** Infers the creation of a queue. Its settings are lost. */
   *#inferQueue(
-    sections: Sections,
+    sections: SectionSet,
     lease: Lease,
     entry: CommittedEntry,
   ): Generator<Correction> {
@@ -187,7 +187,7 @@ export class CursorInference {
   }
 
   /** Reports whether a lost entry assigned an epoch that the cursor has not reached (invariant 2). */
-  #isLost(sections: Sections, lease: Lease): boolean {
+  #isLost(sections: SectionSet, lease: Lease): boolean {
     const index = lease.epoch - sections.restored.restoredEpochMax;
     return index >= this.#lost.firstIndex && index <= this.#lost.lastIndex &&
       this.#mayExist(sections, lease) &&
@@ -195,7 +195,7 @@ export class CursorInference {
   }
 
   /** Reports whether no intact entry has deleted a cursor or its log (invariant 3). */
-  #mayExist({ logs }: Sections, cursor: CursorRef): boolean {
+  #mayExist({ logs }: SectionSet, cursor: CursorRef): boolean {
     return logs.name(cursor.logId) !== undefined &&
       !this.#deleted.has(toKey(cursor));
   }
@@ -203,7 +203,7 @@ export class CursorInference {
 
 /** Yields the corrections with which a published write advances its cursors and jobs. */
 function* inferSuccess(
-  sections: Sections,
+  sections: SectionSet,
   write: AtomicWrite,
   entry: CommittedEntry,
 ): Generator<Correction> {
@@ -237,7 +237,7 @@ function* inferSuccess(
 }
 
 function changeCursor(
-  sections: Sections,
+  sections: SectionSet,
   cursor: CursorRef,
   fields: Partial<CursorState>,
 ): Correction {
@@ -249,7 +249,7 @@ function changeCursor(
 
 /** Returns the name of a cursor for a message. */
 export function describeCursor(
-  { logs }: Sections,
+  { logs }: SectionSet,
   { logId, name }: CursorRef,
 ): string {
   return `the cursor "${name}" of the log "${logs.name(logId) ?? logId}"`;

@@ -8,7 +8,7 @@
 import type { LogId } from "../../ids.ts";
 import type { CursorState } from "../cursors/cursors.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
-import type { Sections } from "../sections.ts";
+import type { SectionSet } from "../section_set.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
 import type { IdleId } from "../transactions/types.ts";
 import { PUBLISHER_ID } from "../producers/producer_ids.ts";
@@ -18,9 +18,9 @@ export interface Correction {
   /** The name of the changed object, for messages. */
   readonly subject: string;
   /** Changes the state just before the entry that needs the correction. */
-  readonly apply: (sections: Sections) => void;
+  readonly apply: (sections: SectionSet) => void;
   /** Changes the state at the start of the replay instead. It defaults to `apply`. */
-  readonly applyAtStart?: (sections: Sections) => void;
+  readonly applyAtStart?: (sections: SectionSet) => void;
 }
 
 /** A run of lost entries. */
@@ -42,7 +42,7 @@ export interface Loss {
 /** The inference of a section's lost effects during one replay. */
 export interface Inference {
   /** Yields the corrections that an entry needs. The caller must apply each at once. */
-  infer(sections: Sections, entry: CommittedEntry): Iterable<Correction>;
+  infer(sections: SectionSet, entry: CommittedEntry): Iterable<Correction>;
   /** Returns the inference for a replay that starts where this one has ended. */
   fork(): Inference;
 }

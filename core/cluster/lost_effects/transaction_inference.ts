@@ -6,7 +6,7 @@
 import type { LogId } from "../../ids.ts";
 import { quoteName } from "../../names.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
-import type { Sections } from "../sections.ts";
+import type { SectionSet } from "../section_set.ts";
 import {
   type TransactionCommand,
   tryDecodeTransactionCommand,
@@ -40,7 +40,7 @@ export class TransactionInference {
   }
 
   /** Yields the corrections that an entry needs. The caller must apply each at once. */
-  *infer(sections: Sections, entry: CommittedEntry): Generator<Correction> {
+  *infer(sections: SectionSet, entry: CommittedEntry): Generator<Correction> {
     const command = entry.command && tryDecodeTransactionCommand(entry.command);
     if (command !== undefined) {
       yield* this.#inferFromCommand(sections, command, entry);
@@ -59,7 +59,7 @@ export class TransactionInference {
   }
 
   *#inferFromCommand(
-    sections: Sections,
+    sections: SectionSet,
     command: TransactionCommand,
     entry: CommittedEntry,
   ): Generator<Correction> {
@@ -90,7 +90,7 @@ export class TransactionInference {
 
   /** Infers the `init` that issued a producer ID, or the eviction that preceded it. */
   *#inferProducerId(
-    { transactions }: Sections,
+    { transactions }: SectionSet,
     id: string,
     producerId: bigint,
   ): Generator<Correction> {
@@ -111,7 +111,7 @@ export class TransactionInference {
 
   /** Infers the `end` that made the epoch of an expired transaction valid again. */
   *#inferAbort(
-    { transactions }: Sections,
+    { transactions }: SectionSet,
     id: string,
     { producerId, epoch }: ProducerEpoch,
   ): Generator<Correction> {
@@ -128,7 +128,7 @@ export class TransactionInference {
 
   /** Infers the `add` that opened a transaction, or added a log to it. */
   *#inferOpen(
-    { transactions, logs }: Sections,
+    { transactions, logs }: SectionSet,
     request: ProducerEpoch & { readonly id: string; readonly logId?: LogId },
     { appendTimeMs }: CommittedEntry,
   ): Generator<Correction> {
@@ -156,7 +156,7 @@ export class TransactionInference {
 
   /** Infers the entry that opened a transaction, so that its `expire` applies. */
   *#inferOpenedIndex(
-    { transactions }: Sections,
+    { transactions }: SectionSet,
     { id, openedIndex: index }: Extract<TransactionCommand, { kind: "expire" }>,
     { appendTimeMs }: CommittedEntry,
   ): Generator<Correction> {
@@ -172,7 +172,7 @@ export class TransactionInference {
 
 /** Infers the commands that raised an epoch. Intact ones may have raised it further. */
 function* inferEpoch(
-  { transactions }: Sections,
+  { transactions }: SectionSet,
   id: string,
   { producerId, epoch }: ProducerEpoch,
 ): Generator<Correction> {

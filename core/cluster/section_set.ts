@@ -1,0 +1,33 @@
+/** Names the built-in sections, for code that `Sections` itself depends on. */
+import type { AccessState } from "./access/access_state.ts";
+import type { AtomicWrites } from "./atomic_writes/atomic_writes.ts";
+import type { IdempotencyKeys } from "./atomic_writes/idempotency_keys.ts";
+import type { Cursors } from "./cursors/cursors.ts";
+import type { FeatureState } from "./features/feature_state.ts";
+import type { ConsumerGroups } from "./groups/consumer_groups.ts";
+import type { Logs } from "./logs/logs.ts";
+import type { ProducerTable } from "./producers/producer_table.ts";
+import type { Queues } from "./queues/queues.ts";
+import type { RestoreState } from "./restore_state.ts";
+import type { StorageState } from "./storage/storage_state.ts";
+import type { StreamBases } from "./streams/stream_bases.ts";
+import type { Topics } from "./topics/topics.ts";
+import type { Transactions } from "./transactions/transactions.ts";
+
+/** The built-in sections of one replicated state. */
+export interface SectionSet {
+  readonly producers: ProducerTable;
+  readonly logs: Logs;
+  readonly cursors: Cursors;
+  readonly restored: RestoreState;
+  readonly queues: Queues;
+  readonly features: FeatureState;
+  readonly storage: StorageState;
+  readonly topics: Topics;
+  readonly consumerGroups: ConsumerGroups;
+  readonly transactions: Transactions;
+  readonly atomicWrites: AtomicWrites;
+  readonly idempotencyKeys: IdempotencyKeys;
+  readonly access: AccessState;
+  readonly streamBases: StreamBases;
+}

@@ -144,6 +144,7 @@ export type ErrorKind =
   | "translate"
   | "unknown_key"
   | "unknown_log"
+  | "unknown_topic"
   | "unknown_partition"
   | "unknown_topic"
   | "unknown_topic_id"

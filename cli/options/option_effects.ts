@@ -143,7 +143,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   { command: "consume", options: ["raw"], when: "with", others: ["json"] },
   {
     command: "consume",
-    options: ["since", "partition"],
+    options: ["since"],
     when: "with",
     others: ["cursor"],
   },

@@ -72,11 +72,11 @@ export function explainMisplacedName(
   if (flag !== undefined && (argument === flag || argument === "name")) {
     return `unknown option '--${flag}'. Pass the name as an argument`;
   }
-  const forms = ["log", "topic"].filter((name) => findOption(command, name))
-    .map((name) => `--${name} ${command.args[0]}`);
   const isName = message.startsWith("too many arguments") &&
-    command.args.length === 1 && forms.length > 0;
-  return isName ? `${message}. Did you mean ${forms.join(" or ")}?` : message;
+    command.args.length === 1 && findOption(command, "topic");
+  return isName
+    ? `${message}. Did you mean --topic ${command.args[0]}?`
+    : message;
 }
 
 /** Returns the parent of a command that runs as its default, without being named. */

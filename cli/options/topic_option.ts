@@ -1,12 +1,27 @@
 /**
- * The --topic option, which makes a command cover all partitions of a topic, and
- * the warning of a command that was given a topic's name as the name of a log.
+ * The options that select a topic, one partition or a log, and the warning of a
+ * command that was given a topic's name as the name of a log.
  */
-import { isProglogError } from "../../core/errors.ts";
+import { partitionLogName } from "../../core/cluster/topics/topic_rules.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { printNotice } from "../terminal/output.ts";
-import { Option } from "./commander.ts";
-import { commandLineOnly } from "./options.ts";
+import { type Parsed, parseText, parseWholeNumber } from "../text/units.ts";
+import { withClient } from "../shared/connection.ts";
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  setOption,
+} from "./commander.ts";
+import {
+  type ClientValues,
+  commandLineOnly,
+  listOption,
+  readClientOptions,
+  valueOption,
+} from "./options.ts";
 
 /** How long a finished command waits for a lookup that is still in flight. */
 const LOOKUP_GRACE_MS = 500;
@@ -23,6 +38,101 @@ export function topicOption(
   return commandLineOnly(
     new Option("-t, --topic <name>", description).conflicts(conflicts),
   );
+}
+
+/** Creates the hidden option `--log <name>`, which selects a log by its own name. */
+export function logOption(): Option<"--log <name>"> {
+  return new Option("--log <name>", "name of the log").hideHelp();
+}
+
+/** Creates the hidden option --log of a command whose --topic is repeatable. */
+export function logListOption<T>(parse: (text: string) => Parsed<T>) {
+  const option = listOption("--log <name>", "same as --topic", parse);
+  return commandLineOnly(option).conflicts("topic").hideHelp();
+}
+
+/** Creates the option `--partition <n>`. */
+export function partitionOption(help = "with --topic: only this partition") {
+  const option = valueOption("-p, --partition <n>", help, parsePartition);
+  return commandLineOnly(option);
+}
+
+/** Creates the option `--prefix <text>`, which must not be empty. */
+export function prefixOption() {
+  const help = "select the topics whose names start with this";
+  return commandLineOnly(valueOption("--prefix <text>", help, parseText));
+}
+
+/** Parses the number of a partition. */
+export function parsePartition(text: string): Parsed<number> {
+  return parseWholeNumber(text, { min: 0, max: PARTITION_COUNT_MAX - 1 });
+}
+
+/** Ends a command that has --partition without --topic. */
+export function checkPartitionOption(command: CommandWith<LogValues>): void {
+  const { topic, partition } = command.opts();
+  if (partition === undefined || topic !== undefined) return;
+  command.error("--partition requires --topic");
+}
+
+/**
+ * Returns the log of a partition, which may be omitted if the topic has only one.
+ * Throws `not_found`, or `invalid_argument` if a partition must be chosen.
+ */
+export async function findPartitionLog(
+  { topics }: Pick<ProglogClient, "topics">,
+  topic: string,
+  partition: number | undefined,
+): Promise<string> {
+  const { partitionCount } = await topics.describe(topic);
+  if (partition === undefined && partitionCount > 1) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Each partition of topic "${topic}" has its own offsets: choose one with --partition`,
+    );
+  }
+  if ((partition ?? 0) < partitionCount) {
+    return partitionLogName(topic, partition ?? 0);
+  }
+  throw new ProglogError(
+    "not_found",
+    `Topic "${topic}" has no partition ${partition}: the last is ${
+      partitionCount - 1
+    }`,
+  );
+}
+
+/** The options that select one log. */
+type LogValues = {
+  log?: string | undefined;
+  topic?: string | undefined;
+  partition?: number | number[];
+};
+
+/** Replaces --topic and --partition with their log, for a task that covers only one log. */
+export async function usePartitionLog(
+  command: CommandWith<ClientValues & LogValues>,
+): Promise<void> {
+  checkPartitionOption(command);
+  const { topic, partition = [] } = command.opts();
+  const [first, ...others] = [partition].flat();
+  if (others.length > 0) command.error("specify only one --partition");
+  if (topic === undefined) return;
+  const options = readClientOptions(command);
+  const value = await withClient(
+    options,
+    (client) => findPartitionLog(client, topic, first),
+  );
+  setOption(command, "log", { value });
+  setOption(command, "topic", { value: undefined });
+}
+
+/** Returns the log to warn about, or undefined if the user has chosen a partition. */
+export function unlessPartition(
+  command: AnyCommand,
+  log: string | undefined,
+): string | undefined {
+  return "partition" in command.opts() ? undefined : log;
 }
 
 /** The log that a command names, and the command that covers its whole topic. */

@@ -21,7 +21,7 @@ export class CommandTrace {
   readonly span: Trace | undefined;
 
   /**
-   * Starts a span with the full command name, such as "proglog logs create".
+   * Starts a span with the full command name, such as "proglog topics create".
    */
   constructor({ endpoint, name }: { endpoint: string; name: string }) {
     this.#exporter = new OtlpExporter({

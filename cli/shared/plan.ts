@@ -11,6 +11,7 @@ import {
   type OptionsOf,
   type OptionValues,
 } from "../options/commander.ts";
+import { NO_EFFECT } from "../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type {
   Mode,
@@ -42,6 +43,9 @@ export function addDryRunOption<
 ): Command<Args, Values & DryRunValues> {
   return addOptions(command, dryRunOptions());
 }
+
+/** A client command with --dry-run and --yes. */
+export type PlanCommand = CommandWith<ClientValues & PlanValues>;
 
 type PlanValues = OptionsOf<typeof planOptions>;
 type DryRunValues = OptionsOf<typeof dryRunOptions>;
@@ -75,7 +79,7 @@ export function readMode(command: CommandWith<DryRunValues>): Mode {
  * --yes, --json or --dry-run.
  */
 export async function confirmPlan(
-  command: CommandWith<ClientValues & PlanValues>,
+  command: PlanCommand,
   fetchPlan: (client: ProglogClient) => Promise<ConfirmablePlan>,
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
@@ -88,7 +92,7 @@ export async function confirmPlan(
 
 /** Prompts like `confirmPlan`, once for several plans. */
 export async function confirmPlans(
-  command: CommandWith<ClientValues & PlanValues>,
+  command: PlanCommand,
   fetchPlans: (client: ProglogClient) => Promise<readonly ConfirmablePlan[]>,
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
@@ -112,7 +116,7 @@ export async function confirmPlans(
  * its description, which ends with a question, or to no lines if it needs no prompt.
  */
 export async function confirmChange(
-  command: CommandWith<ClientValues & PlanValues>,
+  command: PlanCommand,
   fetchLines: (client: ProglogClient) => Promise<readonly string[]>,
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
@@ -141,6 +145,12 @@ export async function confirm(
  * plan deletes no records.
  */
 export type ConfirmablePlan = Plan & { readonly isDestructive?: boolean };
+
+/** Returns the plan of a change that deletes nothing, and that the agents do not plan. */
+export function localPlan(change: string, mode: Mode, remarks: string[]): Plan {
+  const none = { ...NO_EFFECT, refusal: undefined, voters: undefined };
+  return { ...none, change, done: mode === "do", remarks };
+}
 
 /**
  * Reports whether a plan needs confirmation. Rewinding a cursor needs none,

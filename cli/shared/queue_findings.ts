@@ -85,7 +85,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       "deleted_jobs",
       `a trim or retention has deleted ${formatCount(deleted, "open job")}`,
       `Produce them again, and check the limits with ${
-        suggest("logs describe", [log])
+        suggest("topics describe", [log])
       }`,
     );
   }
@@ -101,7 +101,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
           suggest("queues resume", [log], { queue })
         }`
         : `Start a worker, or delete the queue with ${
-          suggest("cursors delete", [queue], { log })
+          suggest("groups delete", [queue], { topic: log })
         }`,
     );
   }

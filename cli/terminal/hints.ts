@@ -13,6 +13,11 @@ import {
 } from "../shared/certificate_remedies.ts";
 import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
 
+const MISSING_TOPIC_HINT =
+  "List the topics with `proglog topics`, or create it with `proglog topics create NAME`";
+const TRIM_RANGE_HINT =
+  "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
+
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
  * It is empty if there is nothing to add to the error's message. `commandName` is
@@ -89,7 +94,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Try again when the transaction has ended; `proglog cluster transactions` lists and aborts open ones",
   key_lost: "`proglog consume` still prints the older records",
   records_lost:
-    "Read on from that offset with --offset, or move a cursor there with `proglog cursors reset`",
+    "Read on from that offset with --offset, or move a cursor there with `proglog groups reset`",
   backup_lost: "`proglog copy` can save the records before the lost ones",
   restore_ambiguous: "Select one of these entries with --to-entry",
   restore_cluster: "Select one with --cluster ID; the newest is listed last",
@@ -118,12 +123,12 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   client_certificate:
     "Run this command on the machine that has ca-key.pem. To run commands here, run `proglog invite client NAME --grant PERMISSION` there, and `proglog invite accept NAME.invite` on this machine",
   bench:
-    "Omit --log to use a temporary log, or add --yes to keep the records in this one",
+    "Omit --topic to use a temporary topic, or add --yes to keep the records in this one",
   cluster_replaced:
     "If the cluster was restored, run the command again; otherwise check --addr",
   config: "Correct the file, or select another with --config-file",
   copy:
-    "`proglog logs describe` shows the positions of copies; `proglog logs set LOG --label NAME=` deletes one, and the next copy starts from the beginning",
+    "`proglog topics describe` shows the positions of copies, for each --partition; `proglog topics set TOPIC --label NAME=` deletes one, and the next copy starts from the beginning",
   copy_cluster:
     "If the cluster was restored from a backup, run the command again: it resumes the copy",
   copy_diverged:
@@ -133,8 +138,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   copy_partitions:
     "Copy into a new topic, or add the partitions with `proglog topics grow`",
   topic_queues:
-    "Delete unused queues with `proglog cursors delete`, or use a topic with fewer partitions",
-  deleted_cursor: "Check with `proglog logs` and `proglog cursors`",
+    "Delete unused queues with `proglog groups delete`, or use a topic with fewer partitions",
+  deleted_cursor: "Check with `proglog topics` and `proglog groups`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",
   erasure_blocked:
@@ -206,10 +211,10 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "An operator can see the tables and pools with `proglog cluster usage`",
   missing_key: "Give every record a key, with --key or --key-separator",
   not_compacted:
-    "Enable compaction with `proglog logs set NAME --compact`, or scan the log with `proglog consume --key KEY`",
+    "Enable compaction with `proglog topics set NAME --compact`, or scan the log with `proglog consume --key KEY`",
   no_archive:
     "Enable one with `proglog backup enable`; nodes check their local packs in the background",
-  no_match: "List the logs with `proglog logs`",
+  no_match: "List the topics with `proglog topics`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
   no_leader: "`proglog status` shows the missing nodes",
@@ -229,7 +234,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   own_certificate: `${RENEWAL_REMEDY}. Or select others with the --tls flags`,
   recover: "Specify only directories that belong to the same cluster",
   restored_log:
-    "Restore it under another name, as `--log orders=orders-restored` does, or rename or delete that log first",
+    "Restore it under another name, as `--topic orders=orders-restored` does, or rename or delete that topic first",
   restore:
     "Start a new cluster with empty data directories, and point --addr at one of its agents",
   rotation:
@@ -247,8 +252,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   too_old: "Install that version and try again; the data is intact",
   unknown_key:
     "`proglog consume --topic NAME --key KEY` prints the remaining records of a key",
-  unknown_log:
-    "List the logs with `proglog logs`, or create it with `proglog logs create NAME`",
+  unknown_log: MISSING_TOPIC_HINT,
+  unknown_topic: MISSING_TOPIC_HINT,
   upgrade:
     "Specify the data directory of an older version; --to must be an empty directory with enough space",
   verifying: "Wait until that check has finished",
@@ -275,12 +280,12 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "To move to another archive, copy the logs to a new cluster with `proglog copy`",
   "topics not_found": "List the topics with `proglog topics`",
   "transact fenced":
-    "Check who holds it with `proglog cursors` or `proglog queues jobs`",
+    "Check who holds it with `proglog groups` or `proglog queues jobs`",
   "transact too_large": "Split it into smaller transactions",
   "cluster transactions not_found":
     "List the open transactions with `proglog cluster transactions`",
-  "trim offset_out_of_range":
-    "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",
+  "topics trim offset_out_of_range": TRIM_RANGE_HINT,
+  "trim offset_out_of_range": TRIM_RANGE_HINT,
 };
 
 /** The fallback hint for each error code. */
@@ -292,7 +297,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   deadline_exceeded:
     "Try again, raise --timeout, or check the cluster with `proglog status`",
   disk_full:
-    "Free space on that disk or raise its quota, lower --retention-bytes, or drop old records with `proglog trim --before 7d`",
+    "Free space on that disk or raise its quota, lower --retention-bytes, or drop old records with `proglog topics trim NAME --before 7d`",
   disk_failed: "Check the disk and the permissions of the directory",
   fenced: "Run the command again: it resumes from the cursor",
   invalid_argument: "",

@@ -162,3 +162,11 @@ export function parseText(value: string): Parsed<string> {
   if (value !== "") return { ok: true, value };
   return { ok: false, message: "The value must not be empty" };
 }
+
+/** Parses a pair in the form key=value. The value may be empty. */
+export function parseKeyValue(text: string): Parsed<[string, string]> {
+  const [key = "", ...rest] = text.split("=");
+  return key !== "" && rest.length > 0
+    ? { ok: true, value: [key, rest.join("=")] }
+    : { ok: false, message: `Invalid pair "${text}": use key=value` };
+}

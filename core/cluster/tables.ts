@@ -55,11 +55,10 @@ export interface EvictionBound {
 
 /** The advice on how to free entries of each table. */
 export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
-  logs:
-    "Delete unused logs with `proglog logs delete` or `proglog topics delete`",
+  logs: "Delete unused topics with `proglog topics delete`",
   cursors:
-    "Delete unused cursors with `proglog cursors delete`, or their consumer groups with `proglog groups delete --owner SUBJECT`",
-  queues: "Delete unused queues with `proglog cursors delete`",
+    "Delete unused cursors with `proglog groups delete NAME`, or their consumer groups with `proglog groups delete --owner SUBJECT`",
+  queues: "Delete unused queues with `proglog groups delete NAME`",
   groups: "Delete unused groups with `proglog groups delete --owner SUBJECT`",
   producers:
     "Reuse producers: each counts once per log, for an hour after its last append",

@@ -328,7 +328,7 @@ export class FeatureGate {
     if (installsAccess && options.featureGate?.isInsecure?.()) {
       throw new ProglogError(
         "invalid_argument",
-        "Cannot restore the backup: it contains access, which an agent with --insecure cannot enforce; run the agent with TLS, or restore the logs with --log",
+        "Cannot restore the backup: it contains access, which an agent with --insecure cannot enforce; run the agent with TLS, or restore the topics with --topic",
       );
     }
     await this.#raiseLevel(backup.features.restoreRequirement);

@@ -152,7 +152,8 @@ export class Topics {
   /**
    * Creates a topic with the logs of all its partitions.
    *
-   * @param name Up to 249 letters, digits and the characters `._-`.
+   * @param name Up to 249 letters, digits and the characters `._-`. A topic with one
+   *   partition may also have "/" in its name, which hides it from Kafka clients.
    * @param mode Pass "dry_run" to check the request without applying it.
    * @throws {ProglogError} `already_exists` if a topic or a log has this name.
    */

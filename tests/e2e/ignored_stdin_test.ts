@@ -30,7 +30,7 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
   await run('"$@" logs create orders', /^$/);
   await run(
     'cat file | "$@" produce orders',
-    /--topic orders`[^]*it names a log/,
+    /--topic orders`[^]*it names a topic/,
     1,
   );
   await run(

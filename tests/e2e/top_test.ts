@@ -98,7 +98,7 @@ testWith(
       const [, first = ""] = screen.split(BEGIN);
       const drawn = first.slice(0, first.indexOf("q quit"));
       assert.match(drawn, /1 of 1 voters up/);
-      assert.match(drawn, /and more: proglog logs list/);
+      assert.match(drawn, /and more: proglog topics list/);
       assert.equal(drawn.split("\r\n").length, 12);
       const after = screen.slice(screen.lastIndexOf(END));
       assert.match(after, /1 of 1 voters up/);

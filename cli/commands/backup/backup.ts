@@ -34,6 +34,7 @@ import {
   writeStream,
 } from "../../../net/os/terminal.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { logListOption } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -58,6 +59,7 @@ import {
   formatRecordCount,
   type Parsed,
   parseSizeBytes,
+  parseText,
 } from "../../text/units.ts";
 import { formatAccess, reportAccess } from "../../shared/access_report.ts";
 
@@ -74,7 +76,7 @@ function declareTakeCommand() {
     examples: [
       "proglog backup take monday.backup",
       "proglog backup - | ssh nas 'cat > monday.backup'",
-      "proglog backup take orders.backup --log 'orders/*' --rate 20MiB",
+      "proglog backup take orders.backup --topic 'orders/*' --rate 20MiB",
     ],
   }).argument("<file>", "output file; - is standard output");
   return addClientOptions(command)
@@ -85,11 +87,12 @@ function declareTakeCommand() {
     )
     .addOption(
       commandLineOnly(listOption(
-        "--log <pattern>",
-        "back up only the logs that match; * matches any text",
-        (text) => ({ ok: true, value: text }),
+        "-t, --topic <pattern>",
+        "back up only the topics that match; * matches any text",
+        parseText,
       )),
     )
+    .addOption(logListOption((value) => ({ ok: true, value })))
     .addOption(
       commandLineOnly(listOption(
         "--start <log=offset>",
@@ -122,7 +125,8 @@ async function runBackup(
   cmd: TakeCommand,
 ): Promise<void> {
   const options = readClientOptions(cmd);
-  const { log: patterns = ["*"], start, rate = Infinity, force } = cmd.opts();
+  const { log, topic, start, rate = Infinity, force } = cmd.opts();
+  const patterns = topic ?? log ?? ["*"];
   if (path === STDIO_PATH && isTerminal("stdout")) {
     cmd.error(
       "cannot write a backup to a terminal: redirect it to a file or a pipe",

@@ -1,5 +1,5 @@
 /**
- * Checks the logs of `restore --log` against the target cluster before anything is
+ * Checks the logs of `backup restore --topic` against the target cluster before anything is
  * written: its feature level, its limits on records and labels, and its tables.
  */
 import { STREAM_TYPE_LABEL } from "../../../core/cluster/topics/compaction_rules.ts";

@@ -1,6 +1,6 @@
 /**
  * `proglog backup restore FILE`: restores a backup into a new cluster, preserving
- * offsets and append times. With --log, it restores selected logs into any
+ * offsets and append times. With --topic, it restores selected topics into any
  * running cluster. restore_archive.ts handles `proglog backup restore URL`.
  */
 import {
@@ -60,6 +60,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import { logListOption } from "../../options/topic_option.ts";
 import {
   readStoreSettings,
   storeOptions,
@@ -97,7 +98,7 @@ function declareRestoreCommand() {
     examples: [
       "proglog backup restore monday.backup --addr new1:8400 --dry-run",
       "proglog backup restore monday.backup --addr new1:8400",
-      "proglog backup restore monday.backup --log orders,payments=payments-monday",
+      "proglog backup restore monday.backup --topic orders,payments=payments-monday",
       "proglog backup restore s3://my-bucket/proglog --data-dir /var/lib/proglog/data",
       "proglog backup restore s3://my-bucket/proglog --archive s3://drills/monday --data-dir drill",
       "proglog backup restore file:///mnt/shared/proglog --data-dir restored --to 2h",
@@ -110,16 +111,17 @@ function declareRestoreCommand() {
     .addOption(
       commandLineOnly(
         listOption(
-          "--log <name[=new-name]>",
-          "restore only these logs or topics, as new logs, into a running cluster",
+          "-t, --topic <name[=new-name]>",
+          "restore only these topics, as new topics, into a running cluster",
           parseLogNameMapping,
         ),
       ),
     )
+    .addOption(logListOption(parseLogNameMapping))
     .addOption(commandLineOnly(
       new Option(
         "--skip-unsupported",
-        "with --log, skip and name the logs and queues that the cluster cannot hold",
+        "with --topic, skip and name the logs and queues that the cluster cannot hold",
       ),
     ))
     .option(
@@ -209,10 +211,10 @@ async function restore(
   _: unknown,
   cmd: RestoreCommand,
 ): Promise<void> {
-  const { dryRun: isDryRun = false, log: names, skipUnsupported = false } = cmd
-    .opts();
+  const { dryRun: isDryRun = false, skipUnsupported = false } = cmd.opts();
+  const names = cmd.opts().topic ?? cmd.opts().log;
   if (skipUnsupported && names === undefined) {
-    cmd.error("--skip-unsupported requires --log");
+    cmd.error("--skip-unsupported requires --topic");
   }
   if (isArchiveRestore(cmd)) return await restoreUrl(file, cmd);
   const archiveFlag = cmd.options.find((option) =>
@@ -234,10 +236,10 @@ async function restore(
 }
 
 async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
-  const { dataDir, dryRun, log, to, cluster, ...options } = cmd.opts();
-  if (log !== undefined) {
+  const { dataDir, dryRun, log, topic, to, cluster, ...options } = cmd.opts();
+  if ((topic ?? log) !== undefined) {
     cmd.error(
-      "--log applies only to a backup file: restore the archive, and use `proglog copy`",
+      "--topic applies only to a backup file: restore the archive, and use `proglog copy`",
     );
   }
   if (dataDir === undefined && !dryRun) {

@@ -184,7 +184,7 @@ async function printPlan(
   for (const line of formatRestoredAccess(sections.access)) printEscaped(line);
   for (const line of formatLost(preview)) printEscaped(line);
   printEscaped(
-    "the restore would pause retention until `proglog logs release`, and fence transactional producers",
+    "the restore would pause retention until `proglog topics release`, and fence transactional producers",
   );
   printEscaped(
     `the restore would end at ${

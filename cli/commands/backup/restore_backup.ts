@@ -83,7 +83,7 @@ async function checkLevel(
   if (featureLevel.supportedLevel < requirement.level) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot restore the backup: it has feature level ${requirement.level}, and the target runs version ${version}; run version ${requirement.version} or later, or restore its logs with --log`,
+      `Cannot restore the backup: it has feature level ${requirement.level}, and the target runs version ${version}; run version ${requirement.version} or later, or restore its topics with --topic`,
     );
   }
   const pin = featureLevel.pinnedLevel || undefined;

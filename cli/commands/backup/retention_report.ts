@@ -133,7 +133,7 @@ export function* formatRetention(
   if (paused.length === 0) return;
   yield `the restore pauses the retention of ${
     paused.length === 1 ? `log ${paused[0]}` : `${paused.length} logs`
-  } until you run \`proglog logs release\`; preview that with --all --dry-run`;
+  } until you run \`proglog topics release\`; preview that with --all --dry-run`;
 }
 
 function* formatRisks(

@@ -22,7 +22,14 @@ import {
 } from "./load.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import type { LatencySummary } from "./latencies.ts";
-import { withTopicWarning } from "../../options/topic_option.ts";
+import {
+  logOption,
+  partitionOption,
+  topicOption,
+  unlessPartition,
+  usePartitionLog,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -46,7 +53,7 @@ import {
 import { ProglogError } from "../../../core/errors.ts";
 import { exitProcess, onSignal } from "../../../net/os/process.ts";
 
-/** A command with the client options, --log and, if it appends, --yes. */
+/** A command with the client options, --topic and, if it appends, --yes. */
 type BenchCommand = CommandWith<
   ClientValues & Partial<OptionsOf<typeof targetLogOptions>>
 >;
@@ -64,7 +71,7 @@ export function benchCommand(): AnyCommand {
     examples: [
       "proglog cluster bench produce --in-flight 64",
       "proglog cluster bench stream --size 1KiB --records 500000",
-      "proglog cluster bench consume --log orders",
+      "proglog cluster bench consume --topic orders",
     ],
   })
     .addCommand(produceCommand())
@@ -137,7 +144,9 @@ function consumeCommand(): AnyCommand {
       ).default(0),
     )
     .addOption(recordsOption())
-    .option("--log <name>", "log to read", "default")
+    .addOption(logOption().default("default"))
+    .addOption(topicOption('topic to read (default: "default")'))
+    .addOption(partitionOption())
     .action(({ offset, records }, cmd) =>
       runWorkload(cmd, {
         recordCount: records,
@@ -308,19 +317,18 @@ function formatLatencyRow(name: string, latency: LatencySummary): string {
 /** Declares the options that select the log which a workload appends to. */
 function targetLogOptions() {
   return new Command()
-    .option(
-      "--log <name>",
-      "append to this log and keep the records (default: a temporary log)",
-    )
+    .addOption(logOption())
+    .addOption(topicOption("append to this topic instead of a temporary one"))
+    .addOption(partitionOption())
     .option(
       "--yes",
-      "with --log: append even if the log already has records",
+      "with --topic: append even if it already has records",
       false,
     );
 }
 
 /**
- * Calls `use` with the log given by --log, or with a temporary log that is
+ * Calls `use` with the log given by --topic, or with a temporary log that is
  * deleted afterwards, even on a signal.
  */
 async function withBenchLog<T>(
@@ -328,13 +336,14 @@ async function withBenchLog<T>(
   command: BenchCommand,
   use: (log: string) => Promise<T>,
 ): Promise<T> {
+  await usePartitionLog(command);
   const { log: requestedLog, yes } = command.opts();
   if (requestedLog !== undefined) {
     if (yes === false) await requireEmptyLog(client, requestedLog);
     const advice = {
-      log: requestedLog,
+      log: unlessPartition(command, requestedLog),
       command:
-        `proglog cluster bench ${command.name()} --log ${requestedLog}/1`,
+        `proglog cluster bench ${command.name()} --topic ${requestedLog} -p 1`,
       purpose: "to measure another",
     };
     return await withTopicWarning(client, advice, () => use(requestedLog));

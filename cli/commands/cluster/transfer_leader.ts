@@ -6,6 +6,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { logOption } from "../../options/topic_option.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
 /** Creates the `proglog cluster transfer-leader` command. */
@@ -22,7 +23,7 @@ export function transferLeaderCommand(): AnyCommand {
       "--to <node>",
       "name or ID of the new leader (default: the most up-to-date voter)",
     )
-    .option("--log <name>", "log whose leadership to transfer", "default")
+    .addOption(logOption().default("default"))
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { to, log } = cmd.opts();

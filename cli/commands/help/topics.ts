@@ -27,7 +27,7 @@ records in total; in a reset of a group or a cursor, ten in each partition.
 
   $ proglog consume --offset -10 --follow
   $ proglog consume --offset 42 --count 1 --json
-  $ proglog logs describe orders              # its first and next offset`,
+  $ proglog topics describe orders            # its first and next offset`,
   }],
   ["times", {
     summary: "formats of times and durations, and which clock applies",

@@ -3,12 +3,7 @@
  * deletes unread records, and resets or deletes cursors.
  */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
-import {
-  addOptions,
-  type AnyCommand,
-  type CommandWith,
-  type OptionsOf,
-} from "../../options/commander.ts";
+import { addOptions, type AnyCommand } from "../../options/commander.ts";
 import type {
   CursorInfo,
   Mode,
@@ -29,6 +24,7 @@ import { printEscaped, printJson } from "../../terminal/output.ts";
 import {
   addPlanOptions,
   confirmPlan,
+  type PlanCommand,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
@@ -103,7 +99,7 @@ async function listCursors(
     return { cursors: select(cursors), queues: select(queues) };
   }
   if (log === undefined) return await list({});
-  const advice = { log, command: `proglog cursors list --topic ${log}` };
+  const advice = { log, command: `proglog groups list --topic ${log}` };
   return await withTopicWarning(client, advice, () => list({ log }));
 }
 
@@ -118,17 +114,8 @@ function resetCommand(): AnyCommand {
     ],
   });
   return addOptions(command, resetPositionOptions()).action(
-    (cursor, _, cmd) => {
-      const position = readResetPosition(cmd);
-      return runChange(cmd, {
-        cursor,
-        verb: "move",
-        apply: ({ cursors }, log, mode) =>
-          "by" in position
-            ? cursors.shift({ log, cursor, ...position }, mode)
-            : cursors.reset({ log, cursor, ...position }, mode),
-      });
-    },
+    (cursor, values, cmd) =>
+      changeCursor(cmd, moveCursor(cursor, readResetPosition(cmd)), values),
   );
 }
 
@@ -136,13 +123,40 @@ function deleteCommand(): AnyCommand {
   return defineChangeCommand("delete", {
     summary: "delete a cursor",
     examples: ["proglog cursors delete billing --dry-run"],
-  }).action((cursor, _, cmd) =>
-    runChange(cmd, {
-      cursor,
-      verb: "delete",
-      apply: ({ cursors }, log, mode) => cursors.delete({ log, cursor }, mode),
-    })
+  }).action((cursor, values, cmd) =>
+    changeCursor(cmd, deleteCursor(cursor), values)
   );
+}
+
+/** A change to the cursor of one name in any log. */
+interface CursorChange {
+  readonly cursor: string;
+  readonly verb: string;
+  apply(client: ProglogClient, log: string, mode: Mode): Promise<Plan>;
+}
+
+/** Returns the change that moves a cursor to a position, or by a distance. */
+export function moveCursor(
+  cursor: string,
+  position: ReturnType<typeof readResetPosition>,
+): CursorChange {
+  return {
+    cursor,
+    verb: "move",
+    apply: ({ cursors }, log, mode) =>
+      "by" in position
+        ? cursors.shift({ log, cursor, ...position }, mode)
+        : cursors.reset({ log, cursor, ...position }, mode),
+  };
+}
+
+/** Returns the change that deletes a cursor. */
+export function deleteCursor(cursor: string): CursorChange {
+  return {
+    cursor,
+    verb: "delete",
+    apply: ({ cursors }, log, mode) => cursors.delete({ log, cursor }, mode),
+  };
 }
 
 /** Declares a subcommand that changes a cursor in a log or in a topic. */
@@ -160,30 +174,35 @@ function defineChangeCommand(
 }
 
 /** Confirms a change to a cursor, applies it, and prints its plan. */
-async function runChange(
-  cmd: CommandWith<OptionsOf<typeof defineChangeCommand>>,
-  { cursor, verb, apply }: {
-    readonly cursor: string;
-    readonly verb: string;
-    readonly apply: (
-      client: ProglogClient,
-      log: string,
-      mode: Mode,
-    ) => Promise<Plan>;
+export async function changeCursor(
+  cmd: PlanCommand,
+  { cursor, verb, apply }: CursorChange,
+  { log = "", topic, partitions }: {
+    readonly log?: string;
+    readonly topic?: string | undefined;
+    readonly partitions?: readonly number[] | undefined;
   },
 ): Promise<void> {
-  const { log, topic } = cmd.opts();
   const change = (client: ProglogClient, mode: Mode) =>
     topic === undefined ? apply(client, log, mode) : changeTopicCursor(
       client,
-      { topic, cursor, verb, apply: (log, mode) => apply(client, log, mode) },
+      {
+        topic,
+        partitions,
+        cursor,
+        verb,
+        apply: (log, mode) => apply(client, log, mode),
+      },
       mode,
     );
   await confirmPlan(cmd, (client) => change(client, "dry_run"));
   const options = readClientOptions(cmd);
   const advice = {
     log: topic === undefined ? log : undefined,
-    command: formatCommand(`cursors ${cmd.name()}`, [cursor], { topic: log }),
+    command: formatCommand(`groups ${cmd.name()}`, [cursor], {
+      kind: "cursor",
+      topic: log,
+    }),
   };
   const plan = await withClient(
     options,

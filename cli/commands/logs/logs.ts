@@ -34,22 +34,27 @@ import { releaseCommand } from "./release.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   commandLineOnly,
   defineCommand,
   listOption,
   readClientOptions,
 } from "../../options/options.ts";
-import { withTopicWarning } from "../../options/topic_option.ts";
+import {
+  unlessPartition,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
   confirmPlan,
+  type PlanCommand,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
-import { type Parsed } from "../../text/units.ts";
+import { parseKeyValue } from "../../text/units.ts";
 import { formatCommand } from "../../text/command_line.ts";
 
 /** Creates the `proglog logs` command. */
@@ -134,39 +139,44 @@ function setCommand(): AnyCommand {
       "proglog logs set users --compact --tombstone-age 7d",
     ],
   });
-  return addPlanOptions(command).action(async (name, values, cmd) => {
-    const changes = toLogChanges(values);
-    await confirmPlan(
-      cmd,
-      async ({ logs }) => {
-        const { log, plan } = await logs.alter(name, changes, "dry_run");
-        const hasRecords = log.nextOffset > log.lowestOffset;
-        return {
-          ...plan,
-          isDestructive: hasRecords && mayCompactMore(changes),
-        };
-      },
-    );
-    const options = readClientOptions(cmd);
-    const advice = { log: name, command: formatCommand("topics set", [name]) };
-    const { log, plan } = await withClient(
-      options,
-      (client) =>
-        withTopicWarning(
-          client,
-          advice,
-          () =>
-            isEmpty(changes) && readMode(cmd) === "dry_run"
-              ? previewRetention(client.logs, name)
-              : client.logs.alter(name, changes, readMode(cmd)),
-        ),
-    );
-    const { json } = options;
-    if (!json && plan.done) {
-      for (const line of formatLogDetails(log)) printEscaped(line);
-    }
-    printPlan(plan, { json, extraFields: { log: logToJson(log) } });
+  return addPlanOptions(command).action((name, values, cmd) =>
+    setLog(cmd, name, toLogChanges(values))
+  );
+}
+
+/** Confirms a change to the settings of one log, applies it, and prints the log. */
+export async function setLog(
+  cmd: PlanCommand,
+  name: string,
+  changes: LogChanges,
+): Promise<void> {
+  await confirmPlan(cmd, async ({ logs }) => {
+    const { log, plan } = await logs.alter(name, changes, "dry_run");
+    const hasRecords = log.nextOffset > log.lowestOffset;
+    return { ...plan, isDestructive: hasRecords && mayCompactMore(changes) };
   });
+  const options = readClientOptions(cmd);
+  const advice = {
+    log: unlessPartition(cmd, name),
+    command: formatCommand("topics set", [name]),
+  };
+  const { log, plan } = await withClient(
+    options,
+    (client) =>
+      withTopicWarning(
+        client,
+        advice,
+        () =>
+          isEmpty(changes) && readMode(cmd) === "dry_run"
+            ? previewRetention(client.logs, name)
+            : client.logs.alter(name, changes, readMode(cmd)),
+      ),
+  );
+  const { json } = options;
+  if (!json && plan.done) {
+    for (const line of formatLogDetails(log)) printEscaped(line);
+  }
+  printPlan(plan, { json, extraFields: { log: logToJson(log) } });
 }
 
 function isEmpty(
@@ -202,16 +212,20 @@ function defineSettingsCommand(
   );
   const withRetention = addOptions(command, logRetentionOptions());
   return addClientOptions(addOptions(withRetention, compactionOptions()))
-    .addOption(
-      listOption(
-        "--label <key=value>",
-        "set a label; an empty value removes it",
-        parseLabel,
-      ),
-    );
+    .addOption(labelOption());
 }
 
-function toLogChanges(
+/** Creates the option --label. */
+export function labelOption() {
+  return listOption(
+    "--label <key=value>",
+    "set a label; an empty value removes it",
+    parseKeyValue,
+  );
+}
+
+/** Returns the settings that the options change. */
+export function toLogChanges(
   values: OptionsOf<typeof defineSettingsCommand>,
 ): LogChanges {
   const { retentionBytes, retentionAge: retentionMs, label } = values;
@@ -228,40 +242,52 @@ function describeCommand(): AnyCommand {
     summary: "show a log and its cursors",
     examples: ["proglog logs describe orders/eu"],
   }).argument("<log>", "name of the log");
-  return addClientOptions(command)
-    .action(async (log: string, _, cmd) => {
-      const options = readClientOptions(cmd);
-      await withClient(options, async (client) => {
-        const advice = {
-          log,
-          command: formatCommand("topics describe", [log]),
-        };
-        const info = await withTopicWarning(
-          client,
-          advice,
-          () => client.logs.describe(log),
-        );
-        const cursors = await Array.fromAsync(client.cursors.list({ log }));
-        if (options.json) {
-          return printJson({
-            ...logToJson(info),
-            cursors: cursors.map(cursorToJson),
-          });
-        }
-        const lines = [
-          ...formatLogDetails(info),
-          ...formatCursorTable(cursors, outputWidth()),
-        ];
-        for (const line of lines) printEscaped(line);
-      });
-    });
+  return addClientOptions(command).action((log, _, cmd) =>
+    describeLog(cmd, log)
+  );
 }
 
-function renameCommand(): AnyCommand {
+/** Prints one log and its cursors. */
+export async function describeLog(
+  cmd: ClientCommand,
+  log: string,
+): Promise<void> {
+  const options = readClientOptions(cmd);
+  await withClient(options, async (client) => {
+    const advice = {
+      log: unlessPartition(cmd, log),
+      command: formatCommand("topics describe", [log]),
+    };
+    const info = await withTopicWarning(
+      client,
+      advice,
+      () => client.logs.describe(log),
+    );
+    const cursors = await Array.fromAsync(client.cursors.list({ log }));
+    if (options.json) {
+      return printJson({
+        ...logToJson(info),
+        cursors: cursors.map(cursorToJson),
+      });
+    }
+    const lines = [
+      ...formatLogDetails(info),
+      ...formatCursorTable(cursors, outputWidth()),
+    ];
+    for (const line of lines) printEscaped(line);
+  });
+}
+
+/** Creates the subcommand `rename` of `proglog topics` and `proglog logs`. */
+export function renameCommand(): AnyCommand {
   const command = defineCommand("rename", {
-    summary: "rename a log, keeping its records and cursors",
-    examples: ["proglog logs rename orders/eu orders/europe"],
-  }).argument("<log>", "name of the log").argument("<new-name>", "new name");
+    summary:
+      "rename a topic that has one partition, keeping its records and readers",
+    examples: ["proglog topics rename orders/eu orders/europe"],
+  }).argument("<topic>", "name of the topic").argument(
+    "<new-name>",
+    "new name",
+  );
   return addClientOptions(command)
     .action(async (log: string, newName: string, _, cmd) => {
       const options = readClientOptions(cmd);
@@ -416,12 +442,4 @@ function logToJson(log: LogInfo) {
     labels: log.labels,
     ...compactionToJson(log),
   };
-}
-
-function parseLabel(text: string): Parsed<[string, string]> {
-  const [key = "", ...rest] = text.split("=");
-  if (key !== "" && rest.length > 0) {
-    return { ok: true, value: [key, rest.join("=")] };
-  }
-  return { ok: false, message: `Invalid label "${text}": use key=value` };
 }

@@ -1,4 +1,4 @@
-/** `proglog logs release`: resumes the retention that a restore has paused. */
+/** `proglog topics release`: resumes the retention that a restore has paused. */
 import {
   awaitsRelease,
   PAUSE_ALL_LABEL,
@@ -14,6 +14,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { prefixOption } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,
@@ -28,31 +29,36 @@ const REQUESTS_IN_FLIGHT_MAX = 16;
 /** Maximum number of logs, and of cursors, that a plan lists. */
 const LISTED_MAX = 100;
 
-/** Creates the `proglog logs release` command. */
+/** Creates the `proglog topics release` command. */
 export function releaseCommand(): AnyCommand {
   const command = defineCommand("release", {
     summary:
       "resume the retention that a restore has paused, which deletes records",
     examples: [
-      "proglog logs release --all --dry-run",
-      "proglog logs release orders/eu",
+      "proglog topics release --all --dry-run",
+      "proglog topics release orders/eu",
     ],
-  }).argument("[log...]", "names of logs or topics")
-    .addOption(commandLineOnly(new Option("--all", "release all paused logs")));
+  }).argument("[topic...]", "names of the topics")
+    .addOption(prefixOption())
+    .addOption(
+      commandLineOnly(new Option("--all", "release all paused topics")),
+    );
   return addPlanOptions(addClientOptions(command)).action(
-    async (names, { all = false }, cmd) => {
-      if (all === names.length > 0) {
-        cmd.error("Specify either the logs to release or --all");
+    async (names, { all, prefix }, cmd) => {
+      if (
+        [all, prefix, names[0]].filter((it) => it !== undefined).length !== 1
+      ) {
+        cmd.error("specify either the names of topics, --prefix or --all");
       }
       const options = readClientOptions(cmd);
       await confirmPlan(cmd, async ({ logs }) => {
-        const plan = await release(logs, names, "dry_run");
+        const plan = await release(logs, { names, prefix }, "dry_run");
         return { ...plan, isDestructive: plan.logs.length > 0 };
       });
       printPlan(
         await withClient(
           options,
-          ({ logs }) => release(logs, names, readMode(cmd)),
+          ({ logs }) => release(logs, { names, prefix }, readMode(cmd)),
         ),
         options,
       );
@@ -60,13 +66,19 @@ export function releaseCommand(): AnyCommand {
   );
 }
 
-/** Releases the named logs, or all if there are no names, and returns the combined plan. */
+/** The logs to release: those of the named topics, or else all that have the prefix. */
+interface Selection {
+  readonly names: readonly string[];
+  readonly prefix: string | undefined;
+}
+
+/** Releases the selected logs, and returns the combined plan. */
 async function release(
   logs: Logs,
-  names: readonly string[],
+  selection: Selection,
   mode: Mode,
 ): Promise<Plan & { readonly logs: readonly string[] }> {
-  const changes = selectChanges(await Array.fromAsync(logs.list()), names);
+  const changes = selectChanges(await Array.fromAsync(logs.list()), selection);
   const plans: (Plan & { readonly log: string })[] = [];
   for (let start = 0; start < changes.length; start += REQUESTS_IN_FLIGHT_MAX) {
     const requests = changes.slice(start, start + REQUESTS_IN_FLIGHT_MAX).map(
@@ -112,7 +124,7 @@ async function release(
 /** Returns the labels to remove. Throws if a named log is missing or cannot be released alone. */
 function selectChanges(
   logs: readonly LogInfo[],
-  names: readonly string[],
+  { names, prefix }: Selection,
 ): { readonly name: string; readonly label: string }[] {
   const isAllPaused = logs.some(({ name, labels }) =>
     name === DEFAULT_LOG && PAUSE_ALL_LABEL in labels
@@ -122,15 +134,18 @@ function selectChanges(
     if (!logs.some((log) => log.name === name)) {
       throw new ProglogError("not_found", `${action}: it does not exist`);
     }
-    if (isAllPaused) {
-      throw new ProglogError(
-        "invalid_argument",
-        `${action}: the retention of all logs is paused; use --all`,
-      );
-    }
+  }
+  if (isAllPaused && (names[0] ?? prefix) !== undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot release "${
+        names[0] ?? prefix
+      }": the retention of all logs is paused; use --all`,
+    );
   }
   const changes = logs.filter((log) => {
     const pause = log.labels[PAUSE_LABEL];
+    if (!log.name.startsWith(prefix ?? "")) return false;
     if (names.length === 0) return awaitsRelease({ ...log, pause }, Date.now());
     return pause !== undefined &&
       (names.includes(log.name) || names.includes(log.topic ?? log.name));

@@ -9,6 +9,8 @@ const CONCURRENT_REQUESTS_MAX = 16;
 /** A change to the cursor of one name in all partitions of a topic. */
 export interface TopicCursorChange {
   readonly topic: string;
+  /** The partitions to change. Defaults to all. */
+  readonly partitions?: readonly number[] | undefined;
   readonly cursor: string;
   /** The change as a verb, such as "delete". */
   readonly verb: string;
@@ -39,7 +41,9 @@ export async function changeTopicCursor(
 ): Promise<Plan> {
   const { topic, cursor, verb } = change;
   const { partitions } = await topics.describe(topic, { partitions: true });
-  const allLogs = partitions.map(({ log }) => log);
+  const allLogs = partitions.filter(({ partition }) =>
+    change.partitions?.includes(partition) ?? true
+  ).map(({ log }) => log);
   const plans = new Map<string, Plan>();
   await forEachConcurrently(allLogs, CONCURRENT_REQUESTS_MAX, async (log) => {
     try {

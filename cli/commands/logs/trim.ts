@@ -3,11 +3,7 @@
  * advances the start offset for all nodes. For a log, each server then reports how
  * much disk space it freed.
  */
-import type {
-  AnyCommand,
-  CommandWith,
-  OptionsOf,
-} from "../../options/commander.ts";
+import type { AnyCommand } from "../../options/commander.ts";
 import {
   type ErrorCode,
   isProglogError,
@@ -15,7 +11,6 @@ import {
 } from "../../../core/errors.ts";
 import type {
   LogInfo,
-  Mode,
   Plan,
   ProglogClient,
   TrimOptions,
@@ -28,11 +23,17 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import {
+  logOption,
+  topicOption,
+  unlessPartition,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
   confirmPlan,
+  type PlanCommand,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
@@ -50,41 +51,50 @@ interface ServerTrimResult {
 
 /** Creates the `proglog trim` command. */
 export function trimCommand(): AnyCommand {
-  return declareTrimCommand().action((_, command) => {
-    const { topic } = command.opts();
-    return topic === undefined ? trimLog(command) : trimTopic(command, topic);
-  });
-}
-
-type TrimCommand = CommandWith<OptionsOf<typeof declareTrimCommand>>;
-
-function declareTrimCommand() {
   const command = defineCommand("trim", {
     summary: "empty a log or a topic, or delete its oldest records",
-    examples: [
-      "proglog trim --before 7d --dry-run",
-      "proglog trim --before 1000000 --log default --json",
-      "proglog trim --before 7d --topic orders",
-      "proglog trim --before latest --topic orders",
-    ],
+    examples: ["proglog trim --before 7d --topic orders --dry-run"],
   });
   return addPlanOptions(addClientOptions(command))
-    .addOption(
-      valueOption(
-        "--before <position>",
-        "new start of the log: an offset, latest (deletes all records and keeps the settings), or a local time such as 7d (ago), 08:30, 2026-01-31, or ISO 8601",
-        (text) => parseBefore(text, Date.now()),
-      ).makeOptionMandatory(),
-    )
-    .option("--log <name>", "log to trim", "default")
+    .addOption(beforeOption())
+    .addOption(logOption().default("default"))
     .addOption(
       topicOption("topic to trim: all partitions, before a time or latest"),
-    );
+    )
+    .action(async ({ log, topic, before }, cmd) => {
+      if (topic === undefined) return await trimLog(cmd, log, before);
+      if (before !== "latest" && !(before instanceof Date)) {
+        return cmd.error(
+          `--topic requires a time in --before, or latest, because each partition has its own offsets; to trim partition N before an offset, use \`proglog topics trim ${topic} --partition N\``,
+        );
+      }
+      await confirmPlan(
+        cmd,
+        (client) => client.topic(topic).trim({ before, mode: "dry_run" }),
+      );
+      await withClient(
+        readClientOptions(cmd),
+        (client) => trimTopic(client, cmd, topic, before),
+      );
+    });
 }
 
-async function trimLog(command: TrimCommand): Promise<void> {
+/** Creates the mandatory option --before. */
+export function beforeOption() {
+  return valueOption(
+    "--before <position>",
+    "new start: latest (deletes all records and keeps the settings), a local time such as 7d (ago), 08:30, 2026-01-31 or ISO 8601, or an offset in one partition",
+    (text) => parseBefore(text, Date.now()),
+  ).makeOptionMandatory();
+}
+
+/** Confirms the trim of one log, applies it, and prints the result from each server. */
+export async function trimLog(
+  command: PlanCommand,
+  log: string,
+  before: TrimOptions["before"],
+): Promise<void> {
   const options = readClientOptions(command);
-  const { before, log } = command.opts();
   // The end is read once, so that records appended after the prompt are kept.
   const request = {
     log,
@@ -95,7 +105,10 @@ async function trimLog(command: TrimCommand): Promise<void> {
   const mode = readMode(command);
   const preview = async (client: ProglogClient): Promise<Plan> =>
     (await client.trim({ ...request, mode: "dry_run" })).plan;
-  const advice = { log, command: `proglog trim --topic ${log} --before TIME` };
+  const advice = {
+    log: unlessPartition(command, log),
+    command: `proglog topics trim ${log} --before TIME`,
+  };
   await withClient(
     options,
     (client) =>
@@ -107,25 +120,21 @@ async function trimLog(command: TrimCommand): Promise<void> {
   );
 }
 
-async function trimTopic(command: TrimCommand, name: string): Promise<void> {
-  const options = readClientOptions(command);
-  const { before } = command.opts();
-  if (before !== "latest" && !(before instanceof Date)) {
-    return command.error(
-      `--topic requires a time in --before, or latest, because each partition has its own offsets; to trim partition N before an offset, use --log ${name}/N`,
-    );
-  }
-  const trim = (client: ProglogClient, mode: Mode): Promise<Plan> =>
-    client.topic(name).trim({ before, mode });
-  await confirmPlan(command, (client) => trim(client, "dry_run"));
-  const mode = readMode(command);
-  printPlan(await withClient(options, (client) => trim(client, mode)), options);
+/** Trims all partitions of a topic, unless --dry-run is set, and prints the plan. */
+export async function trimTopic(
+  client: ProglogClient,
+  command: PlanCommand,
+  name: string,
+  before: Date | "latest",
+): Promise<void> {
+  const plan = await client.topic(name).trim({
+    before,
+    mode: readMode(command),
+  });
+  printPlan(plan, { json: command.opts().json, extraFields: { name } });
   if (before !== "latest") return;
-  const { partitions } = await withClient(
-    options,
-    ({ topics }) => topics.describe(name, { partitions: true }),
-  );
-  warnOfWithheld(name, partitions);
+  const topic = await client.topics.describe(name, { partitions: true });
+  warnOfWithheld(name, topic.partitions);
 }
 
 /** Returns the offset after the last readable record of a log. */

@@ -38,17 +38,17 @@ function getRemedy(
     case "ca":
       return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`";
     case "low_disk":
-      return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
+      return "Free space, lower --retention-bytes, or drop old records with `proglog topics trim NAME --before 7d`";
     case "low_memory":
       return "Restart it with a higher memory limit or --memory-budget; `proglog cluster usage` shows its tables and pools";
     case "retention_paused":
-      return "Read the records or raise the limits, and then run `proglog logs release --all`; --dry-run shows what that deletes";
+      return "Read the records or raise the limits, and then run `proglog topics release --all`; --dry-run shows what that deletes";
     case "full_table":
       return getTableRemedy(table);
     case "disk_writable":
       return "Appends resume automatically when the cause is fixed";
     case "records_complete":
-      return "It fetches them from the leader. If every node lacks them, accept the loss with `proglog trim`";
+      return "It fetches them from the leader. If every node lacks them, accept the loss with `proglog topics trim`";
     case "access_current":
       return "Restore its contact with a leader, or repair its damage. To use its last rules, restart it with --access-max-age never";
     case "failed_check":

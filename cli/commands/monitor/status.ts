@@ -138,7 +138,7 @@ async function renderStatus(
       severity: "care",
       node: "",
       problem: `the logs and queues are not listed: ${failure}`,
-      remedy: "Try `proglog logs` and `proglog queues`",
+      remedy: "Try `proglog topics` and `proglog queues`",
     });
   }
   const { logs = listReportedLogs(snapshot), queues = [] } = value ?? {};
@@ -247,7 +247,7 @@ function formatOverview(
     { text: logHeading, color: "dim" },
     ...logRows.map((text) => ({ text })),
     ...(logs.length > logsMax
-      ? [{ text: "and more: proglog logs list", color: "dim" } as const]
+      ? [{ text: "and more: proglog topics list", color: "dim" } as const]
       : []),
     ...queueSection,
     ...(findings.length > 0 ? [{ text: "" }] : []),

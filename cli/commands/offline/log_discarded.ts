@@ -16,6 +16,7 @@ import {
   readDiscardedEntries,
   type ResolvedEntry,
 } from "../../../core/node/read_discarded.ts";
+import { logOption, topicOption } from "../../options/topic_option.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import {
   type AnyCommand,
@@ -60,21 +61,23 @@ function declareCommand() {
     summary: "print the records that the cluster lost and this node saved",
     examples: [
       "proglog repair discarded ~/.local/state/proglog",
-      "proglog repair discarded ~/.local/state/proglog --log orders | proglog produce --log orders --json-input",
+      "proglog repair discarded ~/.local/state/proglog --topic orders | proglog produce --topic orders --json-input",
       "proglog repair discarded ~/.local/state/proglog --delete",
     ],
   })
     .argument("<dir>", "a data directory; its agent may be running")
     .addOption(commandLineOnly(
-      new Option(
-        "--log <name>",
-        "print only the committed records of this log, as input for produce --json-input",
-      ),
+      logOption(),
     ))
+    .addOption(
+      topicOption(
+        "print only the committed records of this topic's partition 0, or with NAME/N of partition N, as input for produce --json-input",
+      ),
+    )
     .addOption(commandLineOnly(new Option(
       "--delete",
       "delete all saved records, which ends their report in health",
-    ).conflicts("log")));
+    ).conflicts(["log", "topic"])));
   return addPlanOptions(command);
 }
 
@@ -93,8 +96,9 @@ async function run(
   const entries = replicas.values().flatMap((path) =>
     readDiscardedEntries(disk, path)
   );
-  if (options.log === undefined) printAll(entries);
-  else printLog(entries, options.log);
+  const log = options.topic ?? options.log;
+  if (log === undefined) printAll(entries);
+  else printLog(entries, log);
 }
 
 /** Returns the directories of the replicas. Throws `not_found` if there are none. */

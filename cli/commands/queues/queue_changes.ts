@@ -9,7 +9,6 @@ import {
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
-import { NO_EFFECT } from "../../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
@@ -31,6 +30,7 @@ import {
   addPlanOptions,
   type ConfirmablePlan,
   confirmPlans,
+  localPlan,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
@@ -223,14 +223,9 @@ function toPlan(
   const jobs = first !== undefined && rest.length === 0
     ? `job ${first.offset}`
     : formatCount(changes.changed.length, "job");
-  return {
-    ...NO_EFFECT,
-    change: `${action.name} ${jobs} of queue ${queue}${place}`,
-    done,
-    refusal: undefined,
-    voters: undefined,
-    remarks: action.describeEffects(changes, log),
-  };
+  const change = `${action.name} ${jobs} of queue ${queue}${place}`;
+  const remarks = action.describeEffects(changes, log);
+  return localPlan(change, done ? "do" : "dry_run", remarks);
 }
 
 function describeRetry(changes: JobChanges, log: string): string[] {

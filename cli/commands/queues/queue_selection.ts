@@ -6,15 +6,16 @@ import {
   addClientOptions,
   commandLineOnly,
   defineCommand,
-  textOption,
-  valueOption,
 } from "../../options/options.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
-import { parseWholeNumber } from "../../text/units.ts";
 import {
   checkPartitionOption,
-  parsePartition,
-} from "../records/partition_option.ts";
+  findPartitionLog,
+  logOption,
+  partitionOption,
+  topicOption,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
+import { parseWholeNumber } from "../../text/units.ts";
 
 /** Declares a subcommand that works on one queue of a log or a topic. */
 export function defineJobCommand(
@@ -23,20 +24,12 @@ export function defineJobCommand(
 ) {
   const command = defineCommand(name, help).argument(
     "[log]",
-    "the log of the queue; omit it with --log or --topic",
+    "the topic of the queue, if it has one partition; or use --topic",
   );
   return addClientOptions(command)
-    .addOption(textOption("--log <name>", "the log of the queue"))
+    .addOption(commandLineOnly(logOption()))
     .addOption(topicOption("the topic of the queue: all partitions"))
-    .addOption(
-      commandLineOnly(
-        valueOption(
-          "-p, --partition <n>",
-          "with --topic: only this partition",
-          parsePartition,
-        ),
-      ),
-    )
+    .addOption(partitionOption())
     .option("--queue <name>", "the queue (default: the log's only queue)");
 }
 
@@ -63,7 +56,9 @@ export function readSelection(command: JobCommand): QueueSelection {
   const name = topic ?? log ?? words.shift();
   const takesOffsets = command.registeredArguments.length > 1;
   if (name === undefined || (words.length > 0 && !takesOffsets)) {
-    return command.error("specify exactly one of a log, --log and --topic");
+    return command.error(
+      "specify exactly one topic, as an argument or with --topic",
+    );
   }
   const offsets = words.map((word) => {
     const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
@@ -144,24 +139,9 @@ export async function listTopicQueues(
     & Pick<QueueSelection, "name">
     & Partial<QueueSelection>,
 ): Promise<QueueInfo[]> {
-  const { partitions } = await topics.describe(name, { partitions: true });
-  const selected = partitions.filter((_, index) =>
-    index === (partition ?? index)
-  );
-  if (selected.length === 0) {
-    throw new ProglogError(
-      "not_found",
-      `Topic "${name}" has no partition ${partition}: the last is ${
-        partitions.length - 1
-      }`,
-    );
-  }
-  if (offsets.length > 0 && selected.length > 1) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Each partition of topic "${name}" has its own offsets: choose one with --partition`,
-    );
-  }
+  const selected = partition !== undefined || offsets.length > 0
+    ? [{ log: await findPartitionLog({ topics }, name, partition) }]
+    : (await topics.describe(name, { partitions: true })).partitions;
   const byLog = Map.groupBy(
     await Array.fromAsync(queues.list()),
     ({ log }) => log,

@@ -21,7 +21,11 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import {
+  logOption,
+  topicOption,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { pauseCommand, resumeCommand } from "./queue_pause.ts";
@@ -72,14 +76,11 @@ const PARTIAL_COUNT_NOTE =
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
-    summary: "list the work queues of one log or topic, or of all logs",
-    examples: [
-      "proglog queues list --log jobs",
-      "proglog queues list --topic orders",
-    ],
+    summary: "list the work queues of one topic, or of all",
+    examples: ["proglog queues list --topic orders"],
   });
   return addClientOptions(command)
-    .option("--log <name>", "only queues of this log")
+    .addOption(logOption())
     .addOption(topicOption("only queues of the partitions of this topic"))
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);

@@ -20,14 +20,21 @@ import { findOutputTarget, outputOption } from "../records/exec_output.ts";
 import { JobRunner } from "./job_runner.ts";
 import {
   addClientOptions,
+  commandLineOnly,
   defineCommand,
   readClientOptions,
   readReconnectTimeoutMs,
-  textOption,
   valueOption,
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import {
+  logOption,
+  partitionOption,
+  topicOption,
+  unlessPartition,
+  usePartitionLog,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import { requeue, requeueTopic } from "./requeue.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
@@ -38,9 +45,10 @@ import {
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
-  return declareWorkCommand().action((log: string | undefined, _, cmd) =>
-    work(readSource(log, cmd), cmd)
-  );
+  return declareWorkCommand().action(async (log, { partition }, cmd) => {
+    if (partition !== undefined) await usePartitionLog(cmd);
+    await work(readSource(log, cmd), cmd);
+  });
 }
 
 type WorkValues = OptionsOf<typeof declareWorkCommand>;
@@ -71,15 +79,13 @@ Signals:
       "proglog work jobs --exec ./job.sh --to results",
       "proglog work jobs --requeue",
     ],
-  }).argument("[log]", "log whose records are the jobs");
+  }).argument("[log]", "topic of the jobs, if it has one partition");
   return addClientOptions(command)
-    .addOption(textOption("--log <name>", "the log, in place of the argument"))
+    .addOption(commandLineOnly(logOption()))
     .addOption(
-      topicOption(
-        "take the jobs of all partitions of this topic, in place of a log",
-        [],
-      ),
+      topicOption("take the jobs of all partitions of this topic", []),
     )
+    .addOption(partitionOption())
     .option(
       "--queue <name>",
       "name of the queue; its workers share the jobs",
@@ -150,7 +156,7 @@ function readSource(
 ): Source {
   const { topic, log = argument } = command.opts();
   if (log !== (argument ?? log)) {
-    command.error("specify either a log or --log <name>");
+    command.error("specify only one topic");
   }
   if (topic === undefined && log !== undefined) {
     return { kind: "log", name: log };
@@ -158,7 +164,7 @@ function readSource(
   if (topic !== undefined && log === undefined) {
     return { kind: "topic", name: topic };
   }
-  return command.error("specify either a log or --topic <name>");
+  return command.error("specify one topic, as an argument or with --topic");
 }
 
 async function work(source: Source, command: WorkCommand): Promise<void> {
@@ -205,7 +211,10 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
           ? run(client.topic(name).work(workOptions))
           : withTopicWarning(
             client,
-            { log: name, command: `proglog work --topic ${name}` },
+            {
+              log: unlessPartition(command, name),
+              command: `proglog work --topic ${name}`,
+            },
             () => run(client.work({ ...workOptions, log: name })),
           ),
     );
@@ -250,7 +259,10 @@ async function runRequeue(
     (client) =>
       kind === "topic" ? requeueTopic(client, name) : withTopicWarning(
         client,
-        { log: name, command: `proglog work --topic ${name} --requeue` },
+        {
+          log: unlessPartition(command, name),
+          command: `proglog work --topic ${name} --requeue`,
+        },
         () => requeue(client, name),
       ),
   );

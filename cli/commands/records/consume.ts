@@ -38,8 +38,14 @@ import {
 } from "../../../net/os/terminal.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
-import { checkPartitionOption, parsePartition } from "./partition_option.ts";
+import {
+  checkPartitionOption,
+  logOption,
+  parsePartition,
+  topicOption,
+  usePartitionLog,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import {
   followLogUntil,
   followTopicUntil,
@@ -48,7 +54,11 @@ import {
 import { outputOption } from "./exec_output.ts";
 import { parseFormat } from "./record_format.ts";
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
-import { Printer, type PrintOptions } from "./record_printer.ts";
+import {
+  type HeaderFilter,
+  Printer,
+  type PrintOptions,
+} from "./record_printer.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseText, parseWholeNumber } from "../../text/units.ts";
 
@@ -70,7 +80,7 @@ function declareConsumeCommand() {
       "proglog consume --offset -10 --follow --table",
       "proglog consume --since 1h --json | jq .value",
       "proglog consume --topic orders --offset -10 --table",
-      "proglog consume --key anna --follow",
+      "proglog consume --key anna --header trace=4f2a --follow",
       "proglog consume --since 08:00 --until 08:30 --format '%o %t %k %v\\n'",
       "proglog consume --translate 'protoc --decode=Order order.proto'",
       "proglog consume --topic orders --group billing",
@@ -80,10 +90,10 @@ function declareConsumeCommand() {
     ],
   });
   const reader = addClientOptions(command)
-    .option("--log <name>", "log to read", "default")
+    .addOption(logOption().default("default"))
     .addOption(
       topicOption(
-        "topic to read: all partitions, in the order of their append times",
+        'topic to read: all partitions, in the order of their append times (default: "default")',
       ),
     )
     .addOption(
@@ -92,7 +102,7 @@ function declareConsumeCommand() {
           "-p, --partition <n>",
           "with --topic: read only this partition",
           parsePartition,
-        ).conflicts("cursor"),
+        ),
       ),
     )
     .addOption(
@@ -128,6 +138,15 @@ function declareConsumeCommand() {
           "-k, --key <text>",
           "print only the records with exactly this key",
         ).conflicts("cursor"),
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        repeatableOption(
+          "--header <name[=value]>",
+          "print only the records that have this header, with any value or exactly this one; all must match",
+          parseHeaderFilter,
+        ).conflicts(["cursor", "group"]),
       ),
     )
     .option("-f, --follow", "wait for new records at the end of the log", false)
@@ -208,12 +227,13 @@ function cursorOptions() {
 
 /** Creates the printer that the output options select. */
 function createPrinter(command: ConsumeCommand): Printer {
-  const { count, key, until, to } = command.opts();
+  const { count, key, header, until, to } = command.opts();
   return new Printer({
     format: selectFormat(command.opts()),
     // A transform counts its commits, because it may render a record twice.
     countMax: to === undefined ? count ?? Infinity : Infinity,
     key: key === undefined ? undefined : new TextEncoder().encode(key),
+    headers: header,
     untilMs: until ?? Infinity,
   });
 }
@@ -239,9 +259,13 @@ async function consume(command: ConsumeCommand): Promise<void> {
   const { group, translate } = options;
   const cursor = group === undefined ? options.cursor : toCursorName(group);
   if (cursor !== undefined) {
+    // A cursor from the environment would commit the records that are filtered out.
+    if (options.header) command.error("--header cannot be used with a cursor");
+    if (options.partition) await usePartitionLog(command);
     return await consumeFromCursor(readClientOptions(command), {
       log: options.log,
       topic: options.topic,
+      isPartition: options.partition !== undefined,
       cursor,
       group,
       translate,
@@ -375,6 +399,16 @@ function createProgress(
     getRedirectedFileSize("stdout") !== undefined;
   if (!showsProgress) return undefined;
   return new Progress("records", count);
+}
+
+function parseHeaderFilter(text: string): Parsed<HeaderFilter> {
+  const [name = "", ...rest] = text.split("=");
+  if (name === "") {
+    const message = `Invalid header "${text}": use name or name=value`;
+    return { ok: false, message };
+  }
+  const value = new TextEncoder().encode(rest.join("="));
+  return { ok: true, value: { name, ...rest.length > 0 && { value } } };
 }
 
 const parseUntil = (text: string) => parseTime(text, Date.now());

@@ -63,6 +63,8 @@ interface CursorOptions {
   readonly log: string;
   /** The topic to read instead of the log. */
   readonly topic: string | undefined;
+  /** Whether the user has chosen `log` as a partition. */
+  readonly isPartition: boolean;
   readonly cursor: string;
   /** The consumer group whose offsets the cursor stores. */
   readonly group: string | undefined;
@@ -121,7 +123,7 @@ export async function consumeFromCursor(
     onLease: reportLostRecords,
   };
   const advice = {
-    log: topic === undefined ? log : undefined,
+    log: topic === undefined && !options.isPartition ? log : undefined,
     command: `proglog consume --topic ${log} ${
       group === undefined ? `--cursor ${cursor}` : `--group ${group}`
     }`,

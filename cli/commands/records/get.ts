@@ -9,7 +9,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { topicOption } from "../../options/topic_option.ts";
+import { logOption, topicOption } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { writeJsonLines, writeOut } from "../../terminal/output.ts";
@@ -23,14 +23,14 @@ export function getCommand(): AnyCommand {
   const command = defineCommand("get", {
     summary: "print the newest value of a key in a compacted topic",
     examples: [
-      "proglog get anna --log users",
+      "proglog get anna --topic users",
       "proglog get anna --topic users --json",
-      "proglog get photo --log files --raw > photo.jpg",
+      "proglog get photo --topic files --raw > photo.jpg",
     ],
   }).argument("<key>", "key to look up");
   return addClientOptions(command)
-    .option("--log <name>", "compacted log to read", "default")
-    .addOption(topicOption("compacted topic to read: all partitions"))
+    .addOption(logOption().default("default"))
+    .addOption(topicOption('compacted topic to read (default: "default")'))
     .addOption(
       new Option(
         "--consistency <level>",

@@ -32,8 +32,15 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import { followFile } from "./follow/produce_follow.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
-import { checkPartitionOption, parsePartition } from "./partition_option.ts";
+import {
+  checkPartitionOption,
+  logOption,
+  partitionOption,
+  topicOption,
+  unlessPartition,
+  usePartitionLog,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import {
   type Acknowledgement,
   type JobProducer,
@@ -85,8 +92,8 @@ Following a file:
       "proglog produce hello world",
       "proglog produce < access.log",
       "proglog produce --file photo.jpg --key photo --header type=image/jpeg",
-      "proglog produce --log users --key anna --tombstone",
-      "proglog produce --log jobs --idempotency-key order-42 ship",
+      "proglog produce --topic users --key anna --tombstone",
+      "proglog produce --topic jobs --idempotency-key order-42 ship",
       "proglog produce --follow /var/log/nginx/access.log",
       "proglog produce --topic orders --key-separator : < orders.txt",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
@@ -98,28 +105,19 @@ Following a file:
   const idempotency = idempotencyOptions([
     "follow",
     "tombstone",
-    "partition",
     "keepPartitions",
   ]);
   return addOptions(
     addClientOptions(command),
     addOptions(recordOptions(), idempotency),
   )
-    .option("--log <name>", "log to append to", "default")
+    .addOption(logOption().default("default"))
     .addOption(
       topicOption(
-        "topic to append to: the key of a record selects its partition, as in Kafka's Java client",
-      ).conflicts("follow"),
-    )
-    .addOption(
-      commandLineOnly(
-        valueOption(
-          "-p, --partition <n>",
-          "with --topic: partition of all records",
-          parsePartition,
-        ),
+        `topic to append to; a key selects the partition, as in Kafka's Java client (default: "default")`,
       ),
     )
+    .addOption(partitionOption("with --topic: partition of all records"))
     .addOption(
       commandLineOnly(
         new Option(
@@ -180,6 +178,7 @@ async function produce(
   }
   warnOfUnusedInput(command, values);
   if (options.idempotencyKey !== undefined) {
+    if (options.partition !== undefined) await usePartitionLog(command);
     return await produceWithKey(values, command);
   }
   if (options.idempotencyTtl !== undefined) {
@@ -295,7 +294,7 @@ function withTargetClient(
 ): Promise<void> {
   const { log, topic, follow } = command.opts();
   const advice = {
-    log: topic === undefined ? log : undefined,
+    log: topic === undefined ? unlessPartition(command, log) : undefined,
     command: `${follow ? "tail -F FILE | " : ""}proglog produce --topic ${log}`,
   };
   return withClient(
@@ -316,6 +315,7 @@ async function follow(
   if (values.length > 0) {
     command.error("--follow cannot be combined with values");
   }
+  await usePartitionLog(command);
   const stop = new AbortController();
   const removeSignalHandler = onSignal(
     ["SIGINT", "SIGTERM"],

@@ -15,6 +15,12 @@ export interface PrintableBatch extends Omit<ConsumeBatch, "nextOffset"> {
   readonly partition?: number | undefined;
 }
 
+/** A header that a record must have. Without `value`, any value matches. */
+export interface HeaderFilter {
+  readonly name: string;
+  readonly value?: Uint8Array;
+}
+
 /** Configures a {@link Printer}. */
 export interface PrintOptions {
   /** The format "safe_json" is JSON with invisible characters escaped. */
@@ -23,6 +29,8 @@ export interface PrintOptions {
   readonly countMax: number;
   /** The key to filter by. If set, only records with this key are printed. */
   readonly key?: Uint8Array | undefined;
+  /** The headers to filter by. Only records with all of them are printed. */
+  readonly headers?: readonly HeaderFilter[] | undefined;
   /** The latest append time to print, in Unix milliseconds. */
   readonly untilMs: number;
 }
@@ -34,13 +42,15 @@ const TOMBSTONE_BYTES = new TextEncoder().encode(TOMBSTONE_TEXT);
 export class Printer {
   readonly #format: PrintOptions["format"];
   readonly #key: Uint8Array | undefined;
+  readonly #headers: readonly HeaderFilter[] | undefined;
   readonly #untilMs: number;
   #remainingCount: number;
   #printedCount = 0;
 
-  constructor({ format, countMax, key, untilMs }: PrintOptions) {
+  constructor({ format, countMax, key, headers, untilMs }: PrintOptions) {
     this.#format = format;
     this.#key = key;
+    this.#headers = headers;
     this.#remainingCount = countMax;
     this.#untilMs = untilMs;
   }
@@ -74,7 +84,7 @@ export class Printer {
   selectsFirst(batch: PrintableBatch): boolean {
     const cursor = new RecordCursor(batch.records);
     return !this.isFinishedAt(batch) && cursor.next() &&
-      this.#matchesKey(cursor);
+      this.#matchesKey(cursor) && this.#matchesHeaders(cursor);
   }
 
   /** Prints a batch. Returns true once the count or time limit is reached. */
@@ -155,7 +165,7 @@ export class Printer {
   #advance(cursor: RecordCursor): number {
     if (this.#remainingCount === 0) return 0;
     for (let steps = 1; cursor.next(); steps++) {
-      if (!this.#matchesKey(cursor)) continue;
+      if (!this.#matchesKey(cursor) || !this.#matchesHeaders(cursor)) continue;
       this.#remainingCount -= 1;
       this.#printedCount += 1;
       return steps;
@@ -166,6 +176,18 @@ export class Printer {
   #matchesKey({ bytes, keyStart, keyEnd }: RecordCursor): boolean {
     return this.#key === undefined ||
       equalBytes(bytes.subarray(keyStart, keyEnd), this.#key);
+  }
+
+  #matchesHeaders(cursor: RecordCursor): boolean {
+    if (this.#headers === undefined) return true;
+    const headers = cursor.headers();
+    return this.#headers.every(({ name, value }) =>
+      headers.some((header) =>
+        header.name === name &&
+        (value === undefined ||
+          !header.isNull && equalBytes(header.value, value))
+      )
+    );
   }
 
   #renderValues(cursor: RecordCursor): Uint8Array {

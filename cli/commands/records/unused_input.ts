@@ -74,7 +74,7 @@ export async function checkValueIsNoTarget(
   if (isForThisCommand) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot append "${name}" as a record while stdin is unread: it names a log. To append the name itself, name its target with --log`,
+      `Cannot append "${name}" as a record while stdin is unread: it names a topic. To append the name itself, name its target with --topic`,
     );
   }
   if (isForThisCommand === undefined) return;

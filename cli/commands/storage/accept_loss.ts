@@ -6,13 +6,18 @@ import {
   commandLineOnly,
   defineCommand,
   readClientOptions,
-  valueOption,
 } from "../../options/options.ts";
-import { withTopicWarning } from "../../options/topic_option.ts";
+import {
+  logOption,
+  partitionOption,
+  topicOption,
+  unlessPartition,
+  usePartitionLog,
+  withTopicWarning,
+} from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { addPlanOptions, confirmChange } from "../../shared/plan.ts";
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
-import type { Parsed } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatLostRanges } from "./verify.ts";
 import { listQueues } from "../../shared/queue_table.ts";
@@ -27,22 +32,16 @@ export function acceptLossCommand(): AnyCommand {
       "give up the records of missing or damaged packs, and keep all others",
     examples: [
       "proglog repair accept-loss --dry-run",
-      "proglog repair accept-loss --log orders",
+      "proglog repair accept-loss --topic orders",
     ],
   });
-  const parse = (value: string): Parsed<string> => ({ ok: true, value });
   return addPlanOptions(addClientOptions(command))
-    .addOption(
-      commandLineOnly(
-        valueOption(
-          "--log <name>",
-          "accept only the loss in this log (default: all logs)",
-          parse,
-        ),
-      ),
-    )
+    .addOption(commandLineOnly(logOption()))
+    .addOption(topicOption("accept only the loss in this topic"))
+    .addOption(partitionOption())
     .action(async (_, cmd) => {
       const options = withArchiveTimeout(cmd, readClientOptions(cmd));
+      await usePartitionLog(cmd);
       const { dryRun, log } = cmd.opts();
       const scope = log === undefined ? {} : { log };
       await confirmChange(cmd, async (client) => {
@@ -58,7 +57,7 @@ export function acceptLossCommand(): AnyCommand {
         ];
       });
       const advice = {
-        log,
+        log: unlessPartition(cmd, log),
         command: "proglog repair accept-loss",
         purpose: "to cover all logs",
       };

@@ -1,5 +1,5 @@
 /**
- * Formats consumer groups as text and JSON. Clients choose the names of groups and
+ * Formats consumer groups and other readers as text and JSON. Clients choose the names of groups and
  * members, so cells are escaped before their width is measured.
  */
 import { escapeInvisible, quoteName } from "../../../core/names.ts";
@@ -14,6 +14,7 @@ import type {
 import { toPlainJson } from "../../terminal/output.ts";
 import { formatTable, type TableOptions } from "../../text/table.ts";
 import { formatRecordCount } from "../../text/units.ts";
+import type { Reader } from "./readers.ts";
 import { formatAge, formatPartitionCount, type View } from "./topic_output.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
@@ -21,14 +22,26 @@ const NAMED_TOPICS_MAX = 3;
 
 /** Formats groups as a table with one row for each. */
 export function formatGroupTable(
-  groups: readonly GroupInfo[],
+  groups: readonly Reader[],
   { nowMs, width }: View,
 ): string[] {
-  if (groups.length === 0) return ["no consumer groups"];
+  if (groups.length === 0) return ["no consumer groups, cursors or queues"];
   const table = formatEscapedTable([
-    ["GROUP", "STATE", "MEMBERS", "LAG", "BEHIND", "ACTIVE", "OWNER", "TOPICS"],
+    [
+      "NAME",
+      "KIND",
+      "TOPIC",
+      "STATE",
+      "MEMBERS",
+      "LAG",
+      "BEHIND",
+      "ACTIVE",
+      "OWNER",
+    ],
     ...groups.map((group) => [
       group.name || '""',
+      group.kind ?? "group",
+      formatTopicNames(group),
       group.state,
       `${group.memberCount}`,
       hasNoVisibleTopic(group)
@@ -39,9 +52,8 @@ export function formatGroupTable(
         : formatLagAge(group.lag),
       formatAge(group.activeMs, nowMs),
       group.owner ?? "-",
-      formatTopicNames(group),
     ]),
-  ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "TOPICS"] });
+  ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "MEMBERS"] });
   return groups.some((group) => countUncommitted(group) > 0)
     ? [...table, "+ not counting partitions without a commit"]
     : table;
@@ -57,10 +69,10 @@ function countUncommitted({ topics }: GroupInfo): number {
 }
 
 /** Formats the state, the members and the partitions of a group. */
-export function formatGroupDetails(group: GroupInfo, view: View): string[] {
+export function formatGroupDetails(group: Reader, view: View): string[] {
   const { name, state, protocol, owner, lag } = group;
   const summary = formatEscapedTable([
-    ["group", name || '""'],
+    [group.kind ?? "group", name || '""'],
     ["state", protocol === "" ? state : `${state} (${protocol})`],
     ...group.type === "consumer" ? [["type", group.type]] : [],
     ["members", `${group.memberCount}`],

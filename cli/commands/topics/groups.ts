@@ -1,17 +1,18 @@
-/** `proglog groups`: lists, describes, resets and deletes the consumer groups of Kafka clients. */
+/** `proglog groups`: lists, describes, resets and deletes consumer groups, cursors and queues. */
 import { ProglogError } from "../../../core/errors.ts";
-import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
 import type {
   GroupFilter,
   Mode,
   ProglogClient,
 } from "../../../net/client/mod.ts";
+import { toCursorName } from "../../../net/service/kafka/consumer_groups/cursor_names.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   addOptions,
   type AnyCommand,
   Command,
+  Option,
   type OptionsOf,
 } from "../../options/commander.ts";
 import {
@@ -22,6 +23,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import { parsePartition } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,
@@ -30,11 +32,8 @@ import {
   throwIfRefused,
 } from "../../shared/plan.ts";
 import { printEscaped, printJson } from "../../terminal/output.ts";
-import {
-  parseDurationMs,
-  parseText,
-  parseWholeNumber,
-} from "../../text/units.ts";
+import { parseDurationMs, parseText } from "../../text/units.ts";
+import { changeCursor, deleteCursor, moveCursor } from "../logs/cursors.ts";
 import {
   readResetPosition,
   resetPositionOptions,
@@ -47,11 +46,13 @@ import {
   groupSummaryToJson,
   toJson,
 } from "./group_output.ts";
+import { copyOffsets } from "./copy_offsets.ts";
+import { findCursorReader, listCursorReaders, type Reader } from "./readers.ts";
 
 /** Creates the `proglog groups` command. */
 export function groupsCommand(): AnyCommand {
   return defineCommand("groups", {
-    summary: "list, reset and delete the consumer groups of Kafka clients",
+    summary: "list, reset and delete readers: groups, cursors and queues",
     examples: ["proglog groups", "proglog groups describe billing"],
   })
     .addCommand(listCommand(), { isDefault: true })
@@ -62,38 +63,49 @@ export function groupsCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
-    summary: "list consumer groups with their state and total lag",
+    summary: "list consumer groups, cursors and queues with their total lag",
     examples: ["proglog groups list --topic orders"],
   });
   return addClientOptions(addOptions(command, filterOptions()))
-    .addOption(
-      textOption("-t, --topic <name>", "only groups that read this topic"),
-    )
-    .action(async ({ topic, ...values }, cmd) => {
-      const filter = { ...toFilter(values), ...(topic && { topic }) };
+    .addOption(textOption("-t, --topic <name>", "only readers of this topic"))
+    .action(async ({ topic, prefix = "", ...values }, cmd) => {
+      const filter = toFilter(values);
       const options = readClientOptions(cmd);
-      const groups = await withClient(
-        options,
-        (client) => Array.fromAsync(client.groups.list(filter)),
-      );
+      const readers = await withClient(options, async (client) => {
+        const groups: Reader[] = await Array.fromAsync(
+          client.groups.list({ ...filter, ...(topic && { topic }) }),
+        );
+        // Only a group has an owner and an idle time.
+        if (Object.keys(filter).length > 0) return groups;
+        const ofGroups = new Set(groups.map(({ name }) => toCursorName(name)));
+        const others = await listCursorReaders(client, { topic });
+        return [...groups, ...others.filter(({ name }) => !ofGroups.has(name))];
+      }).then((all) => all.filter(({ name }) => name.startsWith(prefix)));
       if (options.json) {
-        return printJson({ groups: groups.map(groupSummaryToJson) });
+        const list = (kind: Reader["kind"]) =>
+          readers.filter((it) => it.kind === kind).map(groupSummaryToJson);
+        const others = { cursors: list("cursor"), queues: list("queue") };
+        return printJson({ groups: list(undefined), ...others });
       }
       const view = { nowMs: Date.now(), width: outputWidth() };
-      formatGroupTable(groups, view).forEach(printEscaped);
+      formatGroupTable(readers, view).forEach(printEscaped);
     });
 }
 
 function describeCommand(): AnyCommand {
   const command = defineCommand("describe", {
-    summary: "show the state, members, assignments and lag of a group",
+    summary: "show the state, members, assignments and lag of a reader",
     examples: ["proglog groups describe billing"],
-  }).argument("<group>", "name of the group");
-  return addClientOptions(command).action(async (name: string, _, cmd) => {
+  }).argument("<group>", "name of the group, cursor or queue")
+    .addOption(textOption("-t, --topic <name>", "topic of the cursor or queue"))
+    .addOption(kindOption());
+  return addClientOptions(command).action(async (name, values, cmd) => {
     const options = readClientOptions(cmd);
     const group = await withClient(
       options,
-      ({ groups }) => groups.describe(name),
+      async (client) =>
+        await findCursorReader(client, name, values) ??
+          client.groups.describe(name),
     );
     if (options.json) return printJson(toJson(group));
     const view = { nowMs: Date.now(), width: outputWidth() };
@@ -103,32 +115,58 @@ function describeCommand(): AnyCommand {
 
 function resetCommand(): AnyCommand {
   const command = defineCommand("reset", {
-    summary: "move the offsets of a group that has no members",
+    summary: "move a cursor, a queue, or a group that has no members",
     examples: [
       "proglog groups reset billing --to earliest --dry-run",
       "proglog groups reset billing --topic orders --to @1h",
       "proglog groups reset billing --topic orders --partition 3 --to 1042",
       "proglog groups reset billing -t orders -p 3 --by 1",
+      "proglog groups reset billing-v2 --from billing",
     ],
-  }).argument("<group>", "name of the group");
+  }).argument("<group>", "name of the group, cursor or queue");
   return addPlanOptions(addClientOptions(addOptions(command, resetOptions())))
-    .action(async (name, { topic, partition }, cmd) => {
+    .action(async (name, values, cmd) => {
+      const { topic, partition, from } = values;
+      const options = readClientOptions(cmd);
+      const position = from === undefined ? readResetPosition(cmd) : { from };
+      if (!("from" in position)) {
+        const filter = {
+          ...values,
+          createsGroup: !!topic && !("by" in position),
+        };
+        const reader = await withClient(
+          options,
+          (client) => findCursorReader(client, name, filter),
+        );
+        const target = reader &&
+          { ...toTarget(reader), ...partition && { partitions: partition } };
+        if (target) {
+          return await changeCursor(cmd, moveCursor(name, position), target);
+        }
+      }
       const request = {
-        ...readResetPosition(cmd),
+        ...position,
         ...(topic !== undefined && { topics: topic }),
         ...(partition !== undefined && { partitions: partition }),
       };
-      const reset = ({ groups }: ProglogClient, mode: Mode) =>
-        "by" in request
-          ? groups.shift(name, request, mode)
-          : groups.reset(name, request, mode);
+      const reset = (client: ProglogClient, mode: Mode) => {
+        if ("from" in request) {
+          return copyOffsets(
+            client,
+            { ...values, name, from: request.from },
+            mode,
+          );
+        }
+        return "by" in request
+          ? client.groups.shift(name, request, mode)
+          : client.groups.reset(name, request, mode);
+      };
       await confirmChange(cmd, async (client) => {
         const result = await reset(client, "dry_run");
         // Like that of a cursor, a rewind only repeats records.
         if (result.plan.refusal || result.skippedRecords === 0) return [];
         return [...formatReset(result), `Reset group ${quoteName(name)}?`];
       });
-      const options = readClientOptions(cmd);
       const result = await withClient(
         options,
         (client) => reset(client, readMode(cmd)),
@@ -142,40 +180,58 @@ function resetCommand(): AnyCommand {
 }
 
 function resetOptions() {
-  const range = { min: 0, max: PARTITION_COUNT_MAX - 1 };
+  const help =
+    "copy the offsets of this group or cursor; a missing reader gets its kind";
   return resetPositionOptions()
+    .addOption(textOption("--from <name>", help).conflicts(["to", "by"]))
+    .addOption(kindOption())
     .addOption(commandLineOnly(listOption(
       "-t, --topic <name>",
-      "move the offsets in this topic; by default, in all in which the group has one",
+      "move the offsets in this topic; by default, in all in which the reader has one; a missing group is created",
       parseText,
     )))
     .addOption(commandLineOnly(listOption(
       "-p, --partition <number>",
       "move only this partition of --topic",
-      (text) => parseWholeNumber(text, range),
+      parsePartition,
     )));
 }
 
 function deleteCommand(): AnyCommand {
   const command = defineCommand("delete", {
-    summary: "delete groups that have no members, with their offsets",
+    summary: "delete groups that have no members, or one cursor or queue",
     examples: [
       "proglog groups delete billing",
       "proglog groups delete --prefix console-consumer- --idle 1d --dry-run",
     ],
-  }).argument("[group...]", "names of the groups");
+  }).argument("[group...]", "names of groups, or of one cursor or queue")
+    .addOption(textOption("-t, --topic <name>", "only offsets in this topic"))
+    .addOption(kindOption());
   return addPlanOptions(addClientOptions(addOptions(command, filterOptions())))
     .action(async (names, values, cmd) => {
       const filter = { ...toFilter(values), ...names.length > 0 && { names } };
       if (Object.keys(filter).length === 0) {
         cmd.error("specify a group, --prefix, --owner or --idle");
       }
+      const options = readClientOptions(cmd);
+      const { kind = "group", topic } = values;
+      if (names.length === 1 && Object.keys(filter).length === 1) {
+        const name = names[0]!;
+        const reader = await withClient(
+          options,
+          (client) => findCursorReader(client, name, values),
+        );
+        const change = deleteCursor(reader ? name : toCursorName(name));
+        if (reader) return await changeCursor(cmd, change, toTarget(reader));
+        if (topic) return await changeCursor(cmd, change, { topic });
+      } else if (topic !== undefined || kind !== "group") {
+        cmd.error("--topic and --kind require one name, without other filters");
+      }
       await confirmChange(cmd, async ({ groups }) => {
         const result = await groups.delete(filter, "dry_run");
         if (result.deletedCount === 0) return [];
         return [...formatDeletion(result, { done: false }), "Delete?"];
       });
-      const options = readClientOptions(cmd);
       const result = await withClient(
         options,
         ({ groups }) => groups.delete(filter, readMode(cmd)),
@@ -192,6 +248,17 @@ function deleteCommand(): AnyCommand {
         }: it has members; stop its consumers first`,
       );
     });
+}
+
+function kindOption() {
+  const option = new Option("--kind <kind>", "only a reader of this kind");
+  return commandLineOnly(option.choices(["group", "cursor", "queue"]));
+}
+
+/** Returns the topic and the partitions of a cursor or queue. */
+function toTarget({ topics: [first] }: Reader) {
+  const { topic, partitions } = first!;
+  return { topic, partitions: partitions.map(({ partition }) => partition) };
 }
 
 function filterOptions() {

@@ -5,11 +5,13 @@ import {
 } from "../../../core/cluster/logs/log_ends.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type {
+  LogInfo,
   PartitionInfo,
   TopicDefinition,
   TopicInfo,
 } from "../../../net/client/mod.ts";
 import { formatTable } from "../../text/table.ts";
+import { isCompactionLabel } from "../logs/compaction_options.ts";
 import { formatConfigValue, isCompacted } from "./topic_settings.ts";
 
 /** The current time, and the number of terminal columns that a table may use. */
@@ -38,7 +40,7 @@ export function formatTopicTable(
 
 /** Formats the totals, the configuration and the partitions of a topic. */
 export function formatTopicDetails(
-  topic: TopicInfo,
+  topic: TopicInfo & Pick<LogInfo, "labels">,
   { nowMs, width }: View,
 ): string[] {
   const { name, partitionCount, recordCount, sizeBytes } = topic;
@@ -58,6 +60,8 @@ export function formatTopicDetails(
         `${withheldCount} (reads stop at STABLE until a transaction ends)`,
       ]]
       : []),
+    ...Object.entries(topic.labels).filter(([key]) => !isCompactionLabel(key))
+      .map((label) => ["label", label.join("=")]),
   ]);
   const partitions = formatTable([
     [

@@ -3,23 +3,26 @@ import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
 } from "../../../core/cluster/logs/setting_table.ts";
+import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { addOptions, type OptionsOf } from "../../options/commander.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import { commandLineOnly, repeatableOption } from "../../options/options.ts";
-import type { Parsed } from "../../text/units.ts";
+import { printNotice } from "../../terminal/output.ts";
+import { parseKeyValue } from "../../text/units.ts";
 import {
   compactionOptions,
   toCompactionChanges,
 } from "../logs/compaction_options.ts";
+import { labelOption } from "../logs/logs.ts";
 
 const POLICY = LOG_SETTINGS.compactionMode.kafkaKey;
 
 type Configs = Readonly<Record<string, string>>;
 
-/** Declares --config, and the options of `proglog logs` that stand for a key. */
+/** Declares --config, the options that stand for one of its keys, and --label. */
 export function topicSettingOptions() {
   const retention = logRetentionOptions();
   // A value in the environment or the config file is meant for an agent.
@@ -29,10 +32,22 @@ export function topicSettingOptions() {
       repeatableOption(
         "--config <key=value>",
         "set a Kafka topic configuration, such as max.message.bytes=2000000",
-        parseConfig,
+        parseKeyValue,
       ),
     ),
-  );
+  ).addOption(commandLineOnly(labelOption()));
+}
+
+/** Returns the labels of --label, if any, and prints their warnings. Throws `invalid_argument`. */
+export function readLabels(
+  { label }: OptionsOf<typeof topicSettingOptions>,
+): Configs | undefined {
+  const { errors: [message], warnings } = validateLabels(label);
+  if (message !== undefined) {
+    throw new ProglogError("invalid_argument", message);
+  }
+  warnings.forEach(printNotice);
+  return label && Object.fromEntries(label);
 }
 
 /**
@@ -97,13 +112,4 @@ function toConfigValue(
   if (value === undefined) return undefined;
   if (value === "default") return null;
   return value === Infinity ? "-1" : `${value}`;
-}
-
-function parseConfig(text: string): Parsed<readonly [string, string]> {
-  const [key = "", ...rest] = text.split("=");
-  if (key !== "" && rest.length > 0) {
-    return { ok: true, value: [key, rest.join("=")] };
-  }
-  const message = `Invalid configuration "${text}": use key=value`;
-  return { ok: false, message };
 }

@@ -1,7 +1,7 @@
-/** `proglog topics`: lists, creates, describes, changes, grows and deletes topics. */
+/** `proglog topics`: lists, creates, describes, changes, trims and deletes topics. */
 import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
-import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { Mode, ProglogClient } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   addOptions,
@@ -10,6 +10,7 @@ import {
 } from "../../options/commander.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   commandLineOnly,
   defineCommand,
   listOption,
@@ -20,17 +21,29 @@ import {
   ifNotExistsOption,
   warnOfOtherSettings,
 } from "../../options/if_not_exists.ts";
+import {
+  findPartitionLog,
+  partitionOption,
+} from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,
-  addPlanOptions,
-  confirmChange,
-  confirmPlan,
+  localPlan,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { parseWholeNumber } from "../../text/units.ts";
+import {
+  describeLog,
+  renameCommand,
+  setLog,
+  toLogChanges,
+} from "../logs/logs.ts";
+import { mayCompactMore } from "../logs/compaction_options.ts";
+import { releaseCommand } from "../logs/release.ts";
+import { beforeOption, trimLog, trimTopic } from "../logs/trim.ts";
+import { changeTopics, defineChangeCommand } from "./topic_selection.ts";
 import {
   definitionToJson,
   formatConfigs,
@@ -43,6 +56,7 @@ import {
 import {
   affectsCompaction,
   isCompacted,
+  readLabels,
   topicSettingOptions,
   toTopicChanges,
 } from "./topic_settings.ts";
@@ -53,7 +67,7 @@ const GROWTH_EFFECT =
 /** Creates the `proglog topics` command. */
 export function topicsCommand(): AnyCommand {
   return defineCommand("topics", {
-    summary: "list, create and change topics: logs with several partitions",
+    summary: "list, create, change, trim and delete topics",
     examples: [
       "proglog topics",
       "proglog topics create orders --partitions 12",
@@ -64,6 +78,9 @@ export function topicsCommand(): AnyCommand {
     .addCommand(describeCommand())
     .addCommand(setCommand())
     .addCommand(growCommand())
+    .addCommand(renameCommand())
+    .addCommand(releaseCommand())
+    .addCommand(trimCommand())
     .addCommand(deleteCommand());
 }
 
@@ -90,8 +107,12 @@ function createCommand(): AnyCommand {
     examples: [
       "proglog topics create orders --partitions 12 --retention-age 7d",
       "proglog topics create users -p 6 --compact --if-not-exists",
+      "proglog topics create devices/eu/7 --label site=north",
     ],
-  }).argument("<name>", "name of the topic")
+  }).argument(
+    "<name>",
+    'letters, digits and ._-; with one partition also "/", which hides the topic from Kafka clients',
+  )
     .addOption(partitionsOption("number of partitions").default(1)).addOption(
       ifNotExistsOption("the topic exists"),
     );
@@ -99,17 +120,18 @@ function createCommand(): AnyCommand {
     addClientOptions(addOptions(command, topicSettingOptions())),
   ).action(async (name, values, cmd) => {
     const { configs } = toTopicChanges(values);
+    const labels = readLabels(values);
     const settings = { partitionCount: values.partitions, configs };
     const options = readClientOptions(cmd);
-    const topic = await withClient(
-      options,
-      ({ topics }) =>
-        topics[values.ifNotExists ? "ensure" : "create"](
-          name,
-          settings,
-          readMode(cmd),
-        ),
-    );
+    const topic = await withClient(options, async ({ logs, topics }) => {
+      const method = values.ifNotExists ? "ensure" : "create";
+      const topic = await topics[method](name, settings, readMode(cmd));
+      if (labels && "existed" in topic && topic.existed) {
+        const actual = (await logs.describe(name)).labels;
+        warnOfOtherSettings(`topic ${name}`, { requested: labels, actual });
+      } else if (labels && !values.dryRun) await logs.alter(name, { labels });
+      return topic;
+    });
     if ("existed" in topic && topic.existed) {
       const hasCount = optionSource(cmd, "partitions") === "cli";
       warnOfOtherSettings(`topic ${name}`, {
@@ -139,32 +161,48 @@ function describeCommand(): AnyCommand {
   const command = defineCommand("describe", {
     summary: "show the configuration and the partitions of a topic",
     examples: ["proglog topics describe orders"],
-  }).argument("<topic>", "name of the topic");
-  return addClientOptions(command).action(async (name: string, _, cmd) => {
-    const options = readClientOptions(cmd);
-    const topic = await withClient(
-      options,
-      ({ topics }) => topics.describe(name, { partitions: true }),
-    );
-    if (options.json) {
-      const partitions = topic.partitions.map(partitionToJson);
-      return printJson({ ...topicToJson(topic), partitions });
+  }).argument("<topic>", "name of the topic")
+    .addOption(partitionOption("show this partition's settings and cursors"));
+  return addClientOptions(command).action(async (name, { partition }, cmd) => {
+    if (partition !== undefined) {
+      return await describeLog(cmd, await findLog(cmd, partition));
     }
-    const view = { nowMs: Date.now(), width: outputWidth() };
-    formatTopicDetails(topic, view).forEach(printEscaped);
+    const options = readClientOptions(cmd);
+    await withClient(options, async ({ topics, logs }) => {
+      const topic = await topics.describe(name, { partitions: true });
+      const { labels } = await logs.describe(name);
+      if (options.json) {
+        const partitions = topic.partitions.map(partitionToJson);
+        return printJson({ ...topicToJson(topic), labels, partitions });
+      }
+      const view = { nowMs: Date.now(), width: outputWidth() };
+      formatTopicDetails({ ...topic, labels }, view).forEach(printEscaped);
+    });
   });
 }
 
+/** Returns the log of a partition of the only topic that a command names. */
+function findLog(cmd: ClientCommand, partition?: number): Promise<string> {
+  if (cmd.args.length !== 1 || "prefix" in cmd.opts()) {
+    cmd.error("--partition and an offset require exactly one topic");
+  }
+  const find = (client: ProglogClient) =>
+    findPartitionLog(client, cmd.args[0]!, partition);
+  return withClient(readClientOptions(cmd), find);
+}
+
 function setCommand(): AnyCommand {
-  const command = defineCommand("set", {
-    summary: "change the configuration of a topic in all its partitions",
+  const command = defineChangeCommand("set", {
+    summary: "change the configuration and the labels of topics",
     examples: [
-      "proglog topics set orders --retention-age 30d",
-      "proglog topics set orders --retention-bytes 1GB --dry-run",
+      "proglog topics set orders --retention-age 30d --label team=shop",
+      "proglog topics set --prefix devices/ --retention-bytes 1GB --dry-run",
       "proglog topics set orders --config max.message.bytes=2000000 --unset retention.ms",
     ],
-  }).argument("<topic>", "name of the topic");
-  const withSettings = addOptions(command, topicSettingOptions()).addOption(
+  }).addOption(
+    partitionOption("only this partition").conflicts(["config", "unset"]),
+  );
+  return addOptions(command, topicSettingOptions()).addOption(
     commandLineOnly(
       listOption(
         "--unset <key>",
@@ -172,86 +210,111 @@ function setCommand(): AnyCommand {
         (value) => ({ ok: true, value }),
       ),
     ),
-  );
-  return addPlanOptions(addClientOptions(withSettings))
-    .action(async (name, values, cmd) => {
-      const changes = toTopicChanges(values, values.unset);
-      const keys = [...Object.keys(changes.configs), ...changes.unset];
-      if (keys.length === 0) cmd.error("specify at least one setting");
-      await confirmPlan(cmd, async ({ topics }) => {
-        const { topic, plan } = await topics.set(name, changes, "dry_run");
-        const isDestructive = affectsCompaction(keys) &&
-          isCompacted(topic.configs) &&
-          (await topics.describe(name)).recordCount > 0;
+  ).action(async (_, values, cmd) => {
+    if (values.partition !== undefined) {
+      const log = await findLog(cmd, values.partition);
+      return await setLog(cmd, log, toLogChanges(values));
+    }
+    const changes = toTopicChanges(values, values.unset);
+    const keys = [...Object.keys(changes.configs), ...changes.unset];
+    const labels = readLabels(values);
+    if (keys.length === 0 && !labels && !values.dryRun) {
+      cmd.error("specify at least one setting");
+    }
+    // The labels of a topic are those of its partition 0.
+    const set = async (client: ProglogClient, name: string, mode: Mode) => {
+      const result = await client.topics.set(
+        name,
+        changes,
+        keys.length > 0 ? mode : "dry_run",
+      );
+      const altered = labels && await client.logs.alter(name, { labels }, mode);
+      return { ...result, ...keys.length === 0 && altered };
+    };
+    await changeTopics(cmd, {
+      async preview(client, name) {
+        const { topic, plan } = await set(client, name, "dry_run");
+        const compactsMore = labels && mayCompactMore({ labels }) ||
+          affectsCompaction(keys) && isCompacted(topic.configs);
+        const isDestructive = compactsMore &&
+          (await client.topics.describe(name)).recordCount > 0;
         return { ...plan, isDestructive };
-      });
-      const options = readClientOptions(cmd);
-      const { json } = options;
-      const { topic, plan } = await withClient(
-        options,
-        ({ topics }) => topics.set(name, changes, readMode(cmd)),
-      );
-      findIgnoredConfigs(Object.keys(changes.configs), topic.configs).forEach(
-        printNotice,
-      );
-      const extraFields = { topic: definitionToJson(topic) };
-      printPlan(plan, { json, extraFields });
-      if (!json) formatConfigs(topic).forEach(printEscaped);
+      },
+      async run(client, name) {
+        const { topic, plan } = await set(client, name, readMode(cmd));
+        findIgnoredConfigs(Object.keys(changes.configs), topic.configs).forEach(
+          printNotice,
+        );
+        const extraFields = { topic: definitionToJson(topic) };
+        printPlan(plan, { json: values.json, extraFields });
+        if (!values.json) formatConfigs(topic).forEach(printEscaped);
+      },
     });
+  });
 }
 
 function growCommand(): AnyCommand {
-  const command = defineCommand("grow", {
-    summary: "add partitions to a topic; they cannot be removed",
+  return defineChangeCommand("grow", {
+    summary: "add partitions to topics; they cannot be removed",
     examples: ["proglog topics grow orders --partitions 24"],
-  }).argument("<topic>", "name of the topic").addOption(
+  }).addOption(
     partitionsOption("new total number of partitions").makeOptionMandatory(),
+  ).action((_, { partitions, dryRun, json }, cmd) =>
+    changeTopics(cmd, {
+      async preview({ topics }, name) {
+        await topics.grow(name, partitions, "dry_run");
+        const { partitionCount, recordCount } = await topics.describe(name);
+        const change =
+          `grow topic ${name} from ${partitionCount} to ${partitions} partitions`;
+        const plan = localPlan(change, "dry_run", [GROWTH_EFFECT]);
+        return { ...plan, isDestructive: recordCount > 0 };
+      },
+      async run({ topics }, name) {
+        const topic = await topics.grow(name, partitions, readMode(cmd));
+        const done = !dryRun;
+        if (json) return printJson({ ...definitionToJson(topic), done });
+        const verb = done ? "grew" : "would grow";
+        printEscaped(`${verb} topic ${name} to ${partitions} partitions`);
+        printEscaped(GROWTH_EFFECT);
+      },
+    })
   );
-  return addPlanOptions(addClientOptions(command))
-    .action(async (name, { partitions, dryRun }, cmd) => {
-      await confirmChange(cmd, (client) => askToGrow(client, name, partitions));
-      const options = readClientOptions(cmd);
-      const topic = await withClient(
-        options,
-        ({ topics }) => topics.grow(name, partitions, readMode(cmd)),
-      );
-      const done = !dryRun;
-      if (options.json) return printJson({ ...definitionToJson(topic), done });
-      const verb = done ? "grew" : "would grow";
-      printEscaped(`${verb} topic ${name} to ${partitions} partitions`);
-      printEscaped(GROWTH_EFFECT);
-    });
 }
 
-/** Returns the prompt for growing a topic. An empty topic needs none. */
-async function askToGrow(
-  { topics }: ProglogClient,
-  name: string,
-  count: number,
-): Promise<string[]> {
-  await topics.grow(name, count, "dry_run");
-  const { partitionCount, recordCount } = await topics.describe(name);
-  return recordCount === 0 ? [] : [
-    GROWTH_EFFECT,
-    `Grow topic ${name} from ${partitionCount} to ${count} partitions?`,
-  ];
+function trimCommand(): AnyCommand {
+  return defineChangeCommand("trim", {
+    summary: "empty topics, or delete their oldest records",
+    examples: [
+      "proglog topics trim orders payments --before 7d --dry-run",
+      "proglog topics trim orders --partition 3 --before 1000000",
+    ],
+  }).addOption(beforeOption()).addOption(partitionOption("only this partition"))
+    .action(async (_, { before, partition }, cmd) => {
+      const isTime = before === "latest" || before instanceof Date;
+      if (!isTime || partition !== undefined) {
+        return await trimLog(cmd, await findLog(cmd, partition), before);
+      }
+      await changeTopics(cmd, {
+        preview: (client, name) =>
+          client.topic(name).trim({ before, mode: "dry_run" }),
+        run: (client, name) => trimTopic(client, cmd, name, before),
+      });
+    });
 }
 
 function deleteCommand(): AnyCommand {
-  const command = defineCommand("delete", {
-    summary: "delete a topic with the records and cursors of all partitions",
-    examples: ["proglog topics delete orders --dry-run"],
-  }).argument("<topic>", "name of the topic");
-  return addPlanOptions(addClientOptions(command))
-    .action(async (name: string, _, cmd) => {
-      await confirmPlan(cmd, ({ topics }) => topics.delete(name, "dry_run"));
-      const options = readClientOptions(cmd);
-      const plan = await withClient(
-        options,
-        ({ topics }) => topics.delete(name, readMode(cmd)),
-      );
-      printPlan(plan, options);
-    });
+  return defineChangeCommand("delete", {
+    summary: "delete topics with the records and readers of all partitions",
+    examples: ["proglog topics delete --prefix test- --dry-run"],
+  }).action((_, { json }, cmd) =>
+    changeTopics(cmd, {
+      preview: ({ topics }, name) => topics.delete(name, "dry_run"),
+      async run({ topics }, name) {
+        const plan = await topics.delete(name, readMode(cmd));
+        printPlan(plan, { json, extraFields: { name } });
+      },
+    })
+  );
 }
 
 function partitionsOption(description: string) {

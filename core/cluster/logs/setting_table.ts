@@ -71,7 +71,7 @@ interface CompactionDurationRow extends LabelColumns {
   readonly noun: string;
   /** The field in the TypeScript client. The CLI's JSON has it in snake case. */
   readonly clientField: string;
-  /** The option of `proglog logs create` and `proglog logs set`. */
+  /** The option of `proglog topics create` and `proglog topics set`. */
   readonly flag: string;
   readonly help: string;
   readonly kafkaKey: string;

@@ -108,7 +108,7 @@ export function checkPartitionCommand(
   const { topic: { name, logIds }, partition } = found;
   const remedy = command.kind === "rename"
     ? `copy the topic with "proglog copy --topic ${name} --to NEW_NAME" instead`
-    : `trim it to delete its records, or delete all partitions with "proglog logs delete ${name} --topic"`;
+    : `trim it to delete its records, or delete all partitions with "proglog topics delete ${name}"`;
   return `Cannot ${action} log "${
     partitionLogName(name, partition)
   }": it is one of the ${logIds.length} partitions of topic "${name}"; ${remedy}`;

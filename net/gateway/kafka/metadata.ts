@@ -20,7 +20,10 @@ import {
 } from "../../protocol/kafka/error_codes.ts";
 import { METADATA } from "../../protocol/kafka/messages/cluster.ts";
 import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
-import type { TopicInfo } from "../../service/topics/topic_changes.ts";
+import {
+  checkKafkaTopicName,
+  type TopicInfo,
+} from "../../service/topics/topic_changes.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import { mapItems } from "./admin_results.ts";
 import { CLUSTER, getAuthorizedOperations } from "./authorization.ts";
@@ -188,6 +191,7 @@ async function createOnFirstUse(
   name: string,
 ): Promise<LookupResult> {
   try {
+    checkKafkaTopicName(name);
     const request = { name, partitionCount, configs: {}, dryRun: false };
     return await topics.create(call, request);
   } catch (error) {

@@ -10,6 +10,7 @@ import {
   DELETE_TOPICS,
 } from "../../protocol/kafka/messages/topics.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import { checkKafkaTopicName } from "../../service/topics/topic_changes.ts";
 import {
   invalidRequest,
   reportAdminError,
@@ -100,6 +101,7 @@ async function create(scope: Scope, topic: NewTopic): Promise<CreationResult> {
     topic.configs.map(({ name, value }) => [name, value ?? ""]),
   );
   try {
+    checkKafkaTopicName(name);
     const request = { name, partitionCount, configs };
     const info = await changeWithLagCheck(
       { entries: topic.configs, dryRun },

@@ -31,7 +31,9 @@ export function hasTopicExpired({ replica }: RaftGroup, topic: Topic): boolean {
 
 /** Returns the error for a topic that does not exist. */
 export function noSuchTopicError(name: string): ProglogError {
-  return new ProglogError("not_found", `There is no topic "${name}"`);
+  return new ProglogError("not_found", `There is no topic "${name}"`, {
+    details: { kind: "unknown_topic" },
+  });
 }
 
 /** Deletes the logs of a topic, and ends the leases and queues of their consumers. */

@@ -265,7 +265,7 @@ async function planLogChange(
   if (!changesLimits) return { ...NO_EFFECT, change, remarks };
   if (isRetentionPaused(raftGroup.replica.logs, log.id)) {
     remarks.push(
-      `the retention of ${log.name} is paused until \`proglog logs release\``,
+      `the retention of ${log.name} is paused until \`proglog topics release\``,
     );
     return { ...NO_EFFECT, change, remarks };
   }

@@ -82,7 +82,7 @@ export async function createTopic(
 ): Promise<TopicInfo> {
   const { name, partitionCount, dryRun } = request;
   const { topics, retention } = raftGroup.replica;
-  if (findLiveTopic(raftGroup, name) === undefined) checkNewName(name);
+  if (findLiveTopic(raftGroup, name) === undefined) checkNewName(request);
   checkPartitionCount(partitionCount);
   const configs = parseConfigs(request.configs);
   const info = { name, id: 0, partitionCount };
@@ -336,11 +336,24 @@ export function checkTopicName(name: string): void {
   if (!isLogName(name)) throw invalidNameError(name);
 }
 
-/** Rejects "/" too, so that a new topic cannot take the name of a partition. */
-function checkNewName(name: string): void {
+/** Throws `invalid_argument` unless a Kafka client may create a topic with this name. */
+export function checkKafkaTopicName(name: string): void {
   if (name.length > TOPIC_NAME_CHARS_MAX || name.includes("/")) {
     throw invalidNameError(name);
   }
+}
+
+/** Accepts a name with "/" only for one partition, which is an ordinary log. */
+function checkNewName(
+  { name, partitionCount }: Plain<api.CreateTopicRequest>,
+): void {
+  if (!name.includes("/")) return checkKafkaTopicName(name);
+  if (partitionCount <= 1) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Invalid topic name "${name}": a topic with several partitions cannot have "/" in its name`,
+    { details: { kind: "topic_name" } },
+  );
 }
 
 function checkPartitionCount(count: number): void {

@@ -103,7 +103,7 @@ Deno.test("a usage error says what was probably meant", async () => {
     ["groups lsit", /`proglog groups list`\?/],
     ["topics --json delete a", /misplaced command 'delete'/],
     ["consume --log --topic a", /--log takes the flag --topic/],
-    ["consume a", /Did you mean --log a or --topic a\?/],
+    ["consume a", /Did you mean --topic a\?/],
     ["topics describe --topic a", /Pass the name as an argument/],
     ["logs describe --log=a", /Pass the name as an argument/],
   ];

@@ -42,7 +42,7 @@ Deno.test("the commands keep the partitions of a topic together", async (t) => {
 
   await t.step("logs delete needs --topic", async () => {
     const { err } = await cluster.run(["logs", "delete", "b", "--yes"]);
-    assert.match(err, /proglog logs delete b --topic/);
+    assert.match(err, /proglog topics delete b/);
     const plan = await run(
       "logs",
       "delete",

@@ -35,8 +35,9 @@ const bench = (name: string, options: string): Row[] => [
   partial(
     `bench ${name} --log $T ${options}`,
     /\d/,
-    `bench ${name} --log $T/1`,
+    `cluster bench ${name} --topic $T -p 1`,
   ),
+  whole(`bench ${name} --topic $T -p 0 ${options}`, /\d/),
 ];
 const jobs = (line: string, output: RegExp): Row[] => [
   partial(`queues ${line}`, output, "queues --topic $T"),
@@ -71,7 +72,7 @@ const TABLE: Record<string, readonly Row[]> = {
     partial(
       "trim --log $T --before 1 --dry-run",
       /delete 1 record/,
-      "trim --topic $T",
+      "topics trim $T",
     ),
     whole("trim --topic $T --before 1ms --dry-run", /delete 3 records/),
   ],
@@ -100,7 +101,7 @@ const TABLE: Record<string, readonly Row[]> = {
   "queues jobs": [
     ...jobs("jobs $T", /v0/),
     whole("queues jobs --topic $T", /v0.*\/1:.*v1.*\/2:.*v2/s),
-    { ...whole("queues jobs $T --topic $T", /exactly one of/), code: 2 },
+    { ...whole("queues jobs $T --topic $T", /exactly one topic/), code: 2 },
     { ...whole("queues jobs --topic $T -p 3", /no partition 3/), code: 1 },
   ],
   "queues failures": jobs("failures $T", /./),
@@ -130,19 +131,39 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
   "topics grow": [whole("topics grow $T --partitions 4", /to 4 partitions/)],
   "topics delete": [whole("topics delete $T", /deleted 3 records/)],
-  "groups list": [whole("groups list --topic $T", /\ngt\d+ +Empty +0 +3 /)],
+  "topics rename": [{
+    ...whole("topics rename $T new", /proglog copy --topic/),
+    code: 1,
+  }],
+  "topics release": [{
+    ...whole("topics release $T", /released 1 paused log\nt\d+\/2: /),
+    before: "topics set $T -p 2 --label proglog.retention-pause=confirmed",
+  }],
+  "topics trim": [
+    whole("topics trim $T --before latest", /deleted 3 records/),
+    whole("topics trim $T -p 0 --before 1", /deleted 1 record/),
+    {
+      ...whole("topics trim $T --before 1", /choose one with --partition/),
+      code: 1,
+    },
+  ],
+  "groups describe": [whole("groups describe c --topic $T", /lag +3 records/)],
+  "groups delete": [whole("groups delete c --topic $T", /(\nc .*){3}/)],
+  "groups list": [
+    whole("groups list --topic $T", /\ngt\d+ +group +t\d+ +Empty +0 +3 /),
+  ],
   "groups reset": [
     whole("groups reset g$T --topic $T --to latest", /skips 3 records/),
   ],
   "cursors list": [
-    partial("cursors list --log $T", /\nt\d+ +c /, "cursors list --topic $T"),
+    partial("cursors list --log $T", /\nt\d+ +c /, "groups list --topic $T"),
     whole("cursors list --topic $T", /\nt\d+\/2 +c /),
   ],
   "cursors reset": [
     partial(
       "cursors reset c --log $T --to 1",
       /READER\nc .*\n[^c]/,
-      "cursors reset c --topic $T",
+      "groups reset c --kind cursor --topic $T",
     ),
     whole("cursors reset c --topic $T --to 1", /(\nc .*){3}/),
   ],
@@ -150,7 +171,7 @@ const TABLE: Record<string, readonly Row[]> = {
     partial(
       "cursors delete c --log $T",
       /READER\nc .*\n[^c]/,
-      "cursors delete c --topic $T",
+      "groups delete c --kind cursor --topic $T",
     ),
     whole("cursors delete c --topic $T", /(\nc .*){3}/),
   ],
@@ -180,7 +201,7 @@ const TABLE: Record<string, readonly Row[]> = {
     partial(
       "storage accept-loss --log $T --dry-run",
       /./,
-      "storage accept-loss",
+      "repair accept-loss",
     ),
   ],
   "backup take": [whole("backup $D/$T.backup --log $T", /3 records/)],

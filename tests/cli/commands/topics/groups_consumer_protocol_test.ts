@@ -35,7 +35,10 @@ Deno.test("proglog groups manages a group with the consumer protocol", async (t)
   await untilOwns(first, 2);
 
   await t.step("list finds the group by its assignment", async () => {
-    assert.match((await run("list --topic orders")).out, /billing +Stable +1 /);
+    assert.match(
+      (await run("list --topic orders")).out,
+      /billing +group +orders +Stable +1 /,
+    );
     const { groups } = JSON.parse((await run("list --json")).out);
     assert.equal(groups[0].type, "consumer");
   });
@@ -98,6 +101,9 @@ Deno.test("proglog groups manages a group with the consumer protocol", async (t)
     }
     assert.equal((await consume()).out, "b");
     for (const line of lines) assert.equal((await run(line)).code, 0);
-    assert.equal((await run("list")).out, "no consumer groups\n");
+    assert.equal(
+      (await run("list")).out,
+      "no consumer groups, cursors or queues\n",
+    );
   });
 });

@@ -40,12 +40,15 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     assert.deepEqual(await listNames("--topic orders"), ["billing"]);
     assert.equal(
       (await run("list --topic orders-eu")).out,
-      "no consumer groups\n",
+      "no consumer groups, cursors or queues\n",
     );
   });
 
   await t.step("the lag of a group without commits is unknown", async () => {
-    assert.match((await run("list")).out, /billing +Stable +1 +0\+ +unknown /);
+    assert.match(
+      (await run("list")).out,
+      /billing +group +orders +Stable +1 +0\+ +unknown /,
+    );
     const { out } = await run("describe billing");
     assert.match(out, /lag +unknown: 2 partitions without a commit\n/);
     assert.match(out, /no commit +up to 6 records unread/);
@@ -63,7 +66,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
 
   await t.step("list marks a lag that omits a partition", async () => {
     const { out } = await run("list");
-    assert.match(out, /billing +Stable +1 +3\+ /);
+    assert.match(out, /billing +group +orders +Stable +1 +3\+ /);
     assert.match(out, /\n\+ not counting partitions without a commit\n$/);
     const [{ topics }] = (await json("list")).groups;
     assert.equal(topics[0].uncommitted_count, 1);

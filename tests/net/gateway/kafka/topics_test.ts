@@ -367,7 +367,7 @@ Deno.test("a native log grows into a topic, which is deleted only as a whole", (
       0,
       37,
     ]);
-    await assert.rejects(logs.delete("a/1"), /proglog logs delete a --topic/);
+    await assert.rejects(logs.delete("a/1"), /proglog topics delete a/);
     await assert.rejects(logs.delete("a", "dry_run"), /2 partitions/);
     await assert.rejects(logs.rename("a", "b"), /2 partitions/);
     const { topicId } = await admin.describe("a");

@@ -1,0 +1,117 @@
+/** Copies the offsets of a group or cursor to another, for `proglog groups reset --from`. */
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import type {
+  GroupResetResult,
+  Mode,
+  OffsetMove,
+  Plan,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
+import { localPlan } from "../../shared/plan.ts";
+import {
+  findCursorReader,
+  hasGroup,
+  listCursorReaders,
+  type ReaderFilter,
+} from "./readers.ts";
+
+/** The target, the source and the partitions of a copy. `kind` is that of the target. */
+interface CopyRequest extends ReaderFilter {
+  readonly name: string;
+  readonly from: string;
+  readonly partition?: readonly number[];
+}
+
+/**
+ * Copies offsets one partition at a time, and can be repeated after a failure. A missing
+ * target gets the kind of the source. Partitions in which the source has no offset do not
+ * move.
+ */
+export async function copyOffsets(
+  client: ProglogClient,
+  request: CopyRequest,
+  mode: Mode,
+): Promise<GroupResetResult> {
+  const { name, from, topic: topics, partition: numbers } = request;
+  const sourceCursor = await findCursorReader(client, from, { topic: topics });
+  const source = sourceCursor ?? await client.groups.describe(from);
+  const sourceTopics = source.topics.filter(({ topic }) =>
+    sourceCursor || [topics ?? topic].flat().includes(topic)
+  );
+  const [cursor] = await listCursorReaders(client, {
+    topic: sourceTopics.map(({ topic }) => topic),
+  }, name);
+  const kind = request.kind ??
+    (await hasGroup(client, name)
+      ? "group"
+      : (cursor ?? sourceCursor)?.kind ?? "group");
+  const change = `reset ${kind} ${quoteName(name)} from ${quoteName(from)}`;
+  if (kind === "queue" || kind === "cursor" && cursor?.kind === "queue") {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot ${change}: a work queue has more state than offsets`,
+    );
+  }
+  const moves: OffsetMove[] = [];
+  const plans: Plan[] = [];
+  for (const { topic, partitions } of sourceTopics) {
+    for (const { partition, committedOffset, lag } of partitions) {
+      if (
+        committedOffset === undefined || numbers?.includes(partition) === false
+      ) continue;
+      const offset = committedOffset + lag.lostRecords;
+      const target = { topic, partition, offset };
+      const result = kind === "group"
+        ? await client.groups.reset(name, {
+          topics: [topic],
+          partitions: [partition],
+          offset,
+        }, mode)
+        : await setCursor(client, { ...target, cursor: name }, mode);
+      moves.push(...result.moves);
+      plans.push(result.plan);
+    }
+  }
+  if (moves.length === 0) {
+    throw new ProglogError(
+      "not_found",
+      `Cannot ${change}: the source has no offset in the selected partitions`,
+    );
+  }
+  const sum = (sign: number): number =>
+    moves.reduce(
+      (total, { toOffset, fromOffset = toOffset }) =>
+        total + Math.max(0, sign * (toOffset - fromOffset)),
+      0,
+    );
+  const remarks = [...new Set(plans.flatMap(({ remarks }) => remarks))];
+  const plan = {
+    ...plans.find(({ refusal }) => refusal) ?? plans[0]!,
+    change,
+    remarks,
+  };
+  return { plan, moves, skippedRecords: sum(1), repeatedRecords: sum(-1) };
+}
+
+/** Moves the cursor of a partition, or creates it. */
+async function setCursor(
+  { cursors }: ProglogClient,
+  { topic, partition, cursor, offset }: {
+    topic: string;
+    partition: number;
+    cursor: string;
+    offset: number;
+  },
+  mode: Mode,
+): Promise<Pick<GroupResetResult, "plan" | "moves">> {
+  const position = { log: partitionLogName(topic, partition), cursor, offset };
+  const plan = await cursors.reset(position, mode).catch(async (error) => {
+    if (!isProglogError(error, "not_found")) throw error;
+    if (mode === "do") await cursors.put(position);
+    return localPlan("", mode, ["the reset creates the cursor"]);
+  });
+  const fromOffset = plan.cursors[0]?.fromOffset;
+  return { plan, moves: [{ topic, partition, fromOffset, toOffset: offset }] };
+}

@@ -1,0 +1,172 @@
+/**
+ * Finds the readers of `proglog groups`: consumer groups, cursors and work queues. The
+ * agents report the last two by log; this file gives them the form of a group.
+ */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import type {
+  CursorInfo,
+  GroupInfo,
+  GroupLag,
+  ProglogClient,
+  QueueInfo,
+} from "../../../net/client/mod.ts";
+import { TERMINAL_PROMPTER } from "../../shared/prompt.ts";
+import { listQueues } from "../../shared/queue_table.ts";
+import { printNotice } from "../../terminal/output.ts";
+
+/** A consumer group, or the cursors or queues of one name in one topic. */
+export interface Reader extends GroupInfo {
+  /** The kind of reader. It is absent for a group. */
+  readonly kind?: "cursor" | "queue";
+}
+
+/** The conditions that select readers. */
+export interface ReaderFilter {
+  readonly kind?: "group" | Reader["kind"];
+  /** The names of topics, or of the logs of single partitions. */
+  readonly topic?: string | readonly string[] | undefined;
+}
+
+/** A cursor with its place, and with the queue that it belongs to. */
+interface PlacedCursor extends CursorInfo {
+  readonly topic: string;
+  readonly partition: number;
+  readonly queue: QueueInfo | undefined;
+}
+
+/** Returns the cursors and queues that match and are visible, of one name or of all. */
+export async function listCursorReaders(
+  client: ProglogClient,
+  { kind, topic: topics }: ReaderFilter,
+  name?: string,
+): Promise<Reader[]> {
+  if (kind === "group") return [];
+  const queues = Map.groupBy(await listQueues(client), ({ log }) => log);
+  const counts = new Map<string, number>();
+  const cursors: PlacedCursor[] = [];
+  for await (const info of client.cursors.list()) {
+    const { log, cursor } = info;
+    if (cursor !== (name ?? cursor)) continue;
+    // A log such as devices/7 is either a partition or a topic of its own.
+    const [, parent = "", number] = /^(.+)\/([1-9]\d*)$/.exec(log) ?? [];
+    if (parent && !counts.has(parent)) {
+      counts.set(parent, await countPartitions(client, parent));
+    }
+    const [topic, partition] = Number(number) < (counts.get(parent) ?? 0)
+      ? [parent, Number(number)]
+      : [log, 0];
+    const queue = queues.get(log)?.find(({ queue }) => queue === cursor);
+    const isSelected = [topics ?? log].flat().some((it) =>
+      it === topic || it === log
+    );
+    if (isSelected) cursors.push({ ...info, topic, partition, queue });
+  }
+  cursors.sort((a, b) => a.partition - b.partition);
+  const byReader = Map.groupBy(
+    cursors,
+    (it) => `${it.cursor} ${it.topic} ${!it.queue}`,
+  );
+  return [...byReader.values()].map(toReader).filter((it) =>
+    it.kind === (kind ?? it.kind)
+  );
+}
+
+/** Returns the partition count of a topic, or 0 if it is missing or not visible. */
+function countPartitions(
+  { topics }: ProglogClient,
+  name: string,
+): Promise<number> {
+  return topics.describe(name).then((it) => it.partitionCount, (error) => {
+    if (isProglogError(error, "not_found")) return 0;
+    if (isProglogError(error, "permission_denied")) return 0;
+    throw error;
+  });
+}
+
+function toReader(cursors: readonly PlacedCursor[]): Reader {
+  const { cursor: name, topic, queue } = cursors[0]!;
+  const partitions = cursors.map((info) => ({
+    partition: info.partition,
+    committedOffset: info.nextOffset,
+    nextOffset: info.nextOffset + info.lostRecords + info.lagRecords,
+    lag: sumLag([info]),
+    memberId: info.holder,
+  }));
+  const holders = new Set(cursors.flatMap(({ holder }) => holder ?? []));
+  const memberCount = queue?.workers ?? holders.size;
+  const lag = sumLag(cursors);
+  return {
+    name,
+    kind: queue ? "queue" : "cursor",
+    state: queue?.isPaused ? "Paused" : memberCount > 0 ? "Stable" : "Empty",
+    owner: undefined,
+    protocolType: "",
+    protocol: "",
+    memberCount,
+    activeMs: Math.max(...cursors.map((it) => it.committedMs ?? 0)) ||
+      undefined,
+    lag,
+    topics: [{ topic, lag, uncommittedCount: 0, partitions }],
+    members: [],
+  };
+}
+
+/** Returns the total lag of cursors. That of a queue counts its open jobs. */
+function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
+  const lossMs = Math.min(...cursors.map((it) => it.timeToLossMs ?? Infinity));
+  return {
+    records: cursors.reduce(
+      (n, it) => n + (it.queue?.open ?? it.lagRecords),
+      0,
+    ),
+    bytes: cursors.reduce((n, it) => n + it.lagBytes, 0),
+    ageMs: Math.max(...cursors.map((it) => it.lagMs)),
+    timeToLossMs: lossMs === Infinity ? undefined : lossMs,
+    lostRecords: cursors.reduce((n, it) => n + it.lostRecords, 0),
+  };
+}
+
+/**
+ * Returns the cursor or queue that a name means, or undefined if it means a group. Throws
+ * `invalid_argument` if the name is ambiguous, but in a script a group takes precedence,
+ * so that a new cursor cannot change what the script does. With `createsGroup`, a
+ * missing group counts too.
+ */
+export async function findCursorReader(
+  client: ProglogClient,
+  name: string,
+  filter: ReaderFilter & { readonly createsGroup?: boolean },
+): Promise<Reader | undefined> {
+  const { kind, createsGroup } = filter;
+  const readers = await listCursorReaders(client, filter, name);
+  if (readers.length === 0 && (kind ?? "group") === "group") return undefined;
+  if (readers.length === 0) {
+    throw new ProglogError(
+      "not_found",
+      `There is no such ${kind}: ${quoteName(name)}`,
+    );
+  }
+  const isGroup = !kind && (createsGroup || await hasGroup(client, name));
+  if (readers.length === 1 && !isGroup) return readers[0];
+  const choices = readers.slice(0, 5).map((it) =>
+    `--kind ${it.kind} --topic ${it.topics[0]!.topic}`
+  );
+  if (isGroup) choices.unshift("--kind group");
+  const message = `The name ${quoteName(name)} is ambiguous: choose with ${
+    choices.join(" or ")
+  }`;
+  if (!isGroup || TERMINAL_PROMPTER.isInteractive) {
+    throw new ProglogError("invalid_argument", message);
+  }
+  printNotice(`${message}. This command uses the group`);
+  return undefined;
+}
+
+/** Reports whether a consumer group exists and is visible. */
+export async function hasGroup(
+  { groups }: ProglogClient,
+  name: string,
+): Promise<boolean> {
+  return (await Array.fromAsync(groups.list({ names: [name] }))).length > 0;
+}

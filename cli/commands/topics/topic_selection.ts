@@ -1,0 +1,96 @@
+/**
+ * Applies a change to the topics that a command selects by name or by prefix. Several
+ * are first checked with a dry run, so that one rejection leaves all unchanged. They
+ * then change one by one, until the first failure.
+ */
+import { DEAD_LETTER_LOG_SUFFIX } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { CommandWith, OptionsOf } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { prefixOption } from "../../options/topic_option.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addPlanOptions,
+  type ConfirmablePlan,
+  confirmPlan,
+  confirmPlans,
+  throwIfRefused,
+} from "../../shared/plan.ts";
+import { printNotice } from "../../terminal/output.ts";
+
+/** Declares a subcommand that changes the topics in its arguments or in --prefix. */
+export function defineChangeCommand(...args: Parameters<typeof defineCommand>) {
+  return addPlanOptions(addClientOptions(defineCommand(...args)))
+    .argument("[topic...]", "names of the topics").addOption(prefixOption());
+}
+
+/** A change to one topic. */
+interface TopicChange {
+  /** Returns the plan of a dry run. */
+  preview(client: ProglogClient, name: string): Promise<ConfirmablePlan>;
+  /** Applies the change, unless --dry-run is set, and prints the result. */
+  run(client: ProglogClient, name: string): Promise<void>;
+}
+
+/** Confirms and runs a command that `defineChangeCommand` has declared. */
+export async function changeTopics(
+  command: CommandWith<OptionsOf<typeof defineChangeCommand>>,
+  { preview, run }: TopicChange,
+): Promise<void> {
+  const { args } = command;
+  const { prefix } = command.opts();
+  if ((prefix === undefined) === (args.length === 0)) {
+    command.error("specify either the names of topics or --prefix");
+  }
+  await withClient(readClientOptions(command), async (client) => {
+    if (args.length === 1) {
+      await confirmPlan(command, () => preview(client, args[0]!));
+      return await run(client, args[0]!);
+    }
+    const names = prefix === undefined
+      ? [...new Set(args)]
+      : await selectByPrefix(client, prefix, command.name());
+    const plans: ConfirmablePlan[] = [];
+    let doneCount = 0;
+    try {
+      for (const name of names) {
+        const plan = await preview(client, name);
+        throwIfRefused(plan);
+        plans.push({ ...plan, isDestructive: true });
+      }
+      await confirmPlans(command, () => Promise.resolve(plans));
+      for (const name of names) {
+        await run(client, name);
+        doneCount += 1;
+      }
+    } catch (cause) {
+      if (!isProglogError(cause) || cause.code === "cancelled") throw cause;
+      const name = names[plans.length] ?? names[doneCount];
+      const message =
+        `Stopped at ${name}, after changing ${doneCount} of ${names.length} topics: ${cause.message}`;
+      throw new ProglogError(cause.code, message, { details: cause.details });
+    }
+  });
+}
+
+/** Returns the topics with a prefix, except the default topic and, unless `verb` is "delete", dead letters. */
+async function selectByPrefix(
+  { topics }: ProglogClient,
+  prefix: string,
+  verb: string,
+): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { name } of topics.list({ prefix })) {
+    const isDead = name.endsWith(DEAD_LETTER_LOG_SUFFIX) && verb !== "delete";
+    if (name !== DEFAULT_LOG && !isDead) names.push(name);
+    else printNotice(`--prefix skips ${name}; to ${verb} it, pass its name`);
+  }
+  if (names.length === 0) printNotice(`--prefix ${prefix} selects no topic`);
+  return names;
+}

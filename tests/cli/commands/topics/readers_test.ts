@@ -1,0 +1,130 @@
+// Tests of `proglog groups` with cursors and queues, and of `groups reset --from`.
+
+import assert from "node:assert/strict";
+import { TERMINAL_PROMPTER } from "../../../../cli/shared/prompt.ts";
+import { replace } from "../../support/proglog.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+Deno.test("proglog groups manages readers of all kinds", (t) =>
+  withSecureCluster(async ({ root, run, expect }) => {
+    const json = async (line) => JSON.parse((await run(`${line} --json`)).out);
+    const readOffsets = async (line) =>
+      (await json(`groups describe ${line}`)).topics.flatMap(({ partitions }) =>
+        partitions.map(({ committed_offset }) => committed_offset)
+      );
+    await root.topics.create("t", { partitionCount: 2 });
+    await root.logs.create("t/7");
+    for (const log of ["t", "t/1", "t/7"]) {
+      await root.produce(["a", "b", "c"], { log });
+      await root.cursors.put({ log, cursor: "c", offset: 1 });
+    }
+    await root.queues.put({ log: "t/7", queue: "q" });
+    await root.groups.reset("g", { topics: ["t"], offset: 2 });
+
+    await t.step("list has one row for each reader", async () => {
+      const rows = (await run("groups")).out.trim().split("\n").map((line) =>
+        line.split(/ +/).slice(0, 6).join(" ")
+      );
+      assert.deepEqual(rows, [
+        "NAME KIND TOPIC STATE MEMBERS LAG",
+        "g group t Empty 0 2",
+        "c cursor t Empty 0 4",
+        "c cursor t/7 Empty 0 2",
+        "q queue t/7 Empty 0 3",
+      ]);
+      const lists = Object.entries(await json("groups")).map(([key, list]) =>
+        `${key}: ${list.map(({ name }) => name)}`
+      );
+      assert.deepEqual(lists, ["groups: g", "cursors: c,c", "queues: q"]);
+      await expect("groups list --prefix k", /^no consumer groups/);
+    });
+
+    await t.step("list shows a user the readers that it may see", async () => {
+      const token = (await run("users create u --grant consume:t/7")).out
+        .trim();
+      const env = { PROGLOG_AUTH_TOKEN: token };
+      await expect("groups", /^NAME.*\nc +cursor +t\/7 .*\nq +queue .*\n$/, {
+        env,
+      });
+      await expect("groups describe c", /^cursor +c\n/, { env });
+    });
+
+    await t.step("a name on several topics is ambiguous", async () => {
+      await expect(
+        "groups delete c",
+        /--topic t or --kind cursor --topic t\/7/,
+        { code: 1 },
+      );
+      await expect("groups reset c --topic t -p 1 --by 1", /^moved cursor c/);
+      assert.deepEqual(await readOffsets("c --topic t"), [1, 2]);
+      await expect("groups describe c --kind queue", /no such queue/, {
+        code: 1,
+      });
+    });
+
+    await t.step(
+      "--from copies offsets between groups and cursors",
+      async () => {
+        await expect(
+          "groups reset g2 --from g --dry-run",
+          /would reset group "g2"/,
+        );
+        await expect("groups describe g2", /no consumer group/, { code: 1 });
+        await expect("groups reset g2 --from g", /creates the group/);
+        assert.deepEqual(await readOffsets("g2"), [2, 2]);
+        await expect(
+          "groups reset g2 --from c --topic t",
+          /skips 0 records and repeats 1 record/,
+        );
+        assert.deepEqual(await readOffsets("g2"), [1, 2]);
+        await expect("groups reset c2 --from c --topic t", /reset cursor "c2"/);
+        assert.deepEqual(await readOffsets("c2"), [1, 2]);
+        await expect("groups reset c2 --from g", /skips 1 record/);
+        assert.deepEqual(await readOffsets("c2"), [2, 2]);
+        await expect("groups reset x --from nope", /no consumer group "nope"/, {
+          code: 1,
+        });
+        await expect("groups reset x --from g --topic t/7", /has no offset/, {
+          code: 1,
+        });
+        await expect("groups reset q --from c --topic t/7", /work queue/, {
+          code: 1,
+        });
+      },
+    );
+
+    await t.step(
+      "a group takes precedence in a script, but not on a terminal",
+      async () => {
+        await expect(
+          "groups reset c2 --topic t --to 0",
+          /creates the group[^]*uses the group/,
+        );
+        assert.deepEqual(await readOffsets("c2"), [0, 0]);
+        assert.deepEqual(await readOffsets("c2 --kind cursor"), [2, 2]);
+        const undo = replace(TERMINAL_PROMPTER, "isInteractive", true);
+        await expect(
+          "groups delete c2",
+          /ambiguous: choose with --kind group or/,
+          { code: 1 },
+        ).finally(undo);
+      },
+    );
+
+    await t.step(
+      "delete removes a cursor or a queue only by its name",
+      async () => {
+        await expect("groups delete --prefix c", /^deleted 1 consumer group/);
+        await expect("groups delete --prefix q", /^deleted 0 consumer groups/);
+        await expect("groups reset q --to latest", /^moved/);
+        for (const name of ["c2", "q", "c --topic t/1", "g --topic t"]) {
+          await expect(`groups delete ${name}`, /^deleted cursor/);
+        }
+        const left = await Array.fromAsync(
+          root.cursors.list(),
+          ({ log, cursor }) => `${log} ${cursor}`,
+        );
+        assert.deepEqual(left, ["t c", "t kafka/g2", "t/1 kafka/g2", "t/7 c"]);
+      },
+    );
+  }));

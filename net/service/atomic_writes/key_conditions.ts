@@ -70,7 +70,9 @@ export function validateKeyConditions({ expectKeys }: TransactAppend): void {
     if (absent && partition !== undefined) {
       fail('cannot have both "absent" and "partition"');
     }
-    if (keys.add(toBase64(key)).size === index) fail("repeats an earlier key");
+    const encodedKey = toBase64(key);
+    if (keys.has(encodedKey)) fail("repeats an earlier key");
+    keys.add(encodedKey);
   }
 }
 

@@ -3,6 +3,7 @@
  * dist/site, with a sidebar built from the index pages. The site works without a server, and links to source files
  * point into the checkout.
  */
+import { globSync } from "node:fs";
 import { dirname, join, normalize, relative } from "node:path";
 import { Marked, type Token, type Tokens } from "marked";
 
@@ -59,7 +60,6 @@ const PAGE_DIRECTORIES = [
   "docs/reference",
   "deploy/aws",
   "deploy/helm/proglog",
-  "net/client",
 ];
 
 /** A rendered page. */
@@ -71,11 +71,17 @@ export interface SitePage {
 
 /** Returns the paths of the Markdown pages, relative to the repository. */
 export function listPages(): string[] {
-  return PAGE_DIRECTORIES.flatMap((directory) =>
+  const pages = PAGE_DIRECTORIES.flatMap((directory) =>
     [...Deno.readDirSync(join(ROOT, directory))]
       .filter(({ name }) => name.endsWith(".md"))
       .map(({ name }) => join(directory, name))
-  ).sort();
+  );
+  return [...pages, ...listFolderPages()].sort();
+}
+
+/** Returns the paths of the READMEs in the folders of the source. */
+export function listFolderPages(): string[] {
+  return globSync("{certs,cli,core,net}/**/README.md", { cwd: ROOT }).sort();
 }
 
 /** Renders all pages of the site. */

@@ -8,6 +8,7 @@ import { dirname, join, normalize } from "node:path";
 import configuration from "../../deno.json" with { type: "json" };
 import {
   INDEX_PAGES,
+  listFolderPages,
   listPages,
   toAnchor,
 } from "../../scripts/gen/docs_site.ts";
@@ -50,12 +51,39 @@ Deno.test("the dependency table in docs/contributing/decisions.md lists exactly 
  */
 const SYMBOL_REFERENCE = /`([\w/.]+\.(?:ts|proto)):\s+(#?\w+)`/g;
 
+/** The READMEs that describe the mechanism of their folder. */
+const DESIGN_PAGES = listFolderPages().filter((page) =>
+  page !== "net/client/README.md"
+);
+
+Deno.test("ARCHITECTURE.md is a short map that links to the README of every folder", () => {
+  const text = read("ARCHITECTURE.md");
+  assert.ok(DESIGN_PAGES.length >= 10, `${DESIGN_PAGES.length} pages`);
+  assert.deepEqual(
+    DESIGN_PAGES.filter((page) => !text.includes(`(${page})`)),
+    [],
+  );
+  const wordCount = text.match(/\S+/g)!.length;
+  assert.ok(wordCount <= 2_200, `${wordCount} words`);
+});
+
+Deno.test("every path mentioned in the README of a folder exists", () => {
+  const missing = DESIGN_PAGES.flatMap((page) =>
+    [...read(page).matchAll(PATH)]
+      .filter(([, path = ""]) => !existsSync(join(ROOT, path)))
+      .map(([, path]) => `${page}: ${path}`)
+  );
+  assert.deepEqual(missing, []);
+});
+
 /** The pages that refer to symbols, each with its minimum number of references. */
 const PAGES_WITH_SYMBOLS = {
   "ARCHITECTURE.md": 10,
   "CONTRIBUTING.md": 4,
   "docs/contributing/extending.md": 10,
+  "docs/contributing/rule_index.md": 50,
   "docs/contributing/testing.md": 4,
+  ...Object.fromEntries(DESIGN_PAGES.map((page) => [page, 1])),
 };
 
 for (const [page, countMin] of Object.entries(PAGES_WITH_SYMBOLS)) {

@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { overlayMounts } from "../interop/programs.ts";
-import { readCodeBlocks } from "../support/code_blocks.ts";
 import { testWith } from "../support/requirements.ts";
 import {
   follow,

@@ -86,7 +86,7 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
     assert.deepEqual(status.pausedLogs.toSorted(), paused);
     assert.match(
       (await cluster.run(["health"])).out,
-      /paused the retention of[^]*logs release/,
+      /paused the retention of[^]*topics release/,
     );
     const nodes = [{
       server: { id: "a" },

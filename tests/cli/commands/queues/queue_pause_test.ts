@@ -107,8 +107,8 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
     await client.queues.put({ log: "t/1", queue: "audit" });
     for (
       const [line, message] of [
-        ["pause", /exactly one of/],
-        ["pause t --topic t", /exactly one of/],
+        ["pause", /exactly one topic/],
+        ["pause t --topic t", /exactly one topic/],
         ["pause --topic t", /several queues/],
         ["pause --topic t --queue x", /no queue "x" on topic "t"/],
         ["pause --topic t/1 --queue mail", /topic/],

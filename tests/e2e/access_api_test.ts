@@ -35,9 +35,8 @@ Deno.test("the service Access audits changes, and no output shows a secret or ha
     const tls = workspace.readCredentials();
     const addrs = [agent.address[1]];
     await using client = createClient({ addrs, tls });
-    const example = (await readCodeBlocks("docs/clients.md")).find(({ code }) =>
-      code.includes("createUser")
-    );
+    const example = (await readCodeBlocks("net/client/README.md"))
+      .find(({ name }) => name === "access");
     const [token, isAllowed] = await AsyncFunction(
       "client",
       `${example.code}; return [token, isAllowed];`,

@@ -1,5 +1,19 @@
-/** Checks docs/reference/metrics.md against the metrics of a real agent. */
-import { checkPage } from "../../scripts/gen/reference.ts";
+/** Compares the reference of metrics with the scrape of a real agent. */
+import assert from "node:assert/strict";
+import {
+  generateMetricsPage,
+  scrapeNewAgent,
+} from "../../scripts/gen/metrics_page.ts";
 
-Deno.test("docs/reference/metrics.md is current", () =>
-  checkPage("metrics.md"));
+Deno.test("generateMetricsPage() lists every metric of a new agent", async () => {
+  const scrape = await scrapeNewAgent();
+  const page = generateMetricsPage(scrape);
+  assert.deepEqual(
+    page.match(/(?<=^\| `)\w+/gm),
+    scrape.match(/(?<=^# TYPE )\w+/gm),
+  );
+  assert.match(
+    page,
+    /`proglog_build_info` \| gauge \| version, runtime \| Always 1/,
+  );
+});

@@ -204,7 +204,7 @@ function toNative({ key, value, timeMs, headers }: SampleRecord) {
   };
 }
 
-/** Applies the table "Null and empty values" of docs/clients.md. */
+/** Applies the table "Null and empty values" of docs/reference/records.md. */
 function toExpectedRecord(
   { offset, span, timeMs, key, headers, value, isFromKafka }: SentRecord,
 ): ExpectedRecord {

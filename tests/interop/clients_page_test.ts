@@ -1,12 +1,15 @@
 /**
- * Runs the examples that docs/clients.md shows or links to, against a real agent.
- * The Node example is covered by npm_package_test.ts.
+ * Runs the examples that docs/clients.md and docs/reference/records.md show or
+ * link to, against a real agent. npm_package_test.ts repeats one on Node.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
 import { chromium as playwright } from "playwright-core";
-import { testWith } from "../support/requirements.ts";
+import { runProgram } from "../../scripts/release/run_program.ts";
+import { readCodeBlocks } from "../support/code_blocks.ts";
+import { allOf, testWith } from "../support/requirements.ts";
+import { runPage } from "../support/transcript.ts";
 import {
   CHROMIUM,
   chromium,
@@ -17,15 +20,15 @@ import {
   PYTHON,
   python,
 } from "./programs.ts";
+import { goLibrary } from "./restarts/libraries.ts";
 
 const ROOT = join(INTEROP_DIRECTORY, "../..");
 const PROTOS = join(ROOT, "net/rpc/proto");
 
-/** Returns the first code block of the page with the given language tag. */
-async function readExample(language: string): Promise<string> {
-  const page = await Deno.readTextFile(join(ROOT, "docs/clients.md"));
-  const found = new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``).exec(page);
-  return found?.[1] ?? assert.fail(`The page has no ${language} example`);
+/** Returns the code of a block of the reference. */
+async function readExample(name: string): Promise<string> {
+  const blocks = await readCodeBlocks("docs/reference/records.md");
+  return blocks.find((block) => block.name === name).code;
 }
 
 /** Returns the text of a file in examples/. */
@@ -63,27 +66,51 @@ async function runExample(
   return output;
 }
 
-testWith(curl(), "docs/clients.md: the curl example works", async () => {
-  const program = { code: await readExample("sh"), file: "client.sh" };
-  const lines = (await runExample(program, (file) => ["sh", file])).split("\n");
-  assert.equal(JSON.parse(lines[0]!).offset, "0");
-  assert.equal(JSON.parse(lines[1]!).record.value, "aGVsbG8=");
-});
+/** The Go module whose pinned franz-go the page's program uses. */
+const GO_MODULE = join(INTEROP_DIRECTORY, "restarts/go");
 
-testWith(curl(), "docs/clients.md: the HTTP stream example works", async () => {
-  const program = { code: await readExample("bash"), file: "stream.sh" };
-  const text = await runExample(program, (file) => ["bash", file]);
-  assert.equal(text, '[{"hello":1},{"hello":2}]');
-});
+testWith(
+  allOf(curl(), python(), goLibrary("franz-go").requirement),
+  "docs/clients.md: the programs print what the page shows",
+  async () => {
+    const read = (name: string) => Deno.readTextFileSync(join(GO_MODULE, name));
+    // The page's shell has another home, but shares Go's caches and proxy.
+    const names = ["GOCACHE", "GOMODCACHE", "GOPROXY", "GOSUMDB"];
+    const settings = await runProgram("go", ["env", "-json", ...names]);
+    await runPage("docs/clients.md", {
+      before: [
+        "proglog certs init",
+        "proglog agent --kafka-addr 127.0.0.1:9092 &",
+      ],
+      files: { "go.mod": read("go.mod"), "go.sum": read("go.sum") },
+      env: JSON.parse(new TextDecoder().decode(settings)),
+      replacements: { "python3 ": `${PYTHON} ` },
+    });
+  },
+);
 
-testWith(python(), "docs/clients.md: the Python example works", async () => {
-  const program = {
-    code: await readProgram("json_client.py"),
-    file: "client.py",
-  };
-  const text = await runExample(program, (file) => [PYTHON, file]);
-  assert.equal(text, "0 hello\n");
-});
+testWith(
+  curl(),
+  "docs/reference/records.md: the HTTP stream example works",
+  async () => {
+    const program = { code: await readExample("stream"), file: "stream.sh" };
+    const text = await runExample(program, (file) => ["bash", file]);
+    assert.equal(text, '[{"hello":1},{"hello":2}]');
+  },
+);
+
+testWith(
+  python(),
+  "docs/reference/records.md: the Python example works",
+  async () => {
+    const program = {
+      code: await readProgram("json_client.py"),
+      file: "client.py",
+    };
+    const text = await runExample(program, (file) => [PYTHON, file]);
+    assert.equal(text, "0 hello\n");
+  },
+);
 
 testWith(
   python(),
@@ -101,73 +128,85 @@ testWith(
   },
 );
 
-testWith(golang(), "docs/clients.md: the Go example works", async () => {
-  const gopath = await Deno.makeTempDir({ prefix: "proglog_go_" });
-  await Deno.mkdir(`${gopath}/src`);
-  try {
-    const protoc = await new Deno.Command("protoc", {
-      args: [
-        "-I",
-        PROTOS,
-        `--go_out=plugins=grpc:${gopath}/src`,
-        "log/v1/log.proto",
-      ],
-    }).output();
-    assert.ok(protoc.success, new TextDecoder().decode(protoc.stderr));
-    const env = {
-      GO111MODULE: "off",
-      GOPATH: `${gopath}:/usr/share/gocode`,
-      GOFLAGS: "-p=1",
-    };
-    const program = {
-      code: await readProgram("grpc_client.go"),
-      file: "client.go",
-    };
-    const text = await runExample(program, (file) => ["go", "run", file], env);
-    assert.equal(text, "0 hello\n");
-  } finally {
-    await Deno.remove(gopath, { recursive: true });
-  }
-});
-
-testWith(chromium(), "docs/clients.md: the browser example works", async () => {
-  await Workspace.use(async (workspace) => {
-    const page = await readProgram("browser.html");
-    const server = Deno.serve(
-      { hostname: "127.0.0.1", port: 0, onListen: () => undefined },
-      () => new Response(page, { headers: { "content-type": "text/html" } }),
-    );
-    const origin = `http://127.0.0.1:${server.addr.port}`;
-    const issued = await workspace.run(["tokens", "issue", "root"]);
-    assert.equal(issued.code, 0, issued.stderr);
-    const agent = await workspace.agent({
-      args: [
-        "--tokens-file",
-        workspace.path("config/tokens"),
-        "--cors-origin",
-        origin,
-      ],
-    });
-    const browser = await playwright.launch({
-      executablePath: CHROMIUM,
-      // The browser does not trust the test CA.
-      args: ["--no-sandbox", "--ignore-certificate-errors"],
-    });
+testWith(
+  golang(),
+  "docs/reference/records.md: the Go example works",
+  async () => {
+    const gopath = await Deno.makeTempDir({ prefix: "proglog_go_" });
+    await Deno.mkdir(`${gopath}/src`);
     try {
-      const tab = await browser.newPage();
-      const fragment = `127.0.0.1:${agent.rpcPort},${issued.stdout.trim()}`;
-      await tab.goto(`${origin}/#${fragment}`);
-      await tab.waitForFunction("document.title === 'hello'");
+      const protoc = await new Deno.Command("protoc", {
+        args: [
+          "-I",
+          PROTOS,
+          `--go_out=plugins=grpc:${gopath}/src`,
+          "log/v1/log.proto",
+        ],
+      }).output();
+      assert.ok(protoc.success, new TextDecoder().decode(protoc.stderr));
+      const env = {
+        GO111MODULE: "off",
+        GOPATH: `${gopath}:/usr/share/gocode`,
+        GOFLAGS: "-p=1",
+      };
+      const program = {
+        code: await readProgram("grpc_client.go"),
+        file: "client.go",
+      };
+      const text = await runExample(
+        program,
+        (file) => ["go", "run", file],
+        env,
+      );
+      assert.equal(text, "0 hello\n");
     } finally {
-      await browser.close();
-      await server.shutdown();
+      await Deno.remove(gopath, { recursive: true });
     }
-  });
-});
+  },
+);
+
+testWith(
+  chromium(),
+  "docs/reference/records.md: the browser example works",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const page = await readProgram("browser.html");
+      const server = Deno.serve(
+        { hostname: "127.0.0.1", port: 0, onListen: () => undefined },
+        () => new Response(page, { headers: { "content-type": "text/html" } }),
+      );
+      const origin = `http://127.0.0.1:${server.addr.port}`;
+      const issued = await workspace.run(["tokens", "issue", "root"]);
+      assert.equal(issued.code, 0, issued.stderr);
+      const agent = await workspace.agent({
+        args: [
+          "--tokens-file",
+          workspace.path("config/tokens"),
+          "--cors-origin",
+          origin,
+        ],
+      });
+      const browser = await playwright.launch({
+        executablePath: CHROMIUM,
+        // The browser does not trust the test CA.
+        args: ["--no-sandbox", "--ignore-certificate-errors"],
+      });
+      try {
+        const tab = await browser.newPage();
+        const fragment = `127.0.0.1:${agent.rpcPort},${issued.stdout.trim()}`;
+        await tab.goto(`${origin}/#${fragment}`);
+        await tab.waitForFunction("document.title === 'hello'");
+      } finally {
+        await browser.close();
+        await server.shutdown();
+      }
+    });
+  },
+);
 
 testWith(
   nginx(),
-  "docs/clients.md: the nginx configuration proxies calls and live streams",
+  "docs/reference/records.md: the nginx configuration proxies calls and live streams",
   async () => {
     await Workspace.use(async (workspace) => {
       const issued = await workspace.run(["tokens", "issue", "root"]);
@@ -183,7 +222,7 @@ testWith(
       };
       const server = Object.entries(files).reduce(
         (text, [documented, actual]) => text.replace(documented, actual),
-        await readExample("nginx"),
+        await readExample("proxy"),
       );
       await using proxy = await startNginx(workspace, server);
       const ca = await Deno.readTextFile(workspace.path("config/ca.pem"));

@@ -7,6 +7,7 @@ import { basename, join } from "node:path";
 import { packClient } from "../../scripts/release/pack.ts";
 import { program, Workspace } from "../e2e/support/process.ts";
 import { listCalls } from "../net/client/public_calls.mjs";
+import { readCodeBlocks } from "../support/code_blocks.ts";
 import { testWith } from "../support/requirements.ts";
 import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
 
@@ -50,7 +51,6 @@ class Project {
     const env = {
       CONFIG_DIR: this.workspace.path("config"),
       PROGLOG_ADDR: address,
-      ADDR: address,
     };
     return run(program, args, { cwd: this.#directory, env });
   }
@@ -69,6 +69,28 @@ async function run(
   const text = new TextDecoder();
   assert.ok(success, `${program}: ${text.decode(stderr)}`);
   return text.decode(stdout);
+}
+
+/** Runs the program of docs/clients.md on Node, up to its first record. */
+async function runGuideExample(
+  project: Project,
+  address: string,
+): Promise<void> {
+  const { workspace } = project;
+  const proglog = (line: string) =>
+    workspace.run([...line.split(" "), "--addr", address]);
+  await proglog("topics create events");
+  const user = await proglog("users create app --grant produce,consume:events");
+  await project.write("app.token", user.stdout);
+  await project.write("ca.pem", workspace.readCredentials().ca);
+  const { name, code } = (await readCodeBlocks("docs/clients.md"))
+    .find(({ name }) => name === "client.mjs");
+  const once = code.replace("record.ack();", "$& break;");
+  await project.write(
+    name,
+    `${once.replace("127.0.0.1:8400", address)}await client.close();`,
+  );
+  assert.equal(await project.run(node.path, [name]), "0 from Node\n");
 }
 
 /** Runs the rows of public_calls.mjs, which has one for every public call. */
@@ -220,23 +242,16 @@ testWith(
         );
         assert.equal(printed, "appended at 1\n0 hello\n1 hello\n");
       });
-      await t.step("the example of docs/clients.md runs", async () => {
-        const page = await Deno.readTextFile(
-          join(INTEROP_DIRECTORY, "../../docs/clients.md"),
-        );
-        const [, program = ""] = /```js\n([\s\S]*?)```/.exec(page) ?? [];
-        await project.write("page.mjs", program);
-        const printed = await project.run(node.path, ["page.mjs"], address);
-        assert.equal(printed, "0 hello\n1 hello\n2 hello\n");
-      });
       await t.step("producers, inline PEM and error codes work", async () => {
         await project.write("consume.mjs", CONSUME);
         const printed = await project.run(node.path, ["consume.mjs"], address);
-        const sum = 3 * 104 + 255 * 128 + (43 * 44) / 2;
+        const sum = 2 * 104 + 255 * 128 + (43 * 44) / 2;
         const expectedOutput =
-          `303 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
+          `302 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
         assert.equal(printed, expectedOutput);
       });
+      await t.step("the example of docs/clients.md runs", () =>
+        runGuideExample(project, address));
       await t.step("a config file and a token work", async () => {
         const { workspace } = project;
         const issued = await workspace.run(["tokens", "issue", "root"]);

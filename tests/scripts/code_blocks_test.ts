@@ -18,17 +18,14 @@ const PAGES = [
 /** The tests that run the code blocks of each page. */
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
-  "CONTRIBUTING.md": ["e2e/pages_test.ts"],
+  "CONTRIBUTING.md": ["e2e/guides/short_pages_test.ts"],
   "README.md": ["e2e/guides/readme_test.ts"],
   "docs/compatibility.md": ["ecosystem/mirror_maker_test.ts"],
   "docs/recipes.md": [
     "interop/recipes_page_test.ts",
-    "e2e/pages_test.ts",
     "net/client/resumable/store_test.ts",
   ],
   "docs/clients.md": [
-    "e2e/access_api_test.ts",
-    "e2e/pages_test.ts",
     "interop/clients_page_test.ts",
     "interop/npm_package_test.ts",
   ],
@@ -39,7 +36,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   ],
   "docs/contributing/formats.md": ["core/log/entry_test.ts"],
   "docs/kafka.md": ["interop/kafka_page_test.ts"],
-  "docs/logs.md": ["e2e/pages_test.ts"],
+  "docs/logs.md": ["e2e/guides/logs_test.ts"],
   "docs/observability.md": ["e2e/guides/observability_test.ts"],
   "docs/reference/access.md": [
     "cli/commands/access/rules_test.ts",
@@ -52,10 +49,15 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
     "e2e/runbook_recovery_test.ts",
   ],
   "docs/reference/file_access.md": ["e2e/guides/security_test.ts"],
+  "docs/reference/jobs.md": ["e2e/guides/transactions_test.ts"],
   "docs/reference/operations.md": [
     "compat/downgrade_test.ts",
     "e2e/guides/security_test.ts",
     "e2e/three_machines_test.ts",
+  ],
+  "docs/reference/records.md": [
+    "e2e/guides/logs_test.ts",
+    "interop/clients_page_test.ts",
   ],
   "docs/runbook.md": [
     "compat/support/documented_upgrade.ts",
@@ -65,11 +67,15 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   ],
   "docs/security.md": ["e2e/guides/security_test.ts"],
   "docs/storage.md": ["e2e/runbook_test.ts", "e2e/guides/storage_test.ts"],
-  "docs/transactions.md": ["e2e/transactions_page_test.ts"],
+  "docs/transactions.md": ["e2e/guides/transactions_test.ts"],
   "docs/tutorial.md": ["interop/tutorial_test.ts"],
-  "docs/work_queues.md": ["e2e/pages_test.ts"],
-  "net/client/README.md": ["e2e/pages_test.ts", "interop/npm_package_test.ts"],
-  "scripts/release/npm_readme.md": ["e2e/pages_test.ts"],
+  "docs/work_queues.md": ["e2e/guides/work_queues_test.ts"],
+  "net/client/README.md": [
+    "e2e/access_api_test.ts",
+    "interop/tutorial_test.ts",
+    "interop/npm_package_test.ts",
+  ],
+  "scripts/release/npm_readme.md": ["e2e/guides/short_pages_test.ts"],
 };
 
 /** The kinds of code block that no test runs, each with the reason. */

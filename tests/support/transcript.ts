@@ -314,11 +314,9 @@ export class Transcript {
     if (STARTS_SERVER.test(step.command) && !step.command.includes(">")) {
       await terminal.waitForOutput(SERVER_IS_READY);
     }
-    const isComplete = () =>
-      !step.output.includes("...") &&
-      countLines(terminal.text) >= countLines(`${step.output.join("\n")}\n`);
     await waitOrGiveUp(() =>
-      compare().matches || isComplete() || terminal.hasEnded
+      compare().matches || terminal.hasEnded ||
+      this.#hasDiverged(step, terminal)
     );
     if (terminal.hasEnded) {
       const code = await terminal.ended();
@@ -334,6 +332,14 @@ export class Transcript {
       }
     }
     return compare();
+  }
+
+  /** Reports whether a running command has already printed a wrong line. */
+  #hasDiverged(step: Step, { text }: Terminal): boolean {
+    const gap = step.output.indexOf("...");
+    const output = gap === -1 ? step.output : step.output.slice(0, gap);
+    return countLines(text) >= countLines(`${output.join("\n")}\n`) &&
+      !this.#compare({ ...step, output }, text, { isPrefix: true }).matches;
   }
 
   #compare(step: Step, text: string, { isPrefix = false } = {}): StepResult {

@@ -417,7 +417,7 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
         { name },
       ) => name === "answers")!;
       const body = code.replace(/^import .*$/gm, "").replace(
-        "http://127.0.0.1:8400",
+        "https://127.0.0.1:8400",
         url,
       );
       const tasks = [];
@@ -428,6 +428,7 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
             ...options,
             waitUntil: (task) => tasks.push(task),
           }),
+        token: undefined,
         id: "page",
         streamOfTheModel: () => ReadableStream.from([utf8("Hello")]),
       };

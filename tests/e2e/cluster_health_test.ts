@@ -23,6 +23,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         await cluster.run("logs", "create", "orders/eu");
         await cluster.run("produce", "x", "--log", "orders/eu");
         const status = await run("status");
+        assert.match(status.stdout, /^healthy\n/);
         assert.match(
           status.stdout,
           new RegExp(`led by ${leader} for .*, term `),
@@ -59,7 +60,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         });
         assert.match(
           (await run("status")).stdout,
-          new RegExp(`${first} .* \\?`),
+          new RegExp(`^needs attention: .*proglog doctor[^]*${first} .* \\?`),
         );
         await until("servers lists the killed node as failed", async () => {
           const { stdout } = await run("servers");

@@ -5,7 +5,7 @@ import { until, Workspace } from "./support/process.ts";
 
 /** Each command with its exit code and a part of its output. */
 const DIAGNOSES: readonly [command: string, code: number, output: RegExp][] = [
-  ["status", 0, /^NO LEADER, 1 of 3 voters up/m],
+  ["status", 0, /^down: .*proglog doctor.*\n.*\nNO LEADER, 1 of 3 voters up/],
   ["health", 1, /^down: 1 of 3 voters reachable, 2 needed/],
   ["top --interval 10ms", 0, /NO LEADER/],
   ["usage", 0, /^MEMORY OF/m],
@@ -14,7 +14,7 @@ const DIAGNOSES: readonly [command: string, code: number, output: RegExp][] = [
   ["feature-level", 0, /level \d+/],
   ["members", 0, /alive/],
   ["servers", 0, /127\.0\.0\.1:/],
-  ["doctor", 3, /no leader: 1 of 3 voters/],
+  ["doctor", 3, /^!! +the cluster: no leader: 1 of 3 voters/],
 ];
 
 Deno.test("the commands that diagnose work as soon as the majority is lost, and with expired access rules", () =>

@@ -57,7 +57,13 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   assert.equal(tooMuch.code, 1);
   assert.match(tooMuch.stderr, /No space|disk is full|ENOSPC/i);
   const status = await run(["status"]);
-  assert.match(status.stdout, /appends are rejected/);
+  assert.match(status.stdout, /^needs attention: [^]*appends are rejected/);
+  const doctor = await run(["doctor", "--dir", disk]);
+  assert.equal(doctor.code, 3, doctor.stderr);
+  assert.match(
+    doctor.stdout,
+    /^!! .*appends are rejected[^]*^recent incidents.*\n.*rejected appends/m,
+  );
 
   const read = await run(["consume"]);
   assert.equal(read.code, 0, read.stderr);

@@ -89,7 +89,8 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
     severity: "down",
     node: "",
     problem: `no leader: ${formatQuorum(snapshot)}`,
-    remedy: "Start the unreachable agents, and fix the problems listed below",
+    remedy:
+      "Start the unreachable agents, and fix the problems listed below. If a majority is lost for good, see `proglog repair recover --help`",
   }, ...checkElection(snapshot)];
 }
 
@@ -185,7 +186,10 @@ function checkNode(
 function suggestRemoval(name: string, snapshot: ClusterSnapshot): string {
   const isNeeded = mayHaveOnlyCopy(findPossibleLoss(snapshot), name) ||
     (snapshot.leader === undefined && checkElection(snapshot).length > 0);
-  return isNeeded
-    ? ", and keep its data directory: it may have the only copy of acknowledged records"
-    : `, or remove it with \`${formatCommand("cluster remove", [name])}\``;
+  if (isNeeded) {
+    return ", and keep its data directory: it may have the only copy of acknowledged records";
+  }
+  // Only a leader can remove a node.
+  if (snapshot.leader === undefined) return "";
+  return `, or remove it with \`${formatCommand("cluster remove", [name])}\``;
 }

@@ -281,7 +281,12 @@ function detectMissingEvents(
   if (oldestEvent !== undefined && oldestEvent.timeMs <= current.timeMs) {
     return undefined;
   }
-  const startedMs = timeline.startedMs.get(oldLeader) ?? Infinity;
+  const startedMs = timeline.startedMs.get(oldLeader);
+  if (startedMs === undefined) {
+    const cause =
+      `${oldLeader} is unreachable now, so its log lines from that time cannot be read`;
+    return { cause, evidence: [] };
+  }
   return {
     cause: startedMs <= current.timeMs
       ? `${oldLeader} was running, but its log lines from that time are no longer kept`

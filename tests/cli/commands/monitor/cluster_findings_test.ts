@@ -29,3 +29,11 @@ Deno.test("findProblems() reports a doubtful node only while there is no leader"
   assert.deepEqual(findInNode(log, "n2"), []);
   assert.match(findInNode(log, undefined)[0]!.problem, /only if all voters/);
 });
+
+Deno.test("findProblems() offers to remove an unreachable node only if there is a leader", () => {
+  const nodes = [{ name: "n1", role: "voter" }];
+  const findRemedy = (leader: string | undefined) =>
+    findProblems({ nodes, leader } as never, 0).at(-1)!.remedy;
+  assert.match(findRemedy("n2"), /`proglog cluster remove n1`/);
+  assert.equal(findRemedy(undefined), "Start it again");
+});

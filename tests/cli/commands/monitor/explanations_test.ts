@@ -23,12 +23,13 @@ const SECOND_ELECTION: readonly Line[] = [
   [100.1, "c", "leader changed", { leader: "b", term: 2 }],
 ];
 
-/** The start time of each node's process, in seconds. The default is -1. */
+/** The start time of each node's process, in seconds. The default is -1; undefined is an unreachable node. */
 type Started = Partial<Record<"a" | "b" | "c", number>>;
 
 function findCause(lines: readonly Line[], started: Started = {}) {
   const startedMs = new Map(
     Object.entries({ a: -1, b: -1, c: -1, ...started })
+      .filter(([, atS]) => atS !== undefined)
       .map(([node, atS]) => [node, atS * 1_000]),
   );
   const events: TimelineEvent[] = [
@@ -43,7 +44,7 @@ function findCause(lines: readonly Line[], started: Started = {}) {
       fields,
     }))
     // A restart loses the events of the previous process.
-    .filter(({ node, timeMs }) => timeMs >= (startedMs.get(node) ?? 0))
+    .filter(({ node, timeMs }) => timeMs >= (startedMs.get(node) ?? Infinity))
     .sort((x, y) => x.timeMs - y.timeMs);
   const incident = "b took over from a (term 2)";
   const change = explain({ events, startedMs }).find((it) =>
@@ -178,6 +179,12 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       ],
       /^a has been restarted since, so its log lines from that time are lost/,
       { a: 3_601 },
+    ],
+    [
+      "that the evidence is on an unreachable node",
+      [[110, "b", "member update", { member: "a" }]],
+      /^a is unreachable now, so its log lines from that time cannot be read/,
+      { a: undefined },
     ],
     [
       "that a much earlier pause is unrelated",

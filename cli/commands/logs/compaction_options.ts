@@ -1,4 +1,4 @@
-/** The compaction settings in `proglog logs`: their options and their output. */
+/** The compaction settings in `proglog topics`: their options and their output. */
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   COMPACTION_DURATIONS,

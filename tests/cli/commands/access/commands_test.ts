@@ -30,20 +30,6 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("users", /^no users/);
   },
 
-  async "users list shows the subjects that are not users, with their source"(
-    { expect },
-  ) {
-    await expect("access grant carol consume:orders", /added/);
-    await expect("users create shop --grant consume:orders", /added/);
-    await expect(
-      "users",
-      /^OTHER SUBJECT +SOURCE\ncarol +grant\nroot +policy.csv\n$/m,
-    );
-    const { users, others } = JSON.parse(await expect("users --json", /shop/));
-    assert.deepEqual(users.map(({ subject }) => subject), ["shop"]);
-    assert.deepEqual(others[0], { subject: "carol", source: "grant" });
-  },
-
   async "a new user's token works until it is disabled or revoked"({ expect }) {
     const token = await expect(
       "users create shop --grant produce:default",
@@ -403,3 +389,16 @@ Deno.test("the commands users and access", (t) =>
       await t.step(name, () => step(cluster));
     }
   }, FILES));
+
+Deno.test("users list shows the subjects that are not users, with their source", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("access grant carol consume:orders", /added/);
+    await expect("users create shop --grant consume:orders", /added/);
+    await expect(
+      "users",
+      /^OTHER SUBJECT +SOURCE\ncarol +grant\nroot +policy.csv\n$/m,
+    );
+    const { users, others } = JSON.parse(await expect("users --json", /shop/));
+    assert.deepEqual(users.map(({ subject }) => subject), ["shop"]);
+    assert.deepEqual(others[0], { subject: "carol", source: "grant" });
+  }));

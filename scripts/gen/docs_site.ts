@@ -84,6 +84,13 @@ export function listFolderPages(): string[] {
   return globSync("{certs,cli,core,net}/**/README.md", { cwd: ROOT }).sort();
 }
 
+/** Returns the paths of the guides: the README, and the pages directly in docs/. */
+export function listGuides(): string[] {
+  return listPages().filter((page) =>
+    page === "README.md" || dirname(page) === "docs"
+  );
+}
+
 /** Renders all pages of the site. */
 export function renderSitePages(): SitePage[] {
   const pages = new Map(

@@ -92,6 +92,15 @@ testWith(
       await write(kafka, 0, "ada:dates");
       assert.equal(await readAsGroup(kafka, 1), "dates\n");
 
+      // The stored connectors would otherwise copy the records in a loop.
+      await shell.type(
+        javaCommand(
+          kafkaJars().classPath,
+          "org.apache.kafka.tools.TopicCommand",
+        ) +
+          ` --bootstrap-server ${broker.address} --delete --topic '.*[.]internal'`,
+      );
+
       // The steps of docs/kafka.md, into a new cluster.
       await shell.type("kill %1");
       await shell.type(

@@ -1,75 +1,35 @@
 /**
- * Checks that every code block in the documentation is either run by a test or
- * exempt. A new page with code needs a test and an entry in `RUN_BY`.
+ * Checks that a test runs every code block of the documentation.
+ *
+ * The guides and the reference are checked block by block. A block counts as run in
+ * three cases:
+ *
+ * - It is a `console` block, and a test gives its page to the transcript runner, which
+ *   fails on a block that it did not run. `coveredElsewhere` excludes a block from that.
+ * - It is named like a file, which the runner saves, and a block that is run uses it.
+ * - A test that names the page also names the block.
+ *
+ * Each other page with code needs an entry in `RUN_BY`.
  */
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import configuration from "../../deno.json" with { type: "json" };
-import { listPages } from "../../scripts/gen/docs_site.ts";
+import { globSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { listGuides, listPages } from "../../scripts/gen/docs_site.ts";
 import { type CodeBlock, readCodeBlocks } from "../support/code_blocks.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const PAGES = [
-  ...listPages(),
-  "scripts/release/npm_readme.md",
+const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
+
+const MANUAL = [
+  ...listGuides(),
+  ...listPages().filter((page) => page.startsWith("docs/reference/")),
 ];
 
-/** The tests that run the code blocks of each page. */
+/** The tests that run the code blocks of each page outside the manual. */
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
   "CONTRIBUTING.md": ["e2e/guides/short_pages_test.ts"],
-  "README.md": ["e2e/guides/readme_test.ts"],
-  "docs/compatibility.md": ["ecosystem/mirror_maker_test.ts"],
-  "docs/recipes.md": [
-    "interop/recipes_page_test.ts",
-    "net/client/resumable/store_test.ts",
-  ],
-  "docs/clients.md": [
-    "interop/clients_page_test.ts",
-    "interop/npm_package_test.ts",
-  ],
-  "docs/deployment.md": [
-    "e2e/invite_test.ts",
-    "e2e/three_machines_test.ts",
-    "interop/systemd_test.ts",
-  ],
   "docs/contributing/formats.md": ["core/log/entry_test.ts"],
-  "docs/kafka.md": ["interop/kafka_page_test.ts"],
-  "docs/logs.md": ["e2e/guides/logs_test.ts"],
-  "docs/observability.md": ["e2e/guides/observability_test.ts"],
-  "docs/reference/access.md": [
-    "cli/commands/access/rules_test.ts",
-    "e2e/guides/security_test.ts",
-  ],
-  "docs/reference/disaster_recovery.md": [
-    "e2e/forced_election_test.ts",
-    "e2e/invite_test.ts",
-    "e2e/restore_procedure_test.ts",
-    "e2e/runbook_recovery_test.ts",
-  ],
-  "docs/reference/file_access.md": ["e2e/guides/security_test.ts"],
-  "docs/reference/jobs.md": ["e2e/guides/transactions_test.ts"],
-  "docs/reference/operations.md": [
-    "compat/downgrade_test.ts",
-    "e2e/guides/security_test.ts",
-    "e2e/three_machines_test.ts",
-  ],
-  "docs/reference/records.md": [
-    "e2e/guides/logs_test.ts",
-    "interop/clients_page_test.ts",
-  ],
-  "docs/runbook.md": [
-    "compat/support/documented_upgrade.ts",
-    "cli/commands/transactions/transactions_test.ts",
-    "e2e/runbook_test.ts",
-    "e2e/three_machines_test.ts",
-  ],
-  "docs/security.md": ["e2e/guides/security_test.ts"],
-  "docs/storage.md": ["e2e/runbook_test.ts", "e2e/guides/storage_test.ts"],
-  "docs/transactions.md": ["e2e/guides/transactions_test.ts"],
-  "docs/tutorial.md": ["interop/tutorial_test.ts"],
-  "docs/work_queues.md": ["e2e/guides/work_queues_test.ts"],
   "net/client/README.md": [
     "e2e/access_api_test.ts",
     "interop/tutorial_test.ts",
@@ -78,54 +38,139 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "scripts/release/npm_readme.md": ["e2e/guides/short_pages_test.ts"],
 };
 
-/** The kinds of code block that no test runs, each with the reason. */
-const NOT_RUN: readonly {
-  readonly reason: string;
-  readonly matches: (block: CodeBlock, page: string) => boolean;
-}[] = [
-  {
-    reason: "a diagram or program output",
-    matches: ({ language }) => language === "",
-  },
-  {
-    reason: "needs Docker, Kubernetes or AWS",
-    matches: ({ code }) =>
-      /^(docker|kubectl|service\.beta\.kubernetes)/m.test(code),
-  },
-  {
-    reason: "needs Kafka's Java client, which Debian does not package",
-    matches: ({ language }, page) =>
-      page === "docs/kafka.md" && language === "properties",
-  },
-  {
-    reason: "only runs tasks from deno.json",
-    matches: ({ code }) =>
-      code.trim().split("\n").every((line) =>
-        (/^npx --yes deno@\S+ task (\w+)/.exec(line)?.[1] ?? "") in
-          configuration.tasks
-      ),
-  },
-];
+/** Reports whether a block needs Docker, Kubernetes or AWS, which the tests lack. */
+function needsCloud({ code }: CodeBlock): boolean {
+  return /^(docker|kubectl|service\.beta\.kubernetes)/m.test(code);
+}
 
-Deno.test("every code block in the documentation is tested or exempt", async () => {
-  const untested: string[] = [];
-  for (const page of PAGES) {
-    for (const block of await readCodeBlocks(page)) {
-      if (NOT_RUN.some(({ matches }) => matches(block, page))) continue;
-      if (page in RUN_BY) continue;
-      untested.push(`${page}:${block.line}: ${block.language} ${block.name}`);
+/** Matches the option of the runner that lists the blocks which it does not run. */
+const COVERED_ELSEWHERE = /coveredElsewhere: \[[^\]]*\]/g;
+
+/** Returns the blocks of a page that none of the tests runs. `tests` are source texts. */
+function findBlocksNotRun(
+  page: string,
+  blocks: readonly CodeBlock[],
+  tests: readonly string[],
+): CodeBlock[] {
+  const shortName = page.replace(/^docs\//, "");
+  const ofPage = tests.filter((test) =>
+    test.includes(`"${page}"`) || test.includes(`"${shortName}"`)
+  );
+  const runners = ofPage.filter((test) => startsRunner(test, page));
+  const isNamedByTest = ({ name }: CodeBlock) =>
+    name !== "" && blocks.filter((other) => other.name === name).length === 1 &&
+    ofPage.some((test) =>
+      namesBlock(test.replace(COVERED_ELSEWHERE, ""), name)
+    );
+  const isInTranscript = ({ language, name }: CodeBlock) =>
+    language === "console" &&
+    runners.some((test) =>
+      !test.match(COVERED_ELSEWHERE)?.join().includes(`"${name}"`)
+    );
+  const run = new Set(
+    blocks.filter((block) => isNamedByTest(block) || isInTranscript(block)),
+  );
+  // The loop also visits the files that it adds, which can import further files.
+  for (const { code } of runners.length > 0 ? run : []) {
+    for (const file of blocks.filter(({ name }) => /\.\w+$/.test(name))) {
+      if (code.includes(basename(file.name))) run.add(file);
     }
   }
-  assert.deepEqual(untested, []);
+  return blocks.filter((block) => !run.has(block));
+}
+
+/** Reports whether a test gives the page to the runner, directly or as a constant. */
+function startsRunner(test: string, page: string): boolean {
+  const calls = test.matchAll(/\b(?:runPage|Transcript\.use)\(\s*([^,)]+)/g);
+  return [...calls].some(([, argument]) =>
+    argument === `"${page}"` || test.includes(`const ${argument} = "${page}";`)
+  );
+}
+
+/** Reports whether a test has the name as a string, or as the key of a table. */
+function namesBlock(test: string, name: string): boolean {
+  const text = RegExp.escape(name);
+  return new RegExp(`"${text}"|^  (async )?${text}[:(]`, "m").test(test);
+}
+
+Deno.test("findBlocksNotRun() accepts only transcripts, their files and named blocks", () => {
+  const blocks = [
+    ["console", "", "$ node a.mjs"],
+    ["js", "a.mjs", 'import "./b.mjs";'],
+    ["js", "b.mjs", ""],
+    ["js", "unused.mjs", ""],
+    ["console", "skipped", ""],
+    ["sh", "named", ""],
+    ["sh", "of-another-page", ""],
+    ["sh", "", ""],
+  ].map(([language, name, code], line) => ({ language, name, code, line }));
+  const findLines = (...tests: string[]) =>
+    findBlocksNotRun("docs/logs.md", blocks, tests).map(({ line }) => line);
+  assert.deepEqual(
+    findLines(
+      'runPage("docs/logs.md", { coveredElsewhere: ["skipped"] })',
+      'readScript("logs.md", "named")',
+      'readScript("kafka.md", "of-another-page")',
+    ),
+    [3, 4, 6, 7],
+  );
+  assert.equal(findLines('read("docs/logs.md")').length, blocks.length);
+});
+
+Deno.test("a test runs every code block of the guides and the reference", async () => {
+  const tests = globSync("tests/**/*.ts", { cwd: ROOT })
+    .filter((path) => !path.startsWith("tests/scripts/")).map(read);
+  const notRun: string[] = [];
+  for (const page of MANUAL) {
+    const blocks = await readCodeBlocks(page);
+    for (const block of findBlocksNotRun(page, blocks, tests)) {
+      const { line, language, name } = block;
+      // The set-up commands run the tests themselves, and have their own check.
+      if (page === "README.md" && name === "set-up") continue;
+      if (!needsCloud(block)) {
+        notRun.push(`${page}:${line}: ${language} ${name}`);
+      }
+    }
+  }
+  assert.deepEqual(notRun, []);
+});
+
+Deno.test("the README's set-up commands are the demo, and the test command of .ci/run", async () => {
+  const { code } = (await readCodeBlocks("README.md"))
+    .find(({ name }) => name === "set-up")!;
+  const script = read(".ci/run");
+  const deno = /npx --yes deno@\S+/.exec(script)![0];
+  assert.deepEqual(code.replace(/ +#.*/g, "").trim().split("\n"), [
+    `${deno} task demo`,
+    `${deno} task test`,
+  ]);
+  assert.match(script, /^ +deno task test\b/m);
+});
+
+Deno.test("the guides have no code that escapes the check by indentation", () => {
+  const indented = MANUAL.filter((page) => /^ +```/m.test(read(page)));
+  assert.deepEqual(indented, []);
+});
+
+Deno.test("every other page with code has an entry in RUN_BY", async () => {
+  const pages = [...listPages(), "scripts/release/npm_readme.md"]
+    .filter((page) => !MANUAL.includes(page) && !(page in RUN_BY));
+  const notRun: string[] = [];
+  for (const page of pages) {
+    for (const block of await readCodeBlocks(page)) {
+      // A block without a language is a diagram or the output of a program.
+      if (block.language === "" || needsCloud(block)) continue;
+      notRun.push(`${page}:${block.line}`);
+    }
+  }
+  assert.deepEqual(notRun, []);
 });
 
 Deno.test("each test in RUN_BY exists and mentions its page", () => {
   const missing = Object.entries(RUN_BY).flatMap(([page, tests]) =>
-    tests.filter((test) => {
-      const path = join(ROOT, "tests", test);
-      const name = page.replace(/^docs\//, "");
-      return !existsSync(path) || !readFileSync(path, "utf8").includes(name);
-    }).map((test) => `${page}: ${test}`)
+    tests.filter((test) =>
+      !read(`tests/${test}`).includes(page.replace(/^docs\//, ""))
+    ).map((test) => `${page}: ${test}`)
   );
   assert.deepEqual(missing, []);
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { namespaces } from "../../interop/programs.ts";
+import { readCodeBlocks } from "../../support/code_blocks.ts";
 import { testWith } from "../../support/requirements.ts";
 import { Transcript } from "../../support/transcript.ts";
 
@@ -34,6 +35,13 @@ testWith(
     };
     await Transcript.use("README.md", options, async (transcript) => {
       await transcript.runRest();
+      // The deployment guide starts with the same build, so it is not repeated.
+      const { code } = (await readCodeBlocks("docs/deployment.md"))
+        .find(({ name }) => name === "compile");
+      assert.ok(
+        transcript.block("first-steps").code.includes(code.trim()),
+        code,
+      );
       const read = "proglog consume --addr localhost:8410 --offset 2";
       assert.equal(await transcript.type(read), "two\nthree\n");
       const cleanup = Deno.readTextFileSync(join(ROOT, "README.md"))

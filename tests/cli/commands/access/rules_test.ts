@@ -19,8 +19,8 @@ const parse = (text: string) => parseRules({ text, path: "f" });
 
 Deno.test("parseRules() reads the example of docs/reference/access.md", async () => {
   const { code } = (await readCodeBlocks("docs/reference/access.md")).find((
-    { language },
-  ) => language === "text");
+    { name },
+  ) => name === "rules");
   assert.equal(parse(code).length, 7);
 });
 

@@ -73,7 +73,8 @@ function findBlocksNotRun(
   // The loop also visits the files that it adds, which can import further files.
   for (const { code } of runners.length > 0 ? run : []) {
     for (const file of blocks.filter(({ name }) => /\.\w+$/.test(name))) {
-      if (code.includes(basename(file.name))) run.add(file);
+      const isGoPackage = file.language === "go" && code.includes("go run .");
+      if (isGoPackage || code.includes(basename(file.name))) run.add(file);
     }
   }
   return blocks.filter((block) => !run.has(block));
@@ -147,7 +148,7 @@ Deno.test("the README's set-up commands are the demo, and the test command of .c
   assert.match(script, /^ +deno task test\b/m);
 });
 
-Deno.test("the guides have no code that escapes the check by indentation", () => {
+Deno.test("the manual has no indented code block, which the runner would not find", () => {
   const indented = MANUAL.filter((page) => /^ +```/m.test(read(page)));
   assert.deepEqual(indented, []);
 });

@@ -9,7 +9,7 @@ Deno.test("generateMetricsPage() lists every metric of a new agent", async () =>
   const scrape = await scrapeNewAgent();
   const page = generateMetricsPage(scrape);
   assert.deepEqual(
-    page.match(/(?<=^\| `)\w+/gm),
+    page.split("## All metrics")[1].match(/(?<=^\| `)\w+/gm),
     scrape.match(/(?<=^# TYPE )\w+/gm),
   );
   assert.match(

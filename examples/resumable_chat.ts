@@ -7,8 +7,8 @@
  *   proglog agent --insecure
  *   deno run -A examples/resumable_chat.ts http://127.0.0.1:8400
  *
- * For a cluster, separate the URLs with commas. For agents with --tokens-file,
- * pass a token as the second argument.
+ * For a cluster, separate the URLs with commas. For agents with TLS, use https
+ * URLs, set DENO_CERT to ca.pem, and pass a token as the second argument.
  */
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";

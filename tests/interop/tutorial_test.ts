@@ -63,7 +63,7 @@ testWith(
           await user.run("dev");
           await killAgent(name);
           const output = await user.type(
-            `proglog produce --topic orders "without ${name}" >/dev/null
+            `proglog produce --topic fruit "without ${name}" >/dev/null
             node read.mjs`,
           );
           assert.match(output, ALL_RECORDS);
@@ -117,7 +117,7 @@ async function browse(user: Transcript, directory: string): Promise<void> {
     await page.goto(/http:\S+/.exec(console.text)?.[0] ?? "");
     await page.getByText("All 3 nodes are up").waitFor();
     await page.getByRole("link", { name: "Logs" }).click();
-    await page.getByRole("link", { name: "orders", exact: true }).click();
+    await page.getByRole("link", { name: "fruit", exact: true }).click();
     await page.getByText("7 plums").waitFor();
     await page.getByRole("button", { name: "New record" }).click();
     await page.getByLabel("Value").fill("1 melon");

@@ -73,7 +73,8 @@ function findBlocksNotRun(
   // The loop also visits the files that it adds, which can import further files.
   for (const { code } of runners.length > 0 ? run : []) {
     for (const file of blocks.filter(({ name }) => /\.\w+$/.test(name))) {
-      const isGoPackage = file.language === "go" && code.includes("go run .");
+      const isGoPackage = file.language === "go" &&
+        /\bgo (build|run) /.test(code);
       if (isGoPackage || code.includes(basename(file.name))) run.add(file);
     }
   }

@@ -54,7 +54,7 @@ async function startManually(machines: Machines): Promise<void> {
   await machines.run("log1", await operations("certificates"));
   for (const name of INITIAL_NODES) machines.start(name, agent);
   await untilVoters(machines, INITIAL_NODES);
-  assert.match(await machines.run("log2", use), /^0\nhello\n(.*\n)?cluster /);
+  assert.match(await machines.run("log2", use), /^0\nhello\nhealthy\n/);
   assert.equal(await machines.run("log3", "proglog consume"), "hello\n");
   for (const name of INITIAL_NODES) {
     assert.deepEqual(await machines.interrupt(name), [0]);
@@ -103,7 +103,7 @@ async function installServices(machines: Machines): Promise<void> {
 async function checkHealth(machines: Machines): Promise<void> {
   const commands = await runbook("first-look");
   for (const name of INITIAL_NODES) {
-    assert.match(await machines.run(name, commands), /^healthy: 3 of 3 voters/);
+    assert.match(await machines.run(name, commands), /^healthy\n.*\n3 of 3 voters/);
   }
 }
 

@@ -1,10 +1,10 @@
 /** Runs the commands and the console filter of docs/observability.md. */
 import assert from "node:assert/strict";
 import { createFilter, Row } from "../../../cli/console/ui/rows.ts";
-import { runPage } from "../../support/transcript.ts";
+import { Transcript } from "../../support/transcript.ts";
 
 Deno.test("docs/observability.md: the commands print what the page shows", () =>
-  runPage("docs/observability.md", {
+  Transcript.use("docs/observability.md", {
     before: [
       "proglog certs init",
       ...[8400, 8403, 8406].map((port, index) =>
@@ -15,8 +15,11 @@ Deno.test("docs/observability.md: the commands print what the page shows", () =>
           ${index === 0 ? "" : "--join 127.0.0.1:8401"} &`
       ),
     ],
-    eventually: /status|doctor/,
-  }));
+    eventually: /status|doctor/, fails: /doctor/ }, async (shell) => {
+await shell.run("status");
+await shell.type("kill %3");
+await shell.run("doctor");
+}));
 
 Deno.test("docs/observability.md: the example filter selects records", async () => {
   const page = await Deno.readTextFile(

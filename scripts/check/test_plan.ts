@@ -66,6 +66,8 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
   // Less common networks. The tier "ci" follows the invitations of the manual.
   { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
+  // Three installations of the chart. The tier "ci" tests its other operations.
+  { tier: "soak", pattern: "tests/e2e/kubernetes_restore_test.ts" },
   // Repeated builds. The tier "ci" installs and runs the executable and the npm
   // packages once.
   { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },
@@ -78,7 +80,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   {
     tier: "ci",
     pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_restarts,kubernetes,invite,join,upgrade,formats,pages,three_machines,console,runbook}_test.ts",
+      "tests/{compat,e2e,formats,interop}/{kafka_restarts,kubernetes,invite,join,upgrade,formats,three_machines,console,runbook}_test.ts",
   },
   {
     tier: "ci",

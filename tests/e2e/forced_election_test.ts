@@ -81,7 +81,7 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
       }
       assert.match(
         output,
-        /^\d+(\.\.\d+)?$/m,
+        /^0:\d+(\.\.\d+)?$/m,
         `nothing was appended to ${NAME}`,
       );
     }

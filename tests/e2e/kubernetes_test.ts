@@ -1,7 +1,7 @@
 /**
  * Tests the Helm chart with real Helm and Kubernetes controllers, and pods that
- * run in network namespaces. The test performs the operations of the deployment
- * guide under load.
+ * run in network namespaces. The test runs the block "helm" of docs/deployment.md,
+ * and then performs the operations of the chart's README under load.
  */
 import assert from "node:assert/strict";
 import {
@@ -9,6 +9,7 @@ import {
   etcd,
   helmProgram,
   kcat,
+  kubectl,
   kubernetes,
 } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
@@ -26,16 +27,12 @@ const PODS = Array.from({ length: 5 }, (_, n) => `proglog-${n}`);
  */
 const PAUSE_MS = scale({ small: 250, full: 50 });
 const VOTERS_TIMEOUT_MS = 120_000;
-/** The certificate host names that the chart's NOTES.txt recommends. */
-const HOSTS = [
-  "proglog.default",
-  "*.proglog-headless.default.svc.cluster.local",
-];
 
 testWith(
   allOf(
     isolatedNetwork(),
     helmProgram(),
+    kubectl(),
     kubernetes(),
     etcd(),
     dnsmasq(),
@@ -45,24 +42,14 @@ testWith(
   async () => {
     await Network.use([DNS, CLIENT, ...PODS], async (network) => {
       await Workspace.use(async (workspace) => {
-        const hosts = [...HOSTS, ...network.hosts];
-        const flags = hosts.flatMap((host) => ["--host", host]);
-        const renewed = await workspace.run(["certs", "renew", ...flags]);
-        assert.equal(renewed.code, 0, renewed.stderr);
-        await Kubernetes.use(workspace, network, async (kubernetes) => {
-          await kubernetes.createSecret(
-            "proglog-tls",
-            await readCredentials(workspace),
-          );
-          await operate(kubernetes);
-        });
+        await Kubernetes.use(workspace, network, operate);
       });
     });
   },
 );
 
 async function operate(kubernetes: Kubernetes): Promise<void> {
-  await kubernetes.install({ replicas: 1 });
+  await kubernetes.installAsDocumented("--set replicas=1");
   await kubernetes.checkHealth("proglog-0");
   const load = new Load(kubernetes, { pauseMs: PAUSE_MS });
   await load.untilAcknowledged(20);
@@ -143,20 +130,4 @@ async function untilVoters(kubernetes: Kubernetes): Promise<void> {
       .filter(({ role }) => role === "voter").map(({ name }) => name);
     return voters?.sort().join() === names.join();
   }, VOTERS_TIMEOUT_MS);
-}
-
-/**
- * Returns the files for the TLS secret: all of the config directory except the
- * CA key.
- */
-async function readCredentials(
-  workspace: Workspace,
-): Promise<Record<string, string>> {
-  const directory = workspace.path("config");
-  const files = [...Deno.readDirSync(directory)].map(({ name }) => name);
-  const wanted = files.filter((name) => !name.startsWith("ca-key"));
-  const texts = wanted.map(async (name) =>
-    [name, await Deno.readTextFile(`${directory}/${name}`)] as const
-  );
-  return Object.fromEntries(await Promise.all(texts));
 }

@@ -53,6 +53,15 @@ export function helmProgram() {
   };
 }
 
+/** Requires `kubectl`. */
+export function kubectl() {
+  return {
+    name: "kubectl",
+    isMet: succeeds("kubectl", ["version", "--client"]),
+    remedy: "install kubernetes-client from conda-forge",
+  };
+}
+
 /** Requires the Kubernetes API server and controller manager. */
 export function kubernetes() {
   const commands = ["kube-apiserver", "kube-controller-manager"];

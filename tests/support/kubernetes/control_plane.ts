@@ -18,6 +18,7 @@ const CONTROLLERS = [
   "disruption-controller",
   "endpointslice-controller",
   "garbage-collector-controller",
+  "persistentvolumeclaim-protection-controller",
   "statefulset-controller",
 ];
 /** Namespace labels that select the strictest Pod Security Standard. */
@@ -63,9 +64,14 @@ export class ControlPlane {
     }
   }
 
+  /** The path of the kubeconfig file that selects this cluster. */
+  get kubeconfig(): string {
+    return join(this.#directory, "kubeconfig");
+  }
+
   /** Runs `helm` against this cluster. */
   async helm(args: readonly string[], values?: Values): Promise<string> {
-    const kubeconfig = join(this.#directory, "kubeconfig");
+    const { kubeconfig } = this;
     return await helm(args, { kubeconfig, ...values && { values } });
   }
 

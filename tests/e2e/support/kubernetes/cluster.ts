@@ -12,6 +12,7 @@ import {
 import { ControlPlane } from "../../../support/kubernetes/control_plane.ts";
 import type { Network } from "../network.ts";
 import type { NodeAddress } from "../node_link.ts";
+import { readScript, runShell } from "../page_commands.ts";
 import { type RunOptions, until, type Workspace } from "../process.ts";
 import { type ContainerOptions, Image } from "./image.ts";
 import { NameServer } from "../name_server.ts";
@@ -85,21 +86,59 @@ export class Kubernetes {
   }
 
   /**
-   * Creates a secret, like `kubectl create secret generic`, and gives the same
-   * files to the clients.
+   * Creates the certificates and installs the release with the commands of
+   * docs/deployment.md, to which it appends `flags` for Helm. The workspace and the
+   * clients get the same certificates.
    */
-  async createSecret(
-    name: string,
-    stringData: Record<string, string>,
-  ): Promise<void> {
-    const path = `/api/v1/namespaces/${RELEASE.namespace}/secrets`;
-    const { api } = this.#components.control;
-    await api.create(path, { metadata: { name }, stringData });
-    const directory = this.#workspace.path("client");
-    await Deno.mkdir(directory, { recursive: true });
-    for (const [file, text] of Object.entries(stringData)) {
-      await Deno.writeTextFile(`${directory}/${file}`, text);
+  async installAsDocumented(flags: string): Promise<void> {
+    // The test process connects to the pods by address.
+    const hosts = this.#components.network.hosts.map((host) =>
+      `--host ${host}`
+    );
+    const script = (await readScript("deployment.md", "helm"))
+      .replace("certs init", `certs init ${hosts.join(" ")}`)
+      .replace("registry.example.net/", "");
+    await Deno.symlink(`${CHART}/../..`, this.#workspace.path("deploy"));
+    await this.runScript(`${script.trim()} ${flags}
+      cp certs/* config
+      install -D -m 0644 -t client certs/ca.pem certs/root-client*.pem`);
+    await this.untilReady();
+  }
+
+  /**
+   * Runs an operator's shell commands in the workspace, and returns their stdout. It
+   * stands in for `kubectl exec`, which needs a real kubelet.
+   */
+  async runScript(script: string): Promise<string> {
+    const { control, kubelet } = this.#components;
+    const exports = `export KUBECONFIG=${control.kubeconfig} HOME=$PWD\n`;
+    let output = "";
+    for (
+      const command of script.replaceAll("\\\n", "").trim().split(/(?<!\|)\n/)
+    ) {
+      const [, pod, args] = /^kubectl exec (\S+) -- (.*)/.exec(command) ?? [];
+      output += pod === undefined
+        ? await kubelet.reclaimAfter(() =>
+          runShell(this.#workspace, exports + command)
+        )
+        : await this.#exec(pod, args.split(/ +/));
     }
+    return output;
+  }
+
+  /** Waits until a pod is running, runs a command in it, and returns its stdout. */
+  async #exec(name: string, command: readonly string[]): Promise<string> {
+    const { pods } = this.#components.kubelet;
+    await until(`${name} is running`, () => pods.has(name), READY_TIMEOUT_MS);
+    const { code, stdout, stderr } = await pods.get(name)!.exec(command)
+      .output();
+    const text = new TextDecoder();
+    // Accept exit code 3 (degraded), which a slow disk causes on a busy machine.
+    assert.ok(
+      code === 0 || code === 3,
+      text.decode(stdout) + text.decode(stderr),
+    );
+    return text.decode(stdout);
   }
 
   /** Installs or upgrades the release and waits until all pods are ready. */

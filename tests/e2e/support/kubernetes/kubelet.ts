@@ -22,6 +22,7 @@ const ZONE = `${RELEASE.namespace}.svc.cluster.local`;
 const CORE = `/api/v1/namespaces/${RELEASE.namespace}`;
 /** The API path of the release's pods. */
 export const PODS = `${CORE}/pods`;
+const CLAIMS = `${CORE}/persistentvolumeclaims`;
 const ENDPOINTS =
   `/apis/discovery.k8s.io/v1/namespaces/${RELEASE.namespace}/endpointslices`;
 
@@ -173,6 +174,21 @@ export class Kubelet {
    */
   get crashed(): string[] {
     return [...this.#crashed];
+  }
+
+  /** Runs `action`, and then deletes the volumes of the claims that it has deleted. */
+  async reclaimAfter<T>(action: () => Promise<T>): Promise<T> {
+    const { api, directory } = this.#options;
+    const listClaims = async () =>
+      new Set<string>(
+        (await api.list(CLAIMS)).map(({ metadata }) => metadata.name),
+      );
+    const before = await listClaims();
+    const result = await action();
+    for (const claim of before.difference(await listClaims())) {
+      await Deno.remove(`${directory}/${claim}`, { recursive: true });
+    }
+    return result;
   }
 
   /** Prints the end of each pod's log. */

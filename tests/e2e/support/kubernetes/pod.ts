@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { KubernetesObject } from "../../../support/kubernetes/chart.ts";
-import type { Image, Volume } from "./image.ts";
+import type { ContainerOptions, Image, Volume } from "./image.ts";
 
 /** The fields of a pod spec that the simulation can safely ignore. */
 const IGNORED_FIELDS = [
@@ -53,6 +53,7 @@ export interface PodOptions {
 /** A running pod with a single container. */
 export class Pod {
   readonly #options: PodOptions;
+  readonly #containerOptions: ContainerOptions;
   readonly #child: Deno.ChildProcess;
   readonly #reading: Promise<void>;
   readonly #container: KubernetesObject;
@@ -62,8 +63,10 @@ export class Pod {
   /** The time of the last successful liveness probe. */
   #lastAliveMs = 0;
 
-  private constructor(options: PodOptions, child: Deno.ChildProcess) {
+  private constructor(options: PodOptions, containerOptions: ContainerOptions) {
+    const child = options.image.start(containerOptions);
     this.#options = options;
+    this.#containerOptions = containerOptions;
     this.#child = child;
     this.#container = options.spec["containers"][0];
     this.#reading = this.#read();
@@ -89,14 +92,22 @@ export class Pod {
     const env = buildEnvironment(container, options);
     const expand = (text: string) =>
       text.replaceAll(/\$\((\w+)\)/g, (_, name) => env[name] ?? assert.fail());
-    const child = options.image.start({
+    return new Pod(options, {
       namespace: options.namespace,
       args: container.args.map(expand),
       env,
       user: securityContext.runAsUser,
       volumes: await createMounts(container, volumes, options),
     });
-    return new Pod(options, child);
+  }
+
+  /** Starts a command with the container's volumes, network and user, like `kubectl exec`. */
+  exec(command: readonly string[]): Deno.ChildProcess {
+    return this.#options.image.start({
+      ...this.#containerOptions,
+      entrypoint: command,
+      args: [],
+    });
   }
 
   get name(): string {

@@ -192,13 +192,7 @@ function readContext(
  * subcommands.
  */
 export function collectOptionNames(command: AnyCommand): Set<string> {
-  const directNames = configurableOptions(command).map((option) =>
-    option.name()
-  );
-  const nested = command.commands.flatMap((
-    child,
-  ) => [...collectOptionNames(child)]);
-  return new Set([...directNames, ...nested]);
+  return new Set(collectOptions(command).map((option) => option.name()));
 }
 
 /**
@@ -372,7 +366,7 @@ function rejectUnknownKeys(
 
 /**
  * Validates a config file against the options of all commands, and returns one
- * message per error.
+ * message per error. A value is valid if any command accepts it.
  */
 export function validateConfigFile(
   program: AnyCommand,
@@ -380,24 +374,24 @@ export function validateConfigFile(
   env: Environment = () => undefined,
 ): string[] {
   const known = collectOptionNames(program);
+  const options = collectOptions(program);
   return configEntries(file).flatMap(([name, value]) => {
     if (!known.has(name)) return [formatUnknownKey(name, file.path, known)];
-    const option = findOption(program, name);
     const texts = toTexts(value);
     if (texts.length === 0) return [];
-    const result = option && parseSetting(option, texts, env);
-    return result === undefined || result.ok
+    const results = options.filter((option) => option.name() === name)
+      .map((option) => parseSetting(option, texts, env));
+    const [first] = results;
+    return first === undefined || first.ok || results.some(({ ok }) => ok)
       ? []
-      : [`the key ${name} in ${file.path} ${result.problem}`];
+      : [`the key ${name} in ${file.path} ${first.problem}`];
   });
 }
 
-function findOption(command: AnyCommand, name: string): Option | undefined {
-  const directMatch = command.options.find((option) => option.name() === name);
-  if (directMatch !== undefined) return directMatch;
-  for (const child of command.commands) {
-    const nestedMatch = findOption(child, name);
-    if (nestedMatch !== undefined) return nestedMatch;
-  }
-  return undefined;
+/** Returns the configurable options of a command and its subcommands. */
+export function collectOptions(command: AnyCommand): Option[] {
+  return [
+    ...configurableOptions(command),
+    ...command.commands.flatMap(collectOptions),
+  ];
 }

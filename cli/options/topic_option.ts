@@ -46,8 +46,11 @@ export function logOption(): Option<"--log <name>"> {
 }
 
 /** Creates the hidden option --log of a command whose --topic is repeatable. */
-export function logListOption<T>(parse: (text: string) => Parsed<T>) {
-  const option = listOption("--log <name>", "same as --topic", parse);
+export function logListOption<T>(
+  parse: (text: string) => Parsed<T>,
+  flags: "--log <name>" | "--log <name[=new-name]>" = "--log <name>",
+) {
+  const option = listOption(flags, "same as --topic", parse);
   return commandLineOnly(option).conflicts("topic").hideHelp();
 }
 

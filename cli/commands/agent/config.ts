@@ -17,6 +17,7 @@ import { printJson, printLine } from "../../terminal/output.ts";
 import {
   applySettings,
   collectOptionNames,
+  collectOptions,
   configurableOptions,
   validateConfigFile,
 } from "../../options/settings.ts";
@@ -226,13 +227,6 @@ function toSchemaProperty(option: Option) {
   return isRepeatable(option)
     ? { description, anyOf: [scalar, { type: "array", items: scalar }] }
     : { description, ...scalar };
-}
-
-function collectOptions(command: AnyCommand): Option[] {
-  return [
-    ...configurableOptions(command),
-    ...command.commands.flatMap(collectOptions),
-  ];
 }
 
 /**

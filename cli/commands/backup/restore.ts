@@ -117,7 +117,7 @@ function declareRestoreCommand() {
         ),
       ),
     )
-    .addOption(logListOption(parseLogNameMapping))
+    .addOption(logListOption(parseLogNameMapping, "--log <name[=new-name]>"))
     .addOption(commandLineOnly(
       new Option(
         "--skip-unsupported",

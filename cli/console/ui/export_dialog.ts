@@ -44,7 +44,7 @@ export function ExportDialog(props: Props): ComponentChild {
   };
   const flags = `--json-input${kind === "topic" ? " --keep-partitions" : ""}`;
   const hint =
-    `To import the file, run \`proglog produce --${kind} NAME ${flags} < FILE\`.`;
+    `To import the file, run \`proglog produce --topic NAME ${flags} < FILE\`.`;
   const status = isDone ? renderResult(result) : `Reading: ${progress}`;
   const canDownload = isDone && result.lines.length > 0;
   return html`

@@ -209,7 +209,7 @@ function describeProgress(
 
 function renderEmptyState(
   { scannedCount, filterFailure, state }: ReadProgress,
-  { kind, name }: RecordSource,
+  { name }: RecordSource,
 ) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
@@ -229,7 +229,7 @@ function renderEmptyState(
     : html`
       <p>There is nothing here yet.</p>
       <p class="quiet">Append something with${" "}
-            “New record”, or with <code>echo hello | proglog produce --${kind} ${name}</code>
+            “New record”, or with <code>echo hello | proglog produce --topic ${name}</code>
             </p>
     `;
 }

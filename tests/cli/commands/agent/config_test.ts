@@ -136,6 +136,14 @@ Deno.test("validateConfigFile() reports every error in a file and suggests simil
   assert.match(errors[4]!, /unknown key ass in f/);
 });
 
+Deno.test("validateConfigFile() accepts a value that only one of several commands accepts", async () => {
+  const file = parseConfig(
+    "http-addr: none\nretention-age: 0\nrate: 1MiB",
+    "f",
+  );
+  assert.deepEqual(validateConfigFile(await buildProgram(), file), []);
+});
+
 Deno.test("buildConfigSchema() includes every option that a file may set, and contexts", async () => {
   const program = await buildProgram();
   const schema = buildConfigSchema(program) as {

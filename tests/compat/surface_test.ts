@@ -87,4 +87,7 @@ Deno.test("findBreakingChanges() lets an argument become optional, but not requi
     arity: string,
   ): SurfaceEntry[] => [["a", "arguments", `${arity} or more`]];
   assert.deepEqual(findBreakingChanges(variadic("one"), variadic("none")), []);
+  const single: SurfaceEntry[] = [["a", "arguments", "one or one"]];
+  assert.deepEqual(findBreakingChanges(single, variadic("none")), []);
+  assert.equal(findBreakingChanges(variadic("one"), single).length, 1);
 });

@@ -120,14 +120,17 @@ export function findBreakingChanges(
   });
 }
 
-/** Reports whether argument lists differ only in arguments that became optional. */
+/** Reports whether argument lists differ only in arguments that became optional, or in a last one that became repeatable. */
 function isRelaxed(released: string, current: string): boolean {
   const [before, after] = [released.split(", "), current.split(", ")];
   return before.length === after.length &&
-    before.every((arity, index) =>
-      arity === after[index] ||
-      after[index] === arity.replace(/^one /, "none ")
-    );
+    before.every((arity, index) => {
+      const allowed = [arity, arity.replace(/^one /, "none ")];
+      const repeatable = index === before.length - 1
+        ? allowed.map((text) => text.replace(/ one$/, " more"))
+        : [];
+      return [...allowed, ...repeatable].includes(after[index]!);
+    });
 }
 
 /**

@@ -41,3 +41,4 @@ jobs:
         with:
           node-version: 20
       - run: npx --yes deno@2.9.6 audit --frozen
+      - run: npx --yes deno@2.9.6 audit --frozen --config scripts/tools/tools.json

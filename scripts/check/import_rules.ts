@@ -140,7 +140,6 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "re2js": "net/re2.ts",
   "string-width": "cli/text/load_string_width.cjs",
   "tar": "scripts/release/tarball.ts",
-  "wabt": "scripts/gen/wasm.ts",
   "yaml": "net/settings/",
 };
 

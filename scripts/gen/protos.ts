@@ -13,18 +13,12 @@ import {
   formatMissingHistory,
   RELEASES,
 } from "../check/released.ts";
+import { toolArguments } from "../tools/tools.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 const PROTO_RELATIVE_PATH = "net/rpc/proto";
 const PROTO_DIRECTORY = join(ROOT, PROTO_RELATIVE_PATH);
 const GEN_DIRECTORY = join(ROOT, "net/rpc/gen");
-
-/**
- * The npm specifiers of the code generators. They are written in full, because
- * the names in deno.json resolve to the libraries and not to the executables.
- */
-const BUF = "npm:@bufbuild/buf@1.74.0";
-const PROTOC_GEN_ES = "npm:@bufbuild/protoc-gen-es@2.17.0";
 
 const print = (line: string) => Deno.stdout.writeSync(encode(`${line}\n`));
 const encode = (text: string) => new TextEncoder().encode(text);
@@ -66,7 +60,7 @@ async function compareWithReleased(): Promise<void> {
 }
 
 async function generate(outputDirectory: string): Promise<void> {
-  const plugin = [Deno.execPath(), "run", "-A", PROTOC_GEN_ES];
+  const plugin = [Deno.execPath(), ...toolArguments("@bufbuild/protoc-gen-es")];
   const template = {
     version: "v2",
     plugins: [{
@@ -139,7 +133,7 @@ function stripBoilerplate(path: string, code: string): string {
 
 async function runBuf(args: string[]): Promise<void> {
   const result = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "-A", BUF, ...args],
+    args: [...toolArguments("@bufbuild/buf"), ...args],
     cwd: PROTO_DIRECTORY,
     stdout: "piped",
     stderr: "piped",

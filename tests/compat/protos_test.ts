@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import { toolArguments } from "../../scripts/tools/tools.ts";
 import { testWithEachRelease } from "./support/released_program.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
@@ -55,7 +56,7 @@ function change(directory: string, file: string, from: string, to = ""): void {
 async function findBreakingChanges(
   { directory, sources }: { directory: string; sources: string },
 ): Promise<string> {
-  const buf = ["run", "-A", "npm:@bufbuild/buf@1.74.0"];
+  const buf = toolArguments("@bufbuild/buf");
   const against = join(sources, PROTOS);
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: [...buf, "breaking", ".", "--against", against],

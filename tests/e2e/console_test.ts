@@ -5,8 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import axe from "axe-core";
-import type { Page } from "playwright-core";
+import { axe, type Page } from "../support/browser_tools.ts";
 import {
   createClient,
   isProglogError,

@@ -1,5 +1,5 @@
 /** Runs a program with npm dependencies in a Chromium page. */
-import { chromium } from "playwright-core";
+import { chromium } from "../support/browser_tools.ts";
 import { CHROMIUM } from "./programs.ts";
 
 /**

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { chromium as playwright } from "playwright-core";
+import { chromium as playwright } from "../support/browser_tools.ts";
 import { until } from "../e2e/support/process.ts";
 import { agentOptions, withAgent } from "../support/agent_in_process.ts";
 import { freePort } from "../support/free_port.ts";

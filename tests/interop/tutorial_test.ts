@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { chromium as playwright } from "playwright-core";
+import { chromium as playwright } from "../support/browser_tools.ts";
 import { packClient } from "../../scripts/release/pack.ts";
 import { packProgram } from "../../scripts/release/pack_program.ts";
 import { runProgram } from "../../scripts/release/run_program.ts";

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import configuration from "../../deno.json" with { type: "json" };
+import tools from "../../scripts/tools/tools.json" with { type: "json" };
 import {
   INDEX_PAGES,
   listFolderPages,
@@ -34,13 +35,13 @@ Deno.test("every task mentioned in the documentation exists", () => {
   assert.deepEqual(tasks.filter((name) => !(name in configuration.tasks)), []);
 });
 
-Deno.test("the dependency table in docs/contributing/decisions.md lists exactly the packages in deno.json", () => {
+Deno.test("the dependency table in docs/contributing/decisions.md lists exactly the packages in deno.json and tools.json", () => {
   const listed = readSection("docs/contributing/decisions.md", "Dependencies")
     .split("\n")
     .filter((line) => line.startsWith("| `"))
     .flatMap((row) => [...(row.split("|")[1] ?? "").matchAll(/`(.+?)`/g)])
     .map(([, name]) => name);
-  const packages = Object.values(configuration.imports)
+  const packages = Object.values({ ...configuration.imports, ...tools.imports })
     .map((specifier) => /^npm:(@?[^@]+)@/.exec(specifier)?.[1]);
   assert.deepEqual(listed.sort(), [...new Set(packages)].sort());
 });

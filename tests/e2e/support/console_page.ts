@@ -5,8 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import axe from "axe-core";
-import { chromium, type Page } from "playwright-core";
+import { axe, chromium, type Page } from "../../support/browser_tools.ts";
 import { CHROMIUM } from "../../interop/programs.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { Workspace } from "./process.ts";

@@ -51,6 +51,8 @@ export interface RootLogger extends Logger {
 export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
+  /** The info messages to write while the level is info. Defaults to all. */
+  readonly infoFilter?: RegExp;
   /** Writes one complete line. Defaults to stderr. */
   readonly write?: (line: string) => void;
   readonly wallMs?: () => number;
@@ -74,7 +76,7 @@ export function createLogger(options: LoggerOptions): RootLogger {
     serializers: { error: (error) => toErrorFields(error) },
   }, { write: isText ? (line) => write(formatTextLine(line)) : write });
   const recent = new RecentLineBuffer(wallMs);
-  return new PinoLogger(root, options.level, recent);
+  return new PinoLogger(root, options, recent);
 }
 
 /** The keys that the logger itself writes to every line. */
@@ -98,9 +100,11 @@ class PinoLogger implements RootLogger {
   readonly settings: { level: LogLevel };
   readonly #pino: Pino;
   readonly #recent: RecentLineBuffer;
+  readonly #infoFilter: RegExp | undefined;
 
-  constructor(root: Pino, level: LogLevel, recent: RecentLineBuffer) {
-    this.settings = { level };
+  constructor(root: Pino, options: LoggerOptions, recent: RecentLineBuffer) {
+    this.settings = { level: options.level };
+    this.#infoFilter = options.infoFilter;
     this.#pino = root;
     this.#recent = recent;
   }
@@ -115,7 +119,10 @@ class PinoLogger implements RootLogger {
 
   info(message: string, fields: LogFields = {}): void {
     this.#addRecentLine(message, fields);
-    if (this.isEnabled("info")) this.#pino.info(fields, message);
+    const isFiltered = this.#infoFilter?.test(message) === false;
+    if (this.isEnabled(isFiltered ? "debug" : "info")) {
+      this.#pino.info(fields, message);
+    }
   }
 
   warn(message: string, fields: LogFields = {}): void {

@@ -47,6 +47,10 @@ import {
 } from "../../options/settings.ts";
 import type { StartupWarnings } from "../../options/environment.ts";
 
+/** The info messages that an agent prints on a terminal, unless --log-level is set. */
+const BRIEF_MESSAGES =
+  /^(opened data|serving|waiting for|accepted the invitation|ready$|stopped$)/;
+
 /** Creates the `proglog agent` command. */
 export function agentCommand(): AnyCommand {
   const command = defineCommand("agent", {
@@ -69,9 +73,13 @@ async function runAgent(
   command: CommandWith<AgentValues & StartupWarnings>,
 ): Promise<void> {
   const requestedOptions = readAgentOptions(command);
+  const isBrief = isTerminal("stderr") &&
+    requestedOptions.logFormat === "text" &&
+    optionSource(command, "logLevel") === "default";
   const logger = createLogger({
     level: requestedOptions.logLevel,
     format: requestedOptions.logFormat,
+    ...isBrief && { infoFilter: BRIEF_MESSAGES },
   });
   const isDataDirSet = optionSource(command, "dataDir") !== "default";
   const { directory: dataDirectory, warnings: dataDirectoryWarnings } =

@@ -11,7 +11,10 @@ import { parseWholeNumber } from "../../text/units.ts";
 export function observabilityOptions() {
   return new Command()
     .addOption(
-      new Option("--log-level <level>", "minimum level to log").choices(
+      new Option(
+        "--log-level <level>",
+        "minimum level to log; unless it is set, a terminal shows only warnings and the main events",
+      ).choices(
         LOG_LEVELS,
       ).default("info"),
     )

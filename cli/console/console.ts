@@ -7,6 +7,7 @@ import { Buffer } from "node:buffer";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
 import { type ClientOptions, createClient } from "../../net/client/connect.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
@@ -115,6 +116,7 @@ export async function startConsole(
     methods: () => server.methods,
     clock,
     scheduler,
+    timeSlicer: new TimeSlicer({ clock, scheduler }),
     messageSizeMaxBytes: 16 * 1024 * 1024,
     mapError: tryToStatusError,
   });

@@ -205,6 +205,7 @@ function addRequestLayer(
   const reader = new ReplicaReader({
     clock: options.clock,
     scheduler: options.scheduler,
+    timeSlicer: options.timeSlicer,
     log,
     sections,
     manifests,

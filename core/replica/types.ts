@@ -20,6 +20,7 @@ import type { Reserve } from "../disk/reserve.ts";
 import type { FsyncPolicy } from "./fsync.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import type { PackOptions } from "./packs/types.ts";
+import type { TimeSlicer } from "../timing/time_slicer.ts";
 
 /** The transport to the other replicas of the group. */
 export interface ReplicaNetwork {
@@ -98,6 +99,7 @@ export interface ReplicaEnvironment {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   readonly random: Random;
 }
 
@@ -177,8 +179,6 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   readonly packs?: PackOptions;
   /** The number of entry bytes between checkpoints. Defaults to 64 MiB, or more for a large state. */
   readonly checkpointBytes?: number;
-  /** Limits the steps in a time slice, for simulators. See `TimeSlicer`. */
-  readonly stepsPerSliceMax?: number;
   /**
    * The limit on the entries that are saved after forced elections. Defaults to
    * 256 MiB.

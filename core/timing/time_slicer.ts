@@ -1,67 +1,229 @@
 /**
- * Time slicing for long in-memory scans, such as listing the logs that a caller
- * may see. All scans together run only in the first half of each 10 ms period,
- * which leaves the event loop free for other work.
+ * Divides the time of a node's event loop, so that bulk work does not delay
+ * heartbeats and appends. A node has one `TimeSlicer`, which paces two classes:
+ *
+ * - Work that should finish as fast as possible, such as reads that catch up, shares
+ *   the budget of one turn of the event loop. What exceeds it waits for a later turn.
+ * - Scans of tables run only in the first half of each 10 ms period. The clock also
+ *   counts the time of all other work against that half.
+ *
+ * Invariants:
+ * 1. The kinds of work that wait for a turn split its budget equally, and each
+ *    resumes its oldest waiter in every turn. No kind starves another.
+ * 2. A kind within its share never waits, however long the other queues are.
+ * 3. A timer ends the turn whenever work waits. Light work needs no timer: its
+ *    cost accumulates over turns until it reaches its share.
  */
+import type { Cold } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";
 import type { Steps } from "./steps.ts";
-import { sleep } from "./time.ts";
+import { afterPoll, sleep } from "./time.ts";
 
+/** The budget of one turn, and the part of each period during which scans may run. */
+export const SLICE_MS = 5;
 const PERIOD_MS = 10;
-/** The part of each period during which scans may run. */
-const WORK_MS = 5;
 /** The time for which a new computation may run outside a slice. */
 const GRACE_MS = 2;
-/** The grace time while other computations wait, which bounds a burst of them. */
+/** The grace time after another computation has used up its own, which bounds a burst. */
 const CONTENDED_GRACE_MS = 0.1;
 
-/** Decides when long-running scans must yield to the event loop. */
+/** How much work of one kind fills the budget of a turn. */
+interface Quota {
+  /** The total cost, in the unit of the kind. */
+  readonly cost: number;
+  /** Whether work may go on for `SLICE_MS` after it has reached `cost`. */
+  readonly isTimed?: boolean;
+  /** Maximum number of waiters that are resumed. */
+  readonly resumedMax?: number;
+  /** Whether the next turn starts without the minimum delay of a timer. */
+  readonly isEager?: boolean;
+}
+
+const QUOTAS = {
+  /** Decoded bytes of compressed batches. Each resumed read repeats a file read. */
+  decode: { cost: 2 * 1024 * 1024, resumedMax: 16, isEager: true },
+  /** Reads of cached records, which never wait for I/O. */
+  catch_up: { cost: 0, isTimed: true, resumedMax: 64 },
+  /** Bytes that are converted to or from Kafka's format. */
+  transcode: { cost: 256 * 1024, isTimed: true, resumedMax: 64 },
+  /** Small cached batches that are sent to live readers. */
+  delivery: { cost: 256 },
+  /** Live readers that start. Each sends a request to the leader. */
+  reader_start: { cost: 32 },
+  /** Grants, credentials and quotas that are converted for a listing. */
+  access_entry: { cost: 1_000 },
+  /** Bytes that are searched for the state of a Durable Stream. */
+  stream_search: { cost: 256 * 1024, resumedMax: 16 },
+  /** Large messages that are encoded as JSON. */
+  json: { cost: 1 },
+  /** Batches of a replay, a repair or a deletion of files. */
+  maintenance: { cost: 1 },
+} as const satisfies Record<string, Quota>;
+
+/** A kind of work that shares the budget of a turn. */
+export type WorkKind = keyof typeof QUOTAS;
+
+/** What one kind of work has used of the current turn. */
+interface Account extends Required<Quota> {
+  spent: number;
+  /** The time at which a timed kind reached its cost. */
+  startMs: number | undefined;
+  /** The waiting work, oldest first. A request has at most a few entries. */
+  readonly waiters: Set<{ readonly cost: number; readonly resume: () => void }>;
+}
+
+/** The options for `TimeSlicer`. */
+export interface TimeSlicerOptions {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly scheduler: Scheduler;
+  /** Limits the steps in a slice, for simulators, where steps take no time. */
+  readonly stepsPerSliceMax?: number;
+}
+
+/** Decides when the work of a node must yield to the event loop. */
 export class TimeSlicer {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
-  readonly #graceMs: number;
   readonly #stepsMax: number;
+  readonly #accounts = new Map<string, Account>();
+  /** The kinds that wait, or that have waited for the current turn. */
+  readonly #contenders = new Set<Account>();
+  #cancelTurnEnd: (() => void) | undefined;
+  /** The number of computations that wait for a slice. */
   #waitingCount = 0;
+  /** The time until which new computations get only the contended grace time. */
+  #contendedUntilMs = -Infinity;
 
-  constructor(
-    options: {
-      readonly clock: Pick<Clock, "monotonicMs">;
-      readonly scheduler: Scheduler;
-      /** Replaces the time for which a new computation may run outside a slice. */
-      readonly graceMs?: number;
-      /** Limits the steps in a slice, for simulators, where steps take no time. */
-      readonly stepsPerSliceMax?: number;
-    },
-  ) {
+  constructor(options: TimeSlicerOptions) {
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
-    this.#graceMs = options.graceMs ?? GRACE_MS;
     this.#stepsMax = options.stepsPerSliceMax ?? Infinity;
+    const defaults = { isTimed: false, resumedMax: Infinity, isEager: false };
+    for (const [kind, quota] of Object.entries(QUOTAS)) {
+      const usage = { spent: 0, startMs: undefined, waiters: new Set<never>() };
+      this.#accounts.set(kind, { ...defaults, ...quota, ...usage });
+    }
+  }
+
+  /** Adds the cost of work to the current turn. */
+  charge(kind: WorkKind, cost: number): void {
+    const account = this.#accounts.get(kind)!;
+    account.spent += cost;
+    if (account.spent >= account.cost * this.#getShare(account)) {
+      this.#scheduleTurnEnd(account);
+    }
+  }
+
+  /** Reports whether a kind has used up its share of the current turn. */
+  isSpent(kind: WorkKind): boolean {
+    const account = this.#accounts.get(kind)!;
+    const share = this.#getShare(account);
+    if (account.spent < account.cost * share) return false;
+    if (!account.isTimed) return true;
+    // Each kind starts its own clock, so that earlier work cannot take its whole share.
+    const nowMs = this.#clock.monotonicMs();
+    account.startMs ??= nowMs;
+    this.#scheduleTurnEnd(account);
+    return nowMs - account.startMs >= SLICE_MS * share;
   }
 
   /**
-   * Returns a promise for the start of the next time slice, or undefined if the
-   * current slice has time left. After waiting, the caller must recheck any
-   * state that may have changed.
+   * Returns undefined if work may start now. Otherwise the caller treats it like any
+   * cold read: it waits, and asks again.
+   */
+  deferIfDue(kind: WorkKind): Cold | undefined {
+    if (!this.isSpent(kind)) return undefined;
+    return { cold: this.nextTurn(kind, 0) };
+  }
+
+  /**
+   * Charges work whose cost is known in advance. Returns undefined if it may start
+   * now, or else a promise for its turn. Callers start in the order of their calls.
+   */
+  take(kind: WorkKind, cost: number): Promise<void> | undefined {
+    if (this.isSpent(kind)) return this.nextTurn(kind, cost);
+    this.charge(kind, cost);
+    return undefined;
+  }
+
+  /** Resolves in a later turn, to which it charges `cost`. */
+  nextTurn(kind: WorkKind, cost = 1): Promise<void> {
+    const account = this.#accounts.get(kind)!;
+    this.#contenders.add(account);
+    this.#scheduleTurnEnd(account);
+    return new Promise((resume) => account.waiters.add({ cost, resume }));
+  }
+
+  /** Resumes all work that waits for a turn, and cancels the timer. Call it at shutdown. */
+  resumeAll(): void {
+    for (const { waiters } of this.#contenders) {
+      for (const { resume } of waiters) resume();
+      waiters.clear();
+    }
+    this.#cancelTurnEnd?.();
+    this.#endTurn();
+  }
+
+  /** Returns the fraction of a turn's budget that a kind may use. */
+  #getShare(account: Account): number {
+    const { size } = this.#contenders;
+    if (size === 0) return 1;
+    return 1 / (this.#contenders.has(account) ? size : size + 1);
+  }
+
+  #scheduleTurnEnd({ isEager }: Account): void {
+    this.#cancelTurnEnd ??= isEager
+      ? afterPoll(this.#scheduler, this.#endTurn)
+      : this.#scheduler.after(0, this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    this.#cancelTurnEnd = undefined;
+    for (const account of this.#accounts.values()) {
+      account.spent = 0;
+      account.startMs = undefined;
+      if (account.waiters.size === 0) this.#contenders.delete(account);
+    }
+    for (const account of this.#contenders) {
+      this.#scheduleTurnEnd(account);
+      const share = this.#getShare(account);
+      let count = 0;
+      for (const waiter of account.waiters) {
+        account.waiters.delete(waiter);
+        account.spent += waiter.cost;
+        waiter.resume();
+        if (++count >= account.resumedMax * share) break;
+        if (waiter.cost > 0 && account.spent >= account.cost * share) break;
+      }
+    }
+  };
+
+  /**
+   * Returns a promise for the next time slice, or undefined if a scan may continue.
+   * After waiting, the caller must recheck any state that may have changed.
    */
   yieldIfDue(): Promise<void> | undefined {
     const elapsedInPeriodMs = this.#clock.monotonicMs() % PERIOD_MS;
-    if (elapsedInPeriodMs < WORK_MS) return undefined;
+    if (elapsedInPeriodMs < SLICE_MS) return undefined;
     return sleep(this.#scheduler, PERIOD_MS - elapsedInPeriodMs);
   }
 
   /**
-   * Runs a computation in time slices, and resolves to its result. It starts at
-   * once, and a short one never waits. If `signal` has aborted after a wait, it
-   * closes the computation and rejects.
+   * Runs a computation in time slices, and resolves to its result. It starts at once,
+   * and does not wait within a short grace time, which `graceMs` replaces. If `signal`
+   * has aborted after a wait, it closes the computation and rejects.
    */
   async run<T>(
     steps: Steps<T>,
     signal?: Pick<AbortSignal, "throwIfAborted">,
+    graceMs?: number,
   ): Promise<T> {
-    const graceMs = this.#waitingCount > 0 ? CONTENDED_GRACE_MS : this.#graceMs;
     const startMs = this.#clock.monotonicMs();
+    graceMs ??= startMs < this.#contendedUntilMs
+      ? CONTENDED_GRACE_MS
+      : GRACE_MS;
     let endMs = Math.max(startMs + graceMs, getSliceEndMs(startMs));
+    let hasWaited = false;
     try {
       for (let count = 1;; count++) {
         const step = steps.next();
@@ -69,8 +231,12 @@ export class TimeSlicer {
         const nowMs = this.#clock.monotonicMs();
         if (nowMs < endMs && count < this.#stepsMax) continue;
         count = 0;
+        const delayMs = PERIOD_MS - nowMs % PERIOD_MS;
+        // Only the first wait counts, so that one long scan does not delay short ones.
+        if (!hasWaited) this.#contendedUntilMs = nowMs + delayMs + PERIOD_MS;
+        hasWaited = true;
         this.#waitingCount += 1;
-        await sleep(this.#scheduler, PERIOD_MS - nowMs % PERIOD_MS);
+        await sleep(this.#scheduler, delayMs);
         this.#waitingCount -= 1;
         signal?.throwIfAborted();
         // A timer that always fires outside the slice must not starve the computation.
@@ -86,5 +252,5 @@ export class TimeSlicer {
 
 /** Returns the end of the slice of the current period, which may have passed. */
 function getSliceEndMs(nowMs: number): number {
-  return nowMs - nowMs % PERIOD_MS + WORK_MS;
+  return nowMs - nowMs % PERIOD_MS + SLICE_MS;
 }

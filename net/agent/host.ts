@@ -10,6 +10,7 @@ import { afterPoll } from "../os/poll.ts";
 import { createDisk } from "../os/disk.ts";
 import { createRandom } from "../os/random.ts";
 import type { Reserve } from "../../core/disk/reserve.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { EventCounts } from "./metrics/event_counts.ts";
 
@@ -17,13 +18,12 @@ import { EventCounts } from "./metrics/event_counts.ts";
 export interface Host {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   readonly random: Random;
   readonly disk: Disk;
   readonly logger: Logger;
   readonly events: EventCounts;
   readonly nodeBudget: NodeBudget;
-  /** Limits the steps in a time slice, for simulators. See `TimeSlicer`. */
-  readonly stepsPerSliceMax?: number;
   /**
    * Reports a fatal error. The agent stops with the cause from the first call.
    */
@@ -41,12 +41,14 @@ export function createHost(
   nodeBudget: NodeBudget = new NodeBudget(),
 ): Host {
   const clock = createClock();
+  const scheduler = new CoalescingScheduler(clock, {
+    ...createScheduler(),
+    afterPoll,
+  });
   return {
     clock,
-    scheduler: new CoalescingScheduler(clock, {
-      ...createScheduler(),
-      afterPoll,
-    }),
+    scheduler,
+    timeSlicer: new TimeSlicer({ clock, scheduler }),
     random: createRandom(),
     disk: createDisk(reserve),
     logger,

@@ -5,7 +5,6 @@
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
-import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import {
   CONTENT_TYPES,
   formatMetrics,
@@ -27,7 +26,10 @@ import { type Check, isReady } from "./readiness.ts";
 /** The dependencies of an `HttpPart`. */
 export interface HttpPartOptions {
   readonly options: Pick<AgentOptions, "httpAddress">;
-  readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
+  readonly host: Pick<
+    Host,
+    "clock" | "scheduler" | "timeSlicer" | "logger" | "fail"
+  >;
   readonly checks: () => readonly Check[];
   readonly metrics: readonly Metric[];
 }
@@ -36,14 +38,12 @@ export interface HttpPartOptions {
 export class HttpPart implements Part {
   readonly name = "http";
   readonly #options: HttpPartOptions;
-  readonly #slicer: TimeSlicer;
   #listener: HttpPort | undefined;
   /** The scrape in progress, which concurrent requests share. */
   #scrape: Promise<ScrapedMetric[]> | undefined;
 
   constructor(options: HttpPartOptions) {
     this.#options = options;
-    this.#slicer = new TimeSlicer(options.host);
   }
 
   /** The listening port, or undefined if the part is not listening. */
@@ -113,10 +113,11 @@ export class HttpPart implements Part {
 
   async #metricsResponse(accept: string): Promise<HttpPortResponse> {
     const format = negotiateFormat(accept);
-    this.#scrape ??= scrapeMetrics(this.#options.metrics, this.#slicer).finally(
+    const { metrics, host: { timeSlicer } } = this.#options;
+    this.#scrape ??= scrapeMetrics(metrics, timeSlicer).finally(
       () => this.#scrape = undefined,
     );
-    const body = await this.#slicer.run(
+    const body = await timeSlicer.run(
       formatMetrics(await this.#scrape, format),
     );
     return { status: 200, type: CONTENT_TYPES[format], body };

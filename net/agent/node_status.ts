@@ -4,7 +4,6 @@ import { isCold } from "../../core/cold_read.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { isProglogError } from "../../core/errors.ts";
 import type { Steps } from "../../core/timing/steps.ts";
-import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import type { LimitRule } from "../service/limits/limit_rules.ts";
 import type { Security } from "./security_part.ts";
 import { digestSet } from "../auth/digest.ts";
@@ -44,7 +43,7 @@ export async function getNodeStatus(
   sources: StatusSources,
 ): Promise<NodeStatus> {
   const { options, host, groups, security } = sources;
-  const tables = await new TimeSlicer(host).run(sources.tables);
+  const tables = await host.timeSlicer.run(sources.tables);
   const replicas = [...groups.set.replicas];
   const oldestTimesMs = await Promise.all(
     replicas.map((replica) => readOldestAppendTimeMs(replica, host.scheduler)),

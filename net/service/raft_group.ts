@@ -11,7 +11,7 @@ import {
   TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS,
 } from "../../core/limits.ts";
 import { NodeBudget } from "../../core/node_budget.ts";
-import { TimeSlicer } from "../../core/timing/time_slicer.ts";
+import type { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { AccessWatcher } from "./access/access_watcher.ts";
 import type { Authenticator } from "./access/authenticator.ts";
 import { Coordinator } from "./kafka/consumer_groups/coordinator.ts";
@@ -24,7 +24,6 @@ import { Forwarder, type LeaderFinder } from "./requests/forward.ts";
 import { AclGuard, type Guard, type GuardSource } from "./access/guard.ts";
 import type { LeaderTransport } from "./requests/leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
-import { CatchUpPacer } from "./records/catch_up_pacer.ts";
 import { ProducePauses } from "./records/produce_pauses.ts";
 import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
@@ -47,6 +46,7 @@ export interface RaftGroupOptions {
   readonly transport: LeaderTransport;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   readonly random: Random;
   /** The memory budget of the node. By default, memory is ample. */
   readonly nodeBudget?: NodeBudget | undefined;
@@ -83,7 +83,6 @@ export class RaftGroup {
   readonly producerIds: ProducerIdIssuer;
   readonly nodeBudget: NodeBudget;
   readonly warn: RaftGroupOptions["warn"];
-  /** Lets long scans yield to the event loop. */
   readonly timeSlicer: TimeSlicer;
   /** Maximum size of a record, including its tag and length, unless its topic allows more. */
   readonly recordBytesMax: number;
@@ -98,7 +97,6 @@ export class RaftGroup {
   readonly authenticator: Authenticator | undefined;
   readonly accessWatcher: AccessWatcher;
   readonly forwarder: Forwarder;
-  readonly catchUpPacer: CatchUpPacer;
   readonly producePauses: ProducePauses;
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly leaderTerm: LeaderTerm;
@@ -126,7 +124,7 @@ export class RaftGroup {
     this.nodeBudget = options.nodeBudget ?? new NodeBudget();
     this.warn = options.warn;
     this.scheduler = options.scheduler;
-    this.timeSlicer = new TimeSlicer(options);
+    this.timeSlicer = options.timeSlicer;
     this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;
     this.#messageBytesMax = options.messageBytesMax ?? Infinity;
     this.autoCreator = options.createsLogs
@@ -138,7 +136,6 @@ export class RaftGroup {
       ...options,
       accessWatcher: this.accessWatcher,
     });
-    this.catchUpPacer = new CatchUpPacer(options);
     this.producePauses = new ProducePauses(options.scheduler);
     this.leaderTerm = new LeaderTerm(options);
     this.offsetWriter = new OffsetWriter(options.replica);
@@ -214,7 +211,7 @@ export class RaftGroup {
     this.consumers.close();
     this.forwarder.close();
     this.accessWatcher.close();
-    this.catchUpPacer.close();
+    this.timeSlicer.resumeAll();
     this.producePauses.resumeAll();
   }
 }

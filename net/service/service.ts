@@ -7,6 +7,7 @@ import type { Action } from "../../core/actions.ts";
 import type { Scheduler } from "../../core/env.ts";
 import type { ProglogError } from "../../core/errors.ts";
 import type { Steps } from "../../core/timing/steps.ts";
+import type { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import {
   type AccessOperations,
   accessOperations,
@@ -187,9 +188,14 @@ export class Service {
     return this.#gate.admit(call);
   }
 
+  /** The time slicer of the node, for the work of adapters. */
+  get timeSlicer(): TimeSlicer {
+    return this.#dispatcher.node.raftGroup.timeSlicer;
+  }
+
   /** Runs a computation of an adapter in time slices. Rejects if the call ends first. */
   runSteps<T>(call: Call, steps: Steps<T>): Promise<T> {
-    return this.#dispatcher.node.raftGroup.timeSlicer.run(steps, call.signal);
+    return this.timeSlicer.run(steps, call.signal);
   }
 
   /** Like `admit`, but may wait for current rules. See `Gate.admitOrWait`. */

@@ -37,6 +37,7 @@ import { encodeCursorCommand } from "../../core/cluster/cursors/cursor_commands.
 import { toGroupReplica } from "../../net/agent/group_part.ts";
 import { CommitQueue } from "../../net/service/cursors/commit_queue.ts";
 import { CURSORS, LOGS } from "../../core/cluster/section_tags.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 
 const CURSOR_COUNT = 1_000;
 const COMMIT_RATES = [
@@ -137,6 +138,7 @@ async function openReplica(
   segmentBytesMax = 256 * MIB,
 ): Promise<Replica> {
   const replica = await Replica.open({
+    timeSlicer: new TimeSlicer(environment),
     ...environment,
     config: { segmentBytesMax, segmentAgeMaxMs: Infinity },
     retention: { bytesMax: undefined, ageMaxMs: undefined },

@@ -24,6 +24,7 @@ import {
   windowUpdate,
 } from "./recorded_calls.ts";
 import { DEFAULT_LOG_ID } from "../../core/ids.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { readTotals, verifyGrowth } from "./verify.ts";
 import { apiMethods } from "../../net/gateway/grpc/methods.ts";
 import { createTestNode, createTestService } from "../support/test_service.ts";
@@ -69,6 +70,7 @@ try {
 
 async function openService() {
   replica = await Replica.open({
+    timeSlicer: new TimeSlicer({ clock, scheduler }),
     disk: createDisk(),
     clock,
     scheduler,

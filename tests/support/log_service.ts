@@ -8,6 +8,7 @@ import type { Node } from "../../net/service/node.ts";
 import { toGroupReplica } from "../../net/agent/group_part.ts";
 import { tryToStatusError } from "../../net/rpc/error_status.ts";
 import { Replica } from "../../core/replica/replica.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { type GrpcPair, makeGrpcPair } from "./grpc_pair.ts";
 import { VirtualTime } from "./virtual_time.ts";
 import { MemoryDisk } from "./memory_disk.ts";
@@ -54,6 +55,7 @@ export async function makeLogService(
 ): Promise<LogService> {
   const time = new VirtualTime();
   const log = await Replica.open({
+    timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
     disk,
     directory: "/data/default",
     group: "0",

@@ -1,6 +1,7 @@
 /** Builds a `Service` around a node, for tests that need no agent. */
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { Metadata } from "../../net/protocol/grpc/metadata.ts";
 import { GrpcTransport } from "../../net/gateway/grpc/grpc_transport.ts";
 import { LOCAL_LEADER } from "../../net/service/requests/forward.ts";
@@ -39,7 +40,7 @@ export function createTestService(
     },
     limits: new SubjectLimits({ ...options, rules: [] }),
     streams: new OpenStreams(),
-    liveReaders: new LiveReaders(options.scheduler),
+    liveReaders: new LiveReaders(node.raftGroup.timeSlicer),
     ...options,
   });
 }
@@ -52,6 +53,7 @@ export function createTestNode(
   const noPeer = () =>
     Promise.reject(new ProglogError("unavailable", "There is no other node"));
   const group = new RaftGroup({
+    timeSlicer: new TimeSlicer(options),
     replica: fakeGroup(),
     log: () => undefined,
     guard: createAllowAllGuard(),

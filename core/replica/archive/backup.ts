@@ -32,7 +32,6 @@ import type { Sections } from "../../cluster/sections.ts";
 import type { Log } from "../../log/log.ts";
 import { isStoreFull } from "../../object_store.ts";
 import type { EncodedManifest } from "../../pack/manifest_codec.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { MissingRecords } from "../health/missing_records.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
@@ -129,7 +128,7 @@ export class Backup {
     this.#source = {
       log,
       sections,
-      slicer: new TimeSlicer(parts.options),
+      slicer: parts.options.timeSlicer,
       checkLeadership: term.check,
       pause: term.pause,
     };

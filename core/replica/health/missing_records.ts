@@ -14,7 +14,6 @@ import type { Sections } from "../../cluster/sections.ts";
 import { whenWarm } from "../../cold_read.ts";
 import { type LogId, logIndex, offset } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { isDamageError } from "../errors.ts";
 import type { SnapshotInstaller } from "../stored/snapshot_installer.ts";
@@ -47,7 +46,6 @@ export interface MissingRecordsParts {
 /** Searches in the background for live records that this node lacks. */
 export class MissingRecords {
   readonly #parts: MissingRecordsParts;
-  readonly #slicer: TimeSlicer;
   #mayExist = false;
   #gap: RecordGap | undefined;
   /**
@@ -59,7 +57,6 @@ export class MissingRecords {
 
   constructor(parts: MissingRecordsParts) {
     this.#parts = parts;
-    this.#slicer = new TimeSlicer(parts.options);
     this.#task = parts.tasks.add({
       name: "search for missing records",
       isDue: () => this.#mayExist,
@@ -138,7 +135,7 @@ export class MissingRecords {
       searchNumber !== this.#searchNumber || installer.isResetting;
     let gap: RecordGap | undefined;
     for (const id of candidates) {
-      await this.#slicer.yieldIfDue();
+      await this.#parts.options.timeSlicer.yieldIfDue();
       gap = await whenWarm(() =>
         id === undefined || isAbandoned()
           ? undefined

@@ -17,7 +17,6 @@ import {
   UsageTracker,
 } from "../../pack/usage_tracker.ts";
 import { sleep } from "../../timing/time.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Passes, PassPosition } from "../tasks/passes.ts";
@@ -89,8 +88,7 @@ export class LocalPacks {
 
   constructor(parts: LocalPacksParts) {
     const { storage, options, manifests, tasks } = this.#parts = parts;
-    const slicer = new TimeSlicer(options);
-    this.#pause = () => slicer.yieldIfDue();
+    this.#pause = () => options.timeSlicer.yieldIfDue();
     this.#tracker = new UsageTracker(storage.limits);
     storage.onDamage = (pack, cause) => {
       parts.onChange();
@@ -219,8 +217,11 @@ export class LocalPacks {
   }
 
   #remove(names: Iterable<string> | AsyncIterable<string>): Promise<void> {
-    const { storage, options: { scheduler }, signal } = this.#parts;
-    return storage.files.remove(names, () => sleep(scheduler, 0, signal));
+    const { storage, options: { timeSlicer } } = this.#parts;
+    return storage.files.remove(
+      names,
+      () => timeSlicer.nextTurn("maintenance"),
+    );
   }
 
   /**

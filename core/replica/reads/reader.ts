@@ -26,10 +26,10 @@ import {
   findPackedOffsetAtTime,
 } from "../../pack/pack_search.ts";
 import { lostRecordsError } from "../../pack/lost_records.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { BytesByLog } from "./bytes_by_log.ts";
 import { type CommitListener, CommitWatchers } from "./commit_watchers.ts";
-import { DecodePacer } from "./decode_pacer.ts";
+import { ReadGate } from "./read_gate.ts";
 import { findLatestByKey, type ScannedLog } from "./keys/latest_by_key.ts";
 import type { ScannedBatch, UnpackedKeys } from "./keys/unpacked_keys.ts";
 import type { MissingRecords } from "../health/missing_records.ts";
@@ -52,6 +52,7 @@ export interface ReaderParts {
   readonly unpackedKeys: UnpackedKeys;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   /**
    * The loop, which is notified when a reader starts waiting for new records.
    */
@@ -82,14 +83,12 @@ export class ReplicaReader {
   /** The readers that are waiting for new records, by log. */
   readonly #waiting = new Map<LogId, Waiters>();
   readonly #watchers = new CommitWatchers();
-  readonly #slicer: TimeSlicer;
-  readonly #decodePacer: DecodePacer;
+  readonly #gate: ReadGate;
   #closeError: Error | undefined;
 
   constructor(parts: ReaderParts) {
     this.#parts = parts;
-    this.#slicer = new TimeSlicer(parts);
-    this.#decodePacer = new DecodePacer(parts.scheduler);
+    this.#gate = new ReadGate(parts.timeSlicer);
   }
 
   /**
@@ -247,7 +246,7 @@ export class ReplicaReader {
     logId: LogId,
     request: CommittedReadRequest,
   ): PackedBatch | undefined | Cold {
-    return this.#decodePacer.run(
+    return this.#gate.run(
       () => this.#parts.log.withoutBlocking(() => this.#read(logId, request)),
       request.admission,
     );
@@ -282,8 +281,8 @@ export class ReplicaReader {
       wholeBytesMax: request.wholeBytesMax,
       gaps: request.gaps ?? "stop",
       keepsBatch: request.keepsBatch,
-      beforeDecode: this.#decodePacer.beforeDecode,
-      checkMemory: this.#decodePacer.checkMemory,
+      beforeDecode: this.#gate.beforeDecode,
+      checkMemory: this.#gate.checkMemory,
     } as const;
     const boundedQuery = {
       ...query,
@@ -322,7 +321,7 @@ export class ReplicaReader {
   ): PackedBatch | Cold {
     if (isLost(extent)) throw this.#lostError(extent, request.offset);
     try {
-      const { beforeDecode, checkMemory } = this.#decodePacer;
+      const { beforeDecode, checkMemory } = this.#gate;
       const batch = this.#parts.storage.reader.read(extent, {
         ...request,
         beforeDecode,
@@ -546,7 +545,7 @@ export class ReplicaReader {
       if (result.offset !== undefined) return result;
       bytes += result.bytes;
       limitIndex = result.segmentFirstIndex;
-      await this.#slicer.yieldIfDue();
+      await this.#parts.timeSlicer.yieldIfDue();
     }
     return { bytes, offset: undefined };
   }
@@ -571,7 +570,7 @@ export class ReplicaReader {
       unpackedKeys: this.#parts.unpackedKeys,
       signal,
       wait: (read) => waitForRead(this.#withDeadline(read), signal, deadlineMs),
-      slicer: this.#slicer,
+      slicer: this.#parts.timeSlicer,
     });
     // The indexes answer without a read, which would have made this check.
     this.#checkReadable(log.id, log.lowestOffset);
@@ -627,7 +626,7 @@ export class ReplicaReader {
   /** Rejects all current and future waits with `reason`. */
   close(reason: Error): void {
     this.#closeError ??= reason;
-    this.#decodePacer.close();
+    this.#parts.timeSlicer.resumeAll();
     for (const waiters of [...this.#waiting.values()]) waiters.close(reason);
   }
 }

@@ -72,6 +72,7 @@ export class Repair implements DamageRepair {
       group: options.group,
       clock,
       scheduler,
+      slicer: recovered.slicer,
       network: options.network,
       watcher: options.watcher,
       log,
@@ -106,7 +107,6 @@ export class Repair implements DamageRepair {
       },
     });
     this.unreplayed = new UnreplayedRanges({
-      scheduler,
       log,
       pendingEntries: recovered.pendingEntries,
       sections: recovered.sections,

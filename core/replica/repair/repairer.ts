@@ -18,10 +18,10 @@ import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
-import { sleep } from "../../timing/time.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeRepairMessage, type RepairResponse } from "./messages.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 
 /** The time that a request waits, unless the peer is known to be slower. */
 const RESPONSE_TIMEOUT_MS = 1_000;
@@ -37,6 +37,7 @@ export interface RepairerParts {
   readonly log: Log;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly slicer: TimeSlicer;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
   /** Returns the IDs of the other members. */
@@ -277,7 +278,7 @@ export class Repairer {
       const outcome = await log.repairer.repair(
         range,
         bytes,
-        () => sleep(this.#parts.scheduler, 0),
+        () => this.#parts.slicer.nextTurn("maintenance"),
       );
       if (outcome.ok) {
         watcher.warn?.("repaired damaged entries", undefined, fields);

@@ -18,13 +18,11 @@
 import type { Sections } from "../../cluster/sections.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import { requestFence } from "../../cluster/transactions/fence_label.ts";
-import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import type { Abstention } from "../../raft/state.ts";
-import { sleep } from "../../timing/time.ts";
 import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import { Replay } from "../stored/replay.ts";
@@ -39,7 +37,6 @@ export interface UnreplayedRangesParts {
   readonly slicer: TimeSlicer;
   readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
-  readonly scheduler: Scheduler;
   /** The state from which the log was replayed at startup. */
   readonly replayedFrom: AppliedState;
   /** Returns the base snapshot, which is the state at the start of the log. */
@@ -197,7 +194,7 @@ export class UnreplayedRanges {
       const coldRead = await slicer.run(
         replay.advanceOneBatch(this.#parts.log, to),
       );
-      await (coldRead?.cold ?? sleep(this.#parts.scheduler, 0));
+      await (coldRead?.cold ?? slicer.nextTurn("maintenance"));
     }
     await loop.call((raft) => {
       if (!this.#finishReplay(replay)) return;

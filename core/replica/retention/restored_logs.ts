@@ -22,7 +22,7 @@ import { whenWarm } from "../../cold_read.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { collectInSteps, groupInSteps } from "../../timing/steps.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { notLeaderError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { ReplicaReader } from "../reads/reader.ts";
@@ -50,7 +50,7 @@ export class RestoredLogs {
 
   constructor(parts: RestoredLogsParts) {
     this.#parts = parts;
-    this.#slicer = new TimeSlicer(parts.options);
+    this.#slicer = parts.options.timeSlicer;
   }
 
   /**

@@ -29,7 +29,7 @@ import { type LogId, logIndex, type Offset, offset } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
 import type { ReadRequest } from "../../log/read/record_run.ts";
 import { filterInSteps, groupInSteps } from "../../timing/steps.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { isDamageError, notLeaderError, stoppingError } from "../errors.ts";
 import type { ExpiryClock } from "./expiry_clock.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
@@ -120,7 +120,7 @@ export class Retention {
     this.#limits = { bytesMax, ageMaxMs };
     this.restoredLogs = new RestoredLogs(parts);
     this.#streamBases = new StreamBaseWriter(parts);
-    this.#slicer = new TimeSlicer(options);
+    this.#slicer = options.timeSlicer;
     this.#task = parts.tasks.add({
       name: "retention",
       run: () => this.#check(),

@@ -15,7 +15,6 @@ import { whenWarm } from "../../cold_read.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type LogId, offset } from "../../ids.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
 import { isDamageError } from "../errors.ts";
 import type { Proposals } from "../proposals/proposals.ts";
 import type { ReplicaReader } from "../reads/reader.ts";
@@ -40,7 +39,6 @@ export interface StreamBaseWriterParts {
 /** Saves and releases the bases of streams. */
 export class StreamBaseWriter {
   readonly #parts: StreamBaseWriterParts;
-  readonly #slicer: TimeSlicer;
   /** The bases that the last call of `releaseUnused` found to be unused. */
   #unused: StreamBase[] = [];
   /** The monotonic time of the last warning about a deferred trim. */
@@ -48,7 +46,6 @@ export class StreamBaseWriter {
 
   constructor(parts: StreamBaseWriterParts) {
     this.#parts = parts;
-    this.#slicer = new TimeSlicer(parts.options);
   }
 
   /** Reports whether `save` must precede a trim of a log. */
@@ -106,7 +103,7 @@ export class StreamBaseWriter {
     const released: LogId[] = [];
     this.#unused = [];
     for (const base of streamBases.values()) {
-      await this.#slicer.yieldIfDue();
+      await this.#parts.options.timeSlicer.yieldIfDue();
       if (!streamBases.isUnused(base)) continue;
       if (previous.has(base)) released.push(base.logId);
       else if (this.#unused.length < RELEASES_MAX) this.#unused.push(base);
@@ -169,7 +166,7 @@ export class StreamBaseWriter {
 
   #createReader(logId: LogId): RecordReader {
     return async ({ from, end, bytesMax }) => {
-      await this.#slicer.yieldIfDue();
+      await this.#parts.options.timeSlicer.yieldIfDue();
       const batch = await whenWarm(() =>
         this.#parts.reader.readUnmetered(logId, {
           offset: offset(from),

@@ -16,7 +16,6 @@ import { type LogId, type LogIndex, logIndex } from "../../ids.ts";
 import { decodeEntries } from "../../log/entry.ts";
 import type { Log } from "../../log/log.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { sleep } from "../../timing/time.ts";
 import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaOptions } from "../types.ts";
@@ -163,7 +162,7 @@ export class DiscardedEntries {
 
   /** Yields batches of the intact entries from `from` on, without blocking. */
   async *#readFrom(from: LogIndex): AsyncGenerator<Uint8Array> {
-    const { log, options: { scheduler } } = this.#parts;
+    const { log, slicer } = this.#parts;
     for (let next = from; next <= log.lastIndex;) {
       if (next < log.firstIndex) {
         throw this.#cannotSaveError(from, "some are no longer in the segments");
@@ -174,7 +173,7 @@ export class DiscardedEntries {
       else {
         if ("bytes" in read) yield read.bytes;
         next = logIndex(read.lastIndex + 1);
-        await sleep(scheduler, 0);
+        await slicer.nextTurn("maintenance");
       }
     }
   }
@@ -187,7 +186,7 @@ export class DiscardedEntries {
     from: LogIndex,
     logIds: ReadonlySet<LogId>,
   ): Promise<Trailer> {
-    const { log, sections, options, slicer } = this.#parts;
+    const { log, sections, slicer } = this.#parts;
     const state = await slicer.run(this.#getStateBefore(from));
     const replay = await slicer.run(Replay.start(state, sections, () => true));
     const outcomes = new OutcomeTracker(replay.sections, from);
@@ -196,7 +195,7 @@ export class DiscardedEntries {
       const coldRead = await slicer.run(
         replay.advanceOneBatch(log, log.lastIndex),
       );
-      await (coldRead?.cold ?? sleep(options.scheduler, 0));
+      await (coldRead?.cold ?? slicer.nextTurn("maintenance"));
     }
     const names = Object.fromEntries([...logIds].flatMap((id) => {
       const found = replay.sections.logs.get(id) ?? sections.logs.get(id);

@@ -21,13 +21,11 @@ import {
 import type { CommittedEntry } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { requestFence } from "../../cluster/transactions/fence_label.ts";
-import type { Scheduler } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { formatIsoTime } from "../../text/iso_time.ts";
-import { sleep } from "../../timing/time.ts";
 import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { toPendingEntry } from "./entries.ts";
 import type { PendingEntries } from "./pending_entries.ts";
@@ -47,7 +45,6 @@ const IDS_PER_YIELD = 10_000;
 export interface LossCorrectorParts {
   readonly log: Log;
   readonly slicer: TimeSlicer;
-  readonly scheduler: Scheduler;
   /** The applied state of the replica. */
   readonly sections: Sections;
   readonly pendingEntries: Pick<PendingEntries, "applied">;
@@ -84,7 +81,9 @@ export class LossCorrector implements ReplayObserver {
     let count = 0;
     for (const stored of compacted) {
       corrector.#evidence.addCompacted(stored);
-      if (++count % IDS_PER_YIELD === 0) await sleep(parts.scheduler, 0);
+      if (++count % IDS_PER_YIELD === 0) {
+        await parts.slicer.nextTurn("maintenance");
+      }
     }
     return corrector;
   }

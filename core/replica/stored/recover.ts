@@ -17,7 +17,7 @@ import type { TornTail } from "../../log/recovery/torn_tail.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { isOverruled } from "../../raft/forced_elections.ts";
 import type { HardState } from "../../raft/ready.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
@@ -104,7 +104,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       { disk, directory, sections: replayed.sections },
       base.lastIncluded.index,
     );
-    const slicer = new TimeSlicer(options);
+    const slicer = options.timeSlicer;
     const snapshots = new SnapshotStore({
       ...options,
       log,

@@ -10,7 +10,6 @@ import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CommittedEntry } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
-import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import { type Entry, peekHeader, toEntry } from "../../log/entry.ts";
@@ -18,7 +17,6 @@ import type { EntriesRequest, EntryRange } from "../../log/read/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { finishSteps, type Steps } from "../../timing/steps.ts";
-import { sleep } from "../../timing/time.ts";
 import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { toPendingEntry } from "./entries.ts";
 import { isDamageError } from "../errors.ts";
@@ -28,10 +26,10 @@ const READ_BYTES_MAX = 4 * 1024 * 1024;
 /** The number of entries that are read before yielding to other work. */
 const ENTRIES_PER_YIELD = 256;
 
-/** A log, and the scheduler with which a long read of it yields. */
+/** A log, and the slicer with which a long read of it yields. */
 interface LogSource {
   readonly log: Log;
-  readonly scheduler: Scheduler;
+  readonly slicer: TimeSlicer;
 }
 
 /** The callbacks of `readEntries`. */
@@ -65,7 +63,7 @@ export function readEntries(
 
 /** Visits the intact entries of a range without blocking the event loop. */
 export async function scanEntries(
-  { log, scheduler }: LogSource,
+  { log, slicer }: LogSource,
   range: { readonly from: LogIndex; readonly to: LogIndex },
   onEntry: EntryVisitor["onEntry"],
 ): Promise<void> {
@@ -80,7 +78,7 @@ export async function scanEntries(
     }
     finishSteps(visit(result, { onEntry, onDamage: () => {} }));
     from = logIndex(result.lastIndex + 1);
-    await sleep(scheduler, 0);
+    await slicer.nextTurn("maintenance");
   }
 }
 
@@ -220,8 +218,7 @@ export class Replay {
 
   /** Replays the entries up to `index`, or until it stops at damage, yielding periodically. */
   async advanceGradually(
-    { log, scheduler, slicer, signal }: LogSource & {
-      readonly slicer: TimeSlicer;
+    { log, slicer, signal }: LogSource & {
       readonly signal?: AbortSignal;
     },
     index: LogIndex,
@@ -231,7 +228,7 @@ export class Replay {
       signal?.throwIfAborted();
       const steps = this.advanceOneBatch(log, logIndex(to));
       const coldRead = await slicer.run(steps, signal);
-      await (coldRead?.cold ?? sleep(scheduler, 0));
+      await (coldRead?.cold ?? slicer.nextTurn("maintenance"));
     }
   }
 

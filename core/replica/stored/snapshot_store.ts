@@ -9,7 +9,7 @@ import { crc32InSteps } from "../../bytes/byte_steps.ts";
 import { crc32 } from "../../bytes/crc32.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
-import type { Disk, Scheduler } from "../../env.ts";
+import type { Disk } from "../../env.ts";
 import type { LogIndex } from "../../ids.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
 import { ProglogError } from "../../errors.ts";
@@ -52,7 +52,6 @@ export interface DamageRepair {
 export interface SnapshotStoreOptions {
   readonly disk: Disk;
   readonly directory: string;
-  readonly scheduler: Scheduler;
   readonly log: Log;
   readonly slicer: TimeSlicer;
   readonly base: AppliedState;

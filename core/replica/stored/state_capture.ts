@@ -12,9 +12,8 @@ import type { Sections } from "../../cluster/sections.ts";
 import { ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { TimeSlicer } from "../../timing/time_slicer.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { stoppingError } from "../errors.ts";
-import type { ReplicaOptions } from "../types.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import { Replay } from "./replay.ts";
 import type { SnapshotStore } from "./snapshot_store.ts";
@@ -26,7 +25,6 @@ const SMALL_STATE_MS = 20;
 
 /** The dependencies of `StateCapture`. */
 export interface StateCaptureParts {
-  readonly options: ReplicaOptions;
   readonly log: Log;
   readonly slicer: TimeSlicer;
   readonly sections: Sections;
@@ -51,17 +49,12 @@ interface Start<Observed> {
 /** Encodes the applied state of a replica in time slices. */
 export class StateCapture {
   readonly #parts: StateCaptureParts;
-  readonly #smallStateSlicer: TimeSlicer;
   readonly #stopping = new AbortController();
   /** The previous snapshot, and `PendingEntries.resetCount` at its index. */
   #previous: { readonly state: AppliedState; readonly resetCount: number };
 
   constructor(parts: StateCaptureParts) {
     this.#parts = parts;
-    this.#smallStateSlicer = new TimeSlicer({
-      ...parts.options,
-      graceMs: SMALL_STATE_MS,
-    });
     this.#previous = { state: parts.replayedFrom, resetCount: 0 };
   }
 
@@ -107,18 +100,19 @@ export class StateCapture {
 
   /** Encodes the applied state, or resolves to undefined as soon as it changes. */
   #encodeApplied(): Promise<Uint8Array | undefined> {
-    const slicer = this.sizeBytes <= SMALL_STATE_BYTES
-      ? this.#smallStateSlicer
-      : this.#parts.slicer;
-    return slicer.run(encodeWhileUnchanged(this.#parts), this.#stopping.signal);
+    const isSmall = this.sizeBytes <= SMALL_STATE_BYTES;
+    return this.#parts.slicer.run(
+      encodeWhileUnchanged(this.#parts),
+      this.#stopping.signal,
+      isSmall ? SMALL_STATE_MS : undefined,
+    );
   }
 
   /** Replays and encodes a copy. Resolves to undefined if damage could make it differ. */
   async #encodeCopy(
     { header, resetCount }: Start<unknown>,
   ): Promise<Uint8Array | undefined> {
-    const { options: { scheduler }, log, slicer, sections, snapshots } =
-      this.#parts;
+    const { log, slicer, sections, snapshots } = this.#parts;
     const { signal } = this.#stopping;
     const [base, previous] = [snapshots.current, this.#previous];
     const isBaseNewer =
@@ -128,7 +122,7 @@ export class StateCapture {
     const from = isBaseNewer ? base : previous.state;
     const replay = await slicer.run(Replay.start(from, sections), signal);
     await replay.advanceGradually(
-      { log, scheduler, slicer, signal },
+      { log, slicer, signal },
       header.lastIncluded.index,
     );
     if (replay.damagedRanges.length > 0) return undefined;

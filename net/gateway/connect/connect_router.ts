@@ -5,6 +5,7 @@
  * methods are supported.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { MessageDecoder } from "../../protocol/grpc/framing.ts";
 import { type CallHooks, runCall } from "../../protocol/grpc/run_call.ts";
 import { STATUS, StatusError } from "../../protocol/grpc/status.ts";
@@ -22,7 +23,7 @@ import type {
   HttpRouter,
 } from "../../protocol/http/types.ts";
 import { JsonCodec } from "../../rpc/json_codec.ts";
-import { fromWebText, ResponseWriter, TurnQueue } from "./response_writer.ts";
+import { fromWebText, ResponseWriter } from "./response_writer.ts";
 import { ConnectCall } from "./connect_call.ts";
 import {
   findFormat,
@@ -37,6 +38,7 @@ export interface ConnectOptions extends CallHooks {
   readonly methods: () => ReadonlyMap<string, CountedMethod>;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   readonly messageSizeMaxBytes: number;
 }
 
@@ -46,7 +48,6 @@ type SupportedMethod = Exclude<CountedMethod, { kind: "bidi" }>;
 /** Returns a router that maps each request to the method with its path. */
 export function connectRouter(options: ConnectOptions): HttpRouter {
   const codec = new JsonCodec();
-  const turnQueue = new TurnQueue(options.scheduler);
   return (head) => {
     const method = options.methods().get(head.path);
     if (method === undefined) {
@@ -69,7 +70,6 @@ export function connectRouter(options: ConnectOptions): HttpRouter {
       method,
       format,
       codec,
-      turnQueue,
     });
   };
 }
@@ -100,7 +100,6 @@ interface MethodRouteOptions extends ConnectOptions {
   readonly method: SupportedMethod;
   readonly format: Format;
   readonly codec: JsonCodec;
-  readonly turnQueue: TurnQueue;
 }
 
 /** Runs one HTTP request as a call of a gRPC method. */
@@ -128,7 +127,7 @@ class MethodRoute implements HttpRoute {
   }
 
   async handle(body: Uint8Array, response: HttpResponse): Promise<void> {
-    const { head, method, format, codec, turnQueue } = this.#options;
+    const { head, method, format, codec, timeSlicer } = this.#options;
     const deadline = this.#startDeadline(response);
     const call = new ConnectCall(head, response, {
       ...deadline,
@@ -139,7 +138,7 @@ class MethodRoute implements HttpRoute {
       format,
       response,
       codec,
-      turnQueue,
+      timeSlicer,
       headers: this.#coding === "unknown"
         ? [[CODING_HEADERS[format.framing][1], ACCEPTED_CODINGS]]
         : [],

@@ -4,7 +4,6 @@
  */
 import { Buffer } from "node:buffer";
 import { unreachable } from "../../../core/assert.ts";
-import { sleep } from "../../../core/timing/time.ts";
 import type { CallCounts } from "../../protocol/grpc/call_times.ts";
 import {
   frameMessage,
@@ -26,7 +25,7 @@ import type { HeaderList } from "../../protocol/http2/types.ts";
 import type { JsonCodec } from "../../rpc/json_codec.ts";
 import { grpcToHttpStatus, toJsonError } from "./connect_errors.ts";
 import type { Format } from "./formats.ts";
-import type { Scheduler } from "../../../core/env.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Metadata } from "../../protocol/grpc/metadata.ts";
 
 const utf8 = new TextEncoder();
@@ -40,7 +39,7 @@ export interface ResponseWriterOptions {
   readonly format: Format;
   readonly response: HttpResponse;
   readonly codec: JsonCodec;
-  readonly turnQueue: TurnQueue;
+  readonly timeSlicer: TimeSlicer;
   readonly counts: Pick<CallCounts, "messagesSent">;
   /** Additional response headers. */
   readonly headers: HeaderList;
@@ -131,7 +130,7 @@ export class ResponseWriter implements ThrottledSink {
     this.#bytesSinceYield += body.length;
     if (this.#bytesSinceYield < YIELD_THRESHOLD_BYTES) return hasCapacity;
     this.#bytesSinceYield = 0;
-    this.#pendingTurn = this.#options.turnQueue.nextTurn();
+    this.#pendingTurn = this.#options.timeSlicer.nextTurn("json");
     return false;
   }
 
@@ -262,26 +261,3 @@ export const JSON_RECORDS_MAX = 1_000;
  * millisecond to encode.
  */
 export const JSON_BATCH_BYTES_MAX = 64 * 1024;
-
-/**
- * Schedules JSON encoding fairly. A large message blocks the event loop for
- * milliseconds, so the next one waits for a later turn and other work runs in
- * between.
- */
-export class TurnQueue {
-  readonly #scheduler: Scheduler;
-  #lastTurn: Promise<void> = Promise.resolve();
-
-  constructor(scheduler: Scheduler) {
-    this.#scheduler = scheduler;
-  }
-
-  /**
-   * Resolves in a separate turn of the event loop, after all earlier callers.
-   */
-  nextTurn(): Promise<void> {
-    return this.#lastTurn = this.#lastTurn.then(() =>
-      sleep(this.#scheduler, 0)
-    );
-  }
-}

@@ -1,11 +1,10 @@
 /** Finds the bindings that match filters, a bounded number per turn. */
 import type { AccessView, Grant } from "../../../core/cluster/access/types.ts";
-import type { Scheduler } from "../../../core/env.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { mapLazily } from "../../protocol/kafka/elements.ts";
 import type { DESCRIBE_ACLS } from "../../protocol/kafka/messages/acls.ts";
 import type { LazyResponseOf } from "../../protocol/kafka/schema.ts";
 import { listPage } from "../../service/access_admin/listing.ts";
-import { TurnBudget } from "../../service/limits/turn_budget.ts";
 import {
   type AclFilter,
   type Binding,
@@ -15,8 +14,6 @@ import {
 } from "./acl_bindings.ts";
 import type { KafkaCall } from "./route.ts";
 
-/** The number of bindings that all requests together convert in one turn. */
-const BINDINGS_PER_TURN = 1_000;
 /** The cost of evaluating a filter, relative to converting a binding. */
 const FILTER_COST = 0.01;
 
@@ -29,10 +26,10 @@ export interface AclMatch {
 
 /** The reader of bindings for all connections of a node. */
 export class AclListing {
-  readonly #budget: TurnBudget;
+  readonly #slicer: TimeSlicer;
 
-  constructor(scheduler: Scheduler) {
-    this.#budget = new TurnBudget(scheduler, BINDINGS_PER_TURN);
+  constructor(slicer: TimeSlicer) {
+    this.#slicer = slicer;
   }
 
   /** Visits each match of each filter. `view` must be a snapshot. */
@@ -45,7 +42,8 @@ export class AclListing {
     visit: (match: AclMatch) => void,
   ): Promise<void> {
     for (const grant of readGrants(view, findPrincipal(filters)?.name)) {
-      const pause = this.#budget.take(1 + filters.length * FILTER_COST);
+      const cost = 1 + filters.length * FILTER_COST;
+      const pause = this.#slicer.take("access_entry", cost);
       if (pause !== undefined) {
         await pause;
         call.signal.throwIfAborted();

@@ -81,7 +81,7 @@ class AclRequests {
 
   constructor(context: KafkaContext) {
     this.#context = context;
-    this.#listing = new AclListing(context.scheduler);
+    this.#listing = new AclListing(context.service.timeSlicer);
   }
 
   async describe(

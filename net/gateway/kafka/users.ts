@@ -1,6 +1,5 @@
 /** The functions that the APIs for credentials and quotas share. A Kafka user is a subject. */
 import type { EntryOf } from "../../../core/cluster/access/types.ts";
-import { sleep } from "../../../core/timing/time.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
 import type { Service } from "../../service/service.ts";
 import type { KafkaCall, KafkaContext } from "./route.ts";
@@ -10,12 +9,9 @@ export type UserChange = Parameters<
   Service["access"]["change"]
 >[1]["changes"][number];
 
-/** The number of entries that are decoded in one turn of the event loop. */
-const TURN_ENTRIES_MAX = 1_000;
-
 /** Returns the entries of a kind for one subject, or for all, if the caller may see them. */
 export async function listEntries<Kind extends "password" | "quota">(
-  { service, scheduler }: KafkaContext,
+  { service }: KafkaContext,
   call: KafkaCall,
   { kind, subject }: {
     readonly kind: Kind;
@@ -29,7 +25,9 @@ export async function listEntries<Kind extends "password" | "quota">(
   if (subject !== undefined) return [...view.listOf(kind, subject)];
   const entries: EntryOf<Kind>[] = [];
   for (const [entry] of view.scan(kind)) {
-    if (entries.push(entry) % TURN_ENTRIES_MAX === 0) await sleep(scheduler, 0);
+    entries.push(entry);
+    const turn = service.timeSlicer.take("access_entry", 1);
+    if (turn !== undefined) await turn;
   }
   return entries;
 }

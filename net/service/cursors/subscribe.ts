@@ -290,7 +290,8 @@ class Subscription {
           if (this.#isClosed) return undefined;
           this.#access.check();
           const isCatchingUp = !isTailing && from < log.stableOffset;
-          return (isCatchingUp && raftGroup.catchUpPacer.deferIfDue()) ||
+          return (isCatchingUp &&
+            raftGroup.timeSlicer.deferIfDue("catch_up")) ||
             readBatch(log, {
               from,
               end: NO_END,

@@ -4,23 +4,17 @@
  * resumable answer (streams/types.ts). Live readers share their reads
  * (records/log_tails.ts), so they have higher limits than other streams.
  */
-import type { Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   LIVE_READERS_MAX,
   LIVE_READERS_PER_SUBJECT_MAX,
 } from "../../../core/limits.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Call } from "../types.ts";
-import { TurnBudget } from "./turn_budget.ts";
 
 /** The retry delay that a rejection suggests. */
 const RETRY_DELAY_MS = 1_000;
-/**
- * Maximum number of readers that start in one turn of the event loop. Each
- * sends a request to the leader.
- */
-const STARTS_PER_TURN_MAX = 32;
 
 /** The maximum numbers of live readers. */
 export interface LiveReaderLimits {
@@ -39,7 +33,7 @@ export function getLiveReaderLimits(budget: NodeBudget): LiveReaderLimits {
 /** Counts the live readers of each subject, and paces their start. */
 export class LiveReaders {
   readonly #limits: LiveReaderLimits;
-  readonly #startBudget: TurnBudget;
+  readonly #slicer: TimeSlicer;
   readonly #countBySubject = new Map<string, number>();
   // The errors are created once, so that rejecting a flood stays cheap.
   readonly #subjectError: ProglogError;
@@ -47,11 +41,11 @@ export class LiveReaders {
   #count = 0;
 
   constructor(
-    scheduler: Scheduler,
+    slicer: TimeSlicer,
     limits: LiveReaderLimits = getLiveReaderLimits(new NodeBudget()),
   ) {
     this.#limits = limits;
-    this.#startBudget = new TurnBudget(scheduler, STARTS_PER_TURN_MAX);
+    this.#slicer = slicer;
     this.#subjectError = tooManyReadersError(
       `per subject is ${limits.perSubject}`,
     );
@@ -77,7 +71,7 @@ export class LiveReaders {
     if (error !== undefined) throw error;
     this.#add(subject, 1);
     try {
-      await this.#startBudget.take(1);
+      await this.#slicer.take("reader_start", 1);
       if (!call.isClosed) await read();
     } finally {
       this.#add(subject, -1);

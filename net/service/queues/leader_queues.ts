@@ -9,7 +9,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
-import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letter_writer.ts";
@@ -22,6 +22,7 @@ export interface LeaderQueuesOptions {
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   /** The memory budget of the node. By default, memory is ample. */
   readonly nodeBudget?: NodeBudget | undefined;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
@@ -131,11 +132,10 @@ export class LeaderQueues {
     if (signal === undefined || unopenedQueues.length === 0) return;
     try {
       await log("default")?.readBarrier("leader", signal);
-      const slicer = new TimeSlicer(this.#options);
       for (const ref of unopenedQueues) {
         const state = replica.queues.get(ref);
         if (state && !signal.aborted) await this.scan(state);
-        await slicer.yieldIfDue();
+        await this.#options.timeSlicer.yieldIfDue();
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;

@@ -150,7 +150,7 @@ async function sendRecords(stream: StreamState): Promise<Offset> {
         if (isStartRelative) from = offset(Math.max(from, log.lowestOffset));
         if (request.stopsAtEnd) end = extendEnd(log, end);
         const isCatchingUp = !isTailing && from < log.stableOffset;
-        return (isCatchingUp && raftGroup.catchUpPacer.deferIfDue()) ||
+        return (isCatchingUp && raftGroup.timeSlicer.deferIfDue("catch_up")) ||
           readBatch(log, {
             appendTimes,
             bytesMax,

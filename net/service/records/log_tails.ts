@@ -7,18 +7,13 @@
 import type { Scheduler } from "../../../core/env.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { LinkedMap } from "../../../core/collections/linked_map.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { CHECK_INTERVAL_MS } from "../access/access_watcher.ts";
-import { TurnBudget } from "../limits/turn_budget.ts";
 import type { Node } from "../node.ts";
 import type { RecordBatch } from "../types.ts";
 import type { ReadableLog } from "./fetch.ts";
 import { leaderlessError } from "./fetch_stream.ts";
 
-/**
- * The budget for one turn of the event loop. Its unit is the cost of sending a
- * small cached batch to one reader.
- */
-const DELIVERIES_PER_TURN_MAX = 256;
 /** The number of bytes that add one unit to the cost of a delivery. */
 const DELIVERY_BYTES = 8 * 1024;
 /** The cost of a delivery whose batch is not cached and must be read. */
@@ -52,7 +47,7 @@ export class LogTails {
     this.#node = node;
     this.#scheduler = scheduler;
     this.#shared = {
-      budget: new TurnBudget(scheduler, DELIVERIES_PER_TURN_MAX),
+      slicer: node.raftGroup.timeSlicer,
       cache: new BatchCache(),
     };
   }
@@ -93,9 +88,9 @@ export class LogTails {
   }
 }
 
-/** The delivery budget and the cache that all tails of a node share. */
+/** The time slicer and the cache that all tails of a node share. */
 interface SharedResources {
-  readonly budget: TurnBudget;
+  readonly slicer: TimeSlicer;
   readonly cache: BatchCache;
 }
 
@@ -162,7 +157,7 @@ export class LogTail {
   chargeDelivery(from: Offset): Promise<void> | undefined {
     const bytes = this.findBatch(from)?.buffer.length;
     const cost = bytes === undefined ? READ_COST : 1 + bytes / DELIVERY_BYTES;
-    return this.#shared.budget.take(cost);
+    return this.#shared.slicer.take("delivery", cost);
   }
 
   /**

@@ -15,7 +15,6 @@
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { RecordReader } from "../../../core/cluster/streams/state_headers.ts";
-import type { Scheduler } from "../../../core/env.ts";
 import {
   isProglogError,
   ProglogError,
@@ -24,8 +23,8 @@ import {
 import { offset } from "../../../core/ids.ts";
 import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
 import { toCallerError } from "../../../core/outcomes.ts";
-import { sleep } from "../../../core/timing/time.ts";
 import type { Trace } from "../../../core/trace.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { describeLog, type LogInfo } from "../logs/log_info.ts";
@@ -65,10 +64,6 @@ const ATTEMPTS_MAX = 50;
  * may never be committed.
  */
 const CONFLICT_WAIT_MAX_MS = 100;
-/**
- * The number of bytes that a search reads before it yields to the event loop.
- */
-const SEARCH_TURN_BYTES = 256 * 1024;
 
 /** An append that has no response yet. */
 interface PendingAppend {
@@ -217,7 +212,7 @@ export class StreamAppender {
     const served = this.#raftGroup.log(name)!;
     const read = localReader(
       served,
-      { scheduler: this.#raftGroup.scheduler, signal: this.#signal },
+      { slicer: this.#raftGroup.timeSlicer, signal: this.#signal },
     );
     const tail = await StreamTail.load(
       log,
@@ -352,17 +347,14 @@ function lowestSearchOffset(queue: readonly PendingAppend[]): number {
  */
 function localReader(
   log: ServedLog,
-  { scheduler, signal }: {
-    readonly scheduler: Scheduler;
+  { slicer, signal }: {
+    readonly slicer: TimeSlicer;
     readonly signal: AbortSignal;
   },
 ): RecordReader {
-  let turnBytes = 0;
   return async ({ from, end, bytesMax }) => {
-    if (turnBytes >= SEARCH_TURN_BYTES) {
-      await sleep(scheduler, 0);
-      turnBytes = 0;
-    }
+    const turn = slicer.deferIfDue("stream_search");
+    if (turn !== undefined) await turn.cold;
     // The last append may lie behind an open transaction.
     const range = {
       offset: offset(from),
@@ -375,7 +367,7 @@ function localReader(
     ).catch(throwNotDone);
     if (batch === undefined) return undefined;
     const records = batchRecords(batch);
-    turnBytes += records.length;
+    slicer.charge("stream_search", records.length);
     return { baseOffset: batch.baseOffset, count: batch.count, records };
   };
 }

@@ -228,7 +228,7 @@ export class TopicFetch {
    */
   async #read(topic: Topic, position: TopicPosition): Promise<Page> {
     const { call, request, buffers } = this.#task;
-    const { replica, clock, catchUpPacer: pacer } = this.#raftGroup;
+    const { replica, clock, timeSlicer } = this.#raftGroup;
     const merge = new Merge({
       topic: topic.name,
       positions: position.partitions,
@@ -238,7 +238,7 @@ export class TopicFetch {
         call.recordsMax ?? RECORDS_MAX,
       ),
       skipsDeleted: request.skipsDeleted,
-      pacer,
+      timeSlicer,
       buffers,
       readAdmission: call.readAdmission,
     });

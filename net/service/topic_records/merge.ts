@@ -17,8 +17,8 @@ import {
   recordOffset,
 } from "../../../core/log/record/batch_offsets.ts";
 import { recordEnd } from "../../../core/log/record/record_walk.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { EncodedTopicRecord } from "../../rpc/types.ts";
-import type { CatchUpPacer } from "../records/catch_up_pacer.ts";
 import { readBatch } from "../records/fetch.ts";
 import { extendEnd } from "../records/gaps.ts";
 import { batchRecords, emptyBatch } from "../records/record_batch.ts";
@@ -42,7 +42,7 @@ export interface MergeOptions {
   readonly getLog: (partition: number) => ServedLog;
   readonly recordsMax: number;
   readonly skipsDeleted: boolean;
-  readonly pacer: CatchUpPacer;
+  readonly timeSlicer: TimeSlicer;
   readonly buffers: BufferSource;
   readonly readAdmission?: ReadAdmission | undefined;
 }
@@ -114,7 +114,7 @@ export class Merge {
    * `records`.
    */
   step(bytesMax: number): MergeStep {
-    const { pacer, recordsMax } = this.#options;
+    const { timeSlicer, recordsMax } = this.#options;
     const heap = this.#heap;
     for (let source; (source = heap.first) !== undefined;) {
       if (this.records.length >= recordsMax) break;
@@ -122,7 +122,7 @@ export class Merge {
         if (!this.#takeRecord(source, source.chunk, bytesMax)) break;
         continue;
       }
-      const turn = pacer.deferIfDue();
+      const turn = timeSlicer.deferIfDue("catch_up");
       if (turn !== undefined) return { kind: "paced", wait: turn };
       const cold = this.#load(source, bytesMax);
       if (cold !== undefined) return { kind: "cold", wait: cold };

@@ -120,7 +120,7 @@ async function findOffsetsAtTime(
       offsets[index] = await readWhenWarm(
         context,
         () =>
-          context.raftGroup.catchUpPacer.deferIfDue() ??
+          context.raftGroup.timeSlicer.deferIfDue("catch_up") ??
             log.offsetAtTime(timeMs),
       );
     },

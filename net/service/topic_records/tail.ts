@@ -18,9 +18,9 @@ const READ_BYTES = 64 * 1024;
 /** Maximum number of records whose times are held, in all partitions together. */
 const HELD_RECORDS_MAX = 100_000;
 
-/** The pacer of a search, and the means to cancel it. */
+/** The time slicer of a search, and the means to cancel it. */
 export interface SearchContext extends ReadContext {
-  readonly raftGroup: Pick<RaftGroup, "catchUpPacer">;
+  readonly raftGroup: Pick<RaftGroup, "timeSlicer">;
 }
 
 /** A partition to search. */
@@ -113,7 +113,7 @@ async function readBackward(
     const batch = await readWhenWarm(
       context,
       () =>
-        context.raftGroup.catchUpPacer.deferIfDue() ?? log.read({
+        context.raftGroup.timeSlicer.deferIfDue("catch_up") ?? log.read({
           offset: offset(Math.max(from, log.lowestOffset)),
           endOffset: offset(end),
           bytesMax: READ_BYTES,

@@ -44,7 +44,8 @@ export async function trimTopic(
       offsets[partition] = beforeLatest ? log.stableOffset : await readWhenWarm(
         context,
         () =>
-          raftGroup.catchUpPacer.deferIfDue() ?? log.offsetAtTime(beforeTimeMs),
+          raftGroup.timeSlicer.deferIfDue("catch_up") ??
+            log.offsetAtTime(beforeTimeMs),
       );
     },
   );

@@ -14,6 +14,7 @@ import { createDisk } from "../../../net/os/disk.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { until } from "../../e2e/support/process.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 
 /** The agent's default. */
 const SEGMENT_BYTES_MAX = 256 * 1024 ** 2;
@@ -66,6 +67,10 @@ export function fillPageCache(directory: string): void {
 function openReplica(directory: string): Promise<Replica> {
   const disk = createDisk();
   return Replica.open({
+    timeSlicer: new TimeSlicer({
+      clock: createClock(),
+      scheduler: createScheduler(),
+    }),
     disk,
     clock: createClock(),
     scheduler: createScheduler(),

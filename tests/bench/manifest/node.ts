@@ -37,6 +37,7 @@ import {
   createLog,
   executeOnLogs,
 } from "../../core/replica/support/replica_world.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
 
@@ -92,6 +93,10 @@ export class BenchNode {
     const { packOptions } = new ArchiveAccess({ warn: () => {} });
     const bytesMax = phase === "seed" ? 1024 * MIB : MIB;
     const replica = this.#replica = await Replica.open({
+      timeSlicer: new TimeSlicer({
+        clock: createClock(),
+        scheduler: createScheduler(),
+      }),
       disk: this.#wrapDisk(createDisk()),
       clock: createClock(),
       scheduler: createScheduler(),

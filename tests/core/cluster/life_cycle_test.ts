@@ -67,7 +67,6 @@ async function correct(
         new Map([[LATE, history.sections.logs.nextOffset(LATE)]]),
     },
     slicer: new TimeSlicer({ clock: time, scheduler: time }),
-    scheduler: time,
     sections: copy(history.sections),
     pendingEntries: { applied: lastReplayed },
   }, lost.from);

@@ -8,6 +8,7 @@ import { GroupSet } from "../../../core/node/group_set.ts";
 import { NodeMemory } from "../../../core/replica/node_memory.ts";
 import { Replica } from "../../../core/replica/replica.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import { untilLeader } from "../../support/log_service.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
@@ -22,6 +23,7 @@ function createNode() {
   const groups = new GroupSet({
     open: (group) =>
       Replica.open({
+        timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
         disk,
         directory: `/data/groups/${group}`,
         group,

@@ -11,7 +11,7 @@ import { createConsumerMetrics } from "../../../net/agent/metrics/consumer_metri
 import { readOldestAppendTimeMs } from "../../../net/agent/node_status.ts";
 import { Start } from "../../../net/rpc/gen/log/v1/log_pb.ts";
 import { JobState } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
-import { CATCH_UP_TURN_MS } from "../../../net/service/records/catch_up_pacer.ts";
+import { SLICE_MS } from "../../../core/timing/time_slicer.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { withColdReads } from "../../support/cold_reads.ts";
 import { makeLogService } from "../../support/log_service.ts";
@@ -279,14 +279,14 @@ testCold(
       range(0, 100).map(() => f.stream({}, { recordsMax: 1 })),
     );
     await settle();
-    assert.equal(f.busyMs, CATCH_UP_TURN_MS);
+    assert.equal(f.busyMs, SLICE_MS);
     let [previousMs, turnMaxMs] = [f.busyMs, 0];
     await f.time.until(() => {
       turnMaxMs = Math.max(turnMaxMs, f.busyMs - previousMs);
       previousMs = f.busyMs;
       return f.busyMs === 100 * RECORD_COUNT;
     });
-    assert.equal(turnMaxMs, CATCH_UP_TURN_MS);
+    assert.equal(turnMaxMs, SLICE_MS);
     for (const offsets of await streams) {
       assert.deepEqual(offsets, range(0, RECORD_COUNT));
     }

@@ -6,6 +6,7 @@ import type { Generation } from "../../../core/cluster/groups/consumer_group_typ
 import { applyGenerationChange } from "../../../core/cluster/groups/generation_changes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { TopicInfo } from "../../../core/kafka/consumer/types.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import {
   Coordinator,
   type GenerationStore,
@@ -121,6 +122,7 @@ export class SimCluster implements GenerationStore {
     const { events, random } = this.#world;
     const replica = { isLeader: false, isSkippingCommands: false };
     const leaderTerm = new LeaderTerm({ replica, log: () => undefined });
+    const clock = { monotonicMs: () => events.nowMs };
     const coordinator = new Coordinator({
       replica,
       leaderTerm,
@@ -132,8 +134,9 @@ export class SimCluster implements GenerationStore {
         sessionTimeoutMs: this.#world.options.sessionTimeoutMs,
         heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS,
       }),
-      clock: { monotonicMs: () => events.nowMs },
+      clock,
       scheduler: events,
+      timeSlicer: new TimeSlicer({ clock, scheduler: events }),
       random: random.fork(),
     });
     return { replica, leaderTerm, coordinator };

@@ -57,8 +57,8 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   killedBy(KAFKA_TEST, "decode_batches_without_a_budget", {
-    file: "core/replica/reads/decode_pacer.ts",
-    find: "this.#decodedBytes += sizeBytes;",
+    file: "core/replica/reads/read_gate.ts",
+    find: 'this.#slicer.charge("decode", sizeBytes);',
     replace: "",
   }),
   killedBy(LOG_TEST, "index_a_batch_with_its_compressed_size", {

@@ -28,6 +28,7 @@ import type { VirtualTime } from "../../support/virtual_time.ts";
 import { SeededRandom } from "../world/random.ts";
 import { SimWorker } from "./sim_worker.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 
 const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const JOBS = 300;
@@ -293,6 +294,7 @@ export class QueueSim {
       },
       clock: this.time,
       scheduler: this.time,
+      timeSlicer: new TimeSlicer({ clock: this.time, scheduler: this.time }),
     });
   }
 

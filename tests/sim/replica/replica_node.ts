@@ -41,6 +41,7 @@ import {
 } from "../world/host.ts";
 import { SyncPolicy } from "../../../net/os/disk.ts";
 import type { Random } from "../../../core/env.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { checkSnapshots } from "../world/snapshot_check.ts";
 
 /**
@@ -394,13 +395,16 @@ export class ReplicaNode {
 
   #options(machine: Machine, incarnation: number): ReplicaOptions {
     const packs = this.watcher.getPackOptions(machine, this);
+    const time = {
+      clock: createClock(machine),
+      scheduler: createScheduler(machine),
+    };
     return {
       disk: this.disk,
       directory: DIRECTORY,
       group: "0",
       nodeId: this.id,
-      clock: createClock(machine),
-      scheduler: createScheduler(machine),
+      ...time,
       random: machine.random,
       config: {
         segmentBytesMax: this.segmentBytesMax,
@@ -412,9 +416,12 @@ export class ReplicaNode {
       checkpointBytes: this.checkpointBytes,
       // Frequent checkpoints are also slow, so that entries are applied meanwhile.
       // Exemption: not with a throttle, whose hundreds of tiny jobs each move the base.
-      stepsPerSliceMax: this.checkpointBytes < 1_000 && !packs.throttle
-        ? 8
-        : Infinity,
+      timeSlicer: new TimeSlicer({
+        ...time,
+        stepsPerSliceMax: this.checkpointBytes < 1_000 && !packs.throttle
+          ? 8
+          : Infinity,
+      }),
       retentionIntervalMs: RETENTION_EVERY_MS,
       ownerCheckIntervalMs: this.watcher.ownerCheckIntervalMs,
       scrub: SCRUB,

@@ -8,7 +8,6 @@ import { isProglogError } from "../../../errors.ts";
 import { type LogId, logIndex } from "../../../ids.ts";
 import { getKeyBytes, PACK_LIMITS } from "../../../pack/limits.ts";
 import type { Pause } from "../../../pack/run.ts";
-import { TimeSlicer } from "../../../timing/time_slicer.ts";
 import { stoppingError } from "../../errors.ts";
 import { createPause } from "../../tasks/pacer.ts";
 import type { ReplicaReader } from "../reader.ts";
@@ -41,14 +40,13 @@ export function createKeyIndex(parts: KeyIndexParts): UnpackedKeys {
   const { disk, directory, random, packs, watcher } = parts.options;
   const limits = packs?.limits ?? PACK_LIMITS;
   const rowCount = Math.ceil(getKeyBytes(limits) / KEY_BYTES_PER_ROW);
-  const slicer = new TimeSlicer(parts.options);
   return new UnpackedKeys({
     disk,
     directory,
     random,
     limits: { rowCount, sourceBytes: limits.jobBytes, hashMask: 0xffff_ffff },
     state: toIndexedState(parts),
-    pause: () => slicer.yieldIfDue(),
+    pause: () => parts.options.timeSlicer.yieldIfDue(),
     warn: (error) =>
       watcher.warn?.(
         "cannot use a file of the key index; lookups may be slow",

@@ -54,7 +54,7 @@ import type {
   SyncResponse,
 } from "../../../../core/kafka/types.ts";
 import type { Steps } from "../../../../core/timing/steps.ts";
-import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
+import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../../replica.ts";
 import type { LeaderTerm } from "../../leader_term.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
@@ -80,6 +80,7 @@ export interface CoordinatorOptions extends GroupHost {
   readonly store: GenerationStore;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   readonly random: Random;
   /** Logs a warning for the operator. */
   readonly warn?:
@@ -345,7 +346,7 @@ export class Coordinator {
     this.#leaderTerm = confirmed;
     confirmed.addEventListener("abort", () => this.#unload(), { once: true });
     this.#isActivating = true;
-    void new TimeSlicer(this.#options).run(this.#activateAll(confirmed));
+    void this.#options.timeSlicer.run(this.#activateAll(confirmed));
     return true;
   }
 

@@ -30,7 +30,7 @@ import {
   hasCurrentEpoch,
   type RackReplicas,
 } from "./read_replicas.ts";
-import type { WorkMeter } from "./work_meter.ts";
+import { chargePartition } from "./transcode_cost.ts";
 
 /** Maximum size of the records in a response, unless the first one is larger. */
 export const FETCH_BYTES_MAX = 8 * 1024 * 1024;
@@ -72,7 +72,6 @@ export interface FetchTask {
   readonly call: Call;
   readonly request: FetchPartitionsRequest;
   readonly history: FetchHistory;
-  readonly meter: WorkMeter;
   readonly buffers: BufferSource;
 }
 
@@ -170,7 +169,7 @@ export class PartitionFetch {
 
   /** Returns the response, or a promise for the time of the next step. */
   #step(grantedBytes: number): Outcome<Fetched>[] | Promise<void> {
-    const { raftGroup, meter, request } = this.#task;
+    const { raftGroup, request } = this.#task;
     const bytesMax = Math.max(0, Math.min(request.bytesMax, grantedBytes));
     const firstBatchBytesMax = Math.min(
       request.firstBatchBytesMax,
@@ -179,7 +178,7 @@ export class PartitionFetch {
     this.#reads = this.#listReads(0);
     const opened = this.#open(this.#reads, bytesMax);
     return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
-      meter.yieldIfDue(raftGroup.catchUpPacer) ??
+      raftGroup.timeSlicer.deferIfDue("transcode")?.cold ??
       this.#attempt(opened, { bytesMax, firstBatchBytesMax });
   }
 
@@ -332,11 +331,10 @@ export class PartitionFetch {
     const { outcomes } = opened;
     const cursors = this.#route(opened);
     this.#reportWithheld(cursors);
-    const { raftGroup, meter, buffers, history, request } = this.#task;
+    const { raftGroup, buffers, history, request } = this.#task;
     const { encoder, bytesMin } = request;
     const pass = new ReadPass({
       raftGroup,
-      meter,
       buffers,
       admission: this.#task.call.readAdmission,
       history,
@@ -373,7 +371,7 @@ export class PartitionFetch {
     cursors: PartitionCursor[],
     { missingBytes, bytesMax }: { missingBytes: number; bytesMax: number },
   ): Promise<void> {
-    const { raftGroup: { replica }, call, meter } = this.#task;
+    const { raftGroup: { replica, timeSlicer }, call } = this.#task;
     const { nameChangeCount } = replica.logs;
     const untilMs = this.#deadlineMs;
     while (missingBytes > 0 && this.#nowMs < untilMs) {
@@ -392,7 +390,7 @@ export class PartitionFetch {
         const batch = probeRecords(cursor, missingBytes);
         if (batch instanceof ProglogError || isCold(batch)) return;
         const bytes = batch.buffer.length - batch.recordsStart;
-        meter.charge(bytes);
+        chargePartition(timeSlicer, bytes);
         missingBytes -= bytes;
         cursor.offset = offsetAfter(batch);
       }

@@ -33,7 +33,6 @@ import {
 } from "./partition_offsets.ts";
 import { FetchHistory } from "./read_pass.ts";
 import { ScratchBuffer } from "../../records/scratch_buffer.ts";
-import { WorkMeter } from "./work_meter.ts";
 import { WriteLane } from "./write_lane.ts";
 import {
   type PendingWrite,
@@ -111,7 +110,6 @@ function writeOperation(
 ): PartitionOperations["write"] {
   const { quota } = dispatcher;
   const window = new WriteWindow(dispatcher.node.raftGroup.nodeBudget.limits);
-  const meter = new WorkMeter();
   const compression = new CompressionGate();
   const propose = dispatcher.unary<WriteTask, PendingWrite[]>(
     WRITE_SPEC,
@@ -133,7 +131,6 @@ function writeOperation(
       arrival,
       lane,
       window,
-      meter,
       quota,
       compression,
     };
@@ -159,14 +156,13 @@ function writeOperation(
 function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   const histories = new WeakMap<object, FetchHistory>();
   const buffers = new ScratchBuffer();
-  const meter = new WorkMeter();
   return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
     { ...READ_SPEC, responseBytes: fetchedBytes },
     (call, request) => {
       const { raftGroup } = dispatcher.node;
       const history = histories.get(request.connection) ?? new FetchHistory();
       histories.set(request.connection, history);
-      const task = { raftGroup, call, request, history, meter, buffers };
+      const task = { raftGroup, call, request, history, buffers };
       return new PartitionFetch(task).run();
     },
   );

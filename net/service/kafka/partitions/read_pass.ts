@@ -26,7 +26,7 @@ import {
 import { Redirects } from "./read_replicas.ts";
 import { StaleOffsets } from "./stale_offsets.ts";
 import { TopicNames } from "./topic_names.ts";
-import type { WorkMeter } from "./work_meter.ts";
+import { chargePartition } from "./transcode_cost.ts";
 
 /** The time after which a partition whose reads stay cold reports an error. */
 const STALL_MAX_MS = 10_000;
@@ -89,7 +89,6 @@ export class FetchHistory {
 /** The dependencies and the limit of a `ReadPass`. */
 export interface ReadPassOptions {
   readonly raftGroup: RaftGroup;
-  readonly meter: WorkMeter;
   readonly buffers: BufferSource;
   readonly admission?: ReadAdmission | undefined;
   readonly encoder: RecordEncoder;
@@ -149,7 +148,7 @@ export class ReadPass {
       this.#starvedLogId ??= logId;
       return;
     }
-    const { raftGroup, meter } = this.#options;
+    const { timeSlicer } = this.#options.raftGroup;
     const bytesBefore = this.bytes;
     try {
       this.#readPartition(cursor);
@@ -159,10 +158,10 @@ export class ReadPass {
       // The records before the failure are valid. The next fetch reports it.
       if (cursor.parts.length === 0) cursor.error = failure;
     }
-    meter.charge(this.bytes - bytesBefore);
+    chargePartition(timeSlicer, this.bytes - bytesBefore);
     // Every response lists all partitions, so a small one is inefficient.
     const isSubstantial = this.bytes >= CONSUME_BATCH_BYTES_MAX;
-    if (isSubstantial && meter.yieldIfDue(raftGroup.catchUpPacer)) {
+    if (isSubstantial && timeSlicer.isSpent("transcode")) {
       this.#isFull = true;
     }
   }

@@ -30,7 +30,7 @@ import {
   toFailure,
 } from "../partition_lookup.ts";
 import { getIssueTimeMs } from "../../../../core/cluster/producers/producer_ids.ts";
-import type { WorkMeter } from "./work_meter.ts";
+import { chargePartition } from "./transcode_cost.ts";
 import type { AddressedBatch, WriteLane } from "./write_lane.ts";
 import type { WriteWindow } from "./write_window.ts";
 
@@ -118,7 +118,6 @@ export interface WriteTask {
   readonly arrival: number;
   readonly lane: WriteLane;
   readonly window: WriteWindow;
-  readonly meter: WorkMeter;
   readonly quota: PrepaidQuota;
   readonly compression: CompressionGate;
 }
@@ -128,7 +127,7 @@ export interface WriteTask {
  * commit. If it rejects, none was proposed.
  */
 export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
-  const { raftGroup, call, request: { writes }, lane, window, meter } = task;
+  const { raftGroup, call, request: { writes }, lane, window } = task;
   const query = { action: "produce", names: writes } as const;
   const partitions = await findPartitions(raftGroup, call, query);
   const drained = lane.drainIfNamesChanged(
@@ -141,8 +140,8 @@ export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
     const granted = window.lock(call.peer.subject ?? "");
     if (granted !== undefined) await granted;
     try {
-      for (let turn; (turn = meter.yieldIfDue(raftGroup.catchUpPacer));) {
-        await turn;
+      for (let turn; (turn = raftGroup.timeSlicer.deferIfDue("transcode"));) {
+        await turn.cold;
       }
       const partition = partitions[results.length]!;
       const hasWaited = window.reopenCount !== reopenCount;
@@ -251,7 +250,7 @@ function decodeWrite(
   { encoded }: PartitionWrite,
   partition: Partition,
 ): Outcome<DecodedWrite> {
-  const { request, meter } = task;
+  const { request } = task;
   const { settings } = partition;
   const budget = { remainingBytes: PROPOSAL_BYTES_MAX };
   const batchBytesMax = Math.min(settings.messageBytesMax, PROPOSAL_BYTES_MAX);
@@ -267,7 +266,8 @@ function decodeWrite(
     );
   const decompressedBytes = PROPOSAL_BYTES_MAX - budget.remainingBytes;
   // A batch may have been decompressed before it failed, to an unknown size.
-  meter.charge(
+  chargePartition(
+    task.raftGroup.timeSlicer,
     decoded instanceof ProglogError
       ? Infinity
       : Math.max(decoded.records.length, decompressedBytes),

@@ -1,6 +1,7 @@
 /** Tests the events after which a replica measures the usage of its packs again. */
 import assert from "node:assert/strict";
 import { LocalPacks } from "../../../../core/replica/packs/local_packs.ts";
+import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 import {
   createRun,
@@ -27,7 +28,11 @@ for (const [event, { startOffset, mark }] of Object.entries(DELETIONS)) {
       deletionMark: { logCount: 2, offsetSum: 0 },
     };
     const packs = new LocalPacks({
-      options: { clock: time, scheduler: time },
+      options: {
+        clock: time,
+        scheduler: time,
+        timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
+      },
       sections: { logs },
       manifests: { current: fixture.manifest },
       storage: { limits: LIMITS },

@@ -40,6 +40,10 @@ import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 import { LOGS } from "../../../../core/cluster/section_tags.ts";
+import {
+  TimeSlicer,
+  type TimeSlicerOptions,
+} from "../../../../core/timing/time_slicer.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -145,13 +149,14 @@ export class ReplicaWorld {
 
   async open(
     id: string,
-    overrides: Partial<ReplicaOptions> = {},
+    overrides: Partial<ReplicaOptions & TimeSlicerOptions> = {},
   ): Promise<Replica> {
     const node = this.node(id);
     node.failure = undefined;
     node.incarnation += 1;
+    const options = { ...this.#buildOptions(node), ...overrides };
     node.instance = await this.time.settled(
-      Replica.open({ ...this.#buildOptions(node), ...overrides }),
+      Replica.open({ timeSlicer: new TimeSlicer(options), ...options }),
     );
     return node.instance;
   }
@@ -306,7 +311,7 @@ export class ReplicaWorld {
     await this.time.until(hasConverged);
   }
 
-  #buildOptions(node: WorldNode): ReplicaOptions {
+  #buildOptions(node: WorldNode): Omit<ReplicaOptions, "timeSlicer"> {
     const { disk, incarnation } = node;
     return {
       disk,

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { aclRoutes } from "../../../../net/gateway/kafka/acls.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import { ProglogError } from "../../../../core/errors.ts";
+import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import {
   CREATE_ACLS,
@@ -279,10 +280,16 @@ async function serveWithFailure(
       return { unconfirmed: [] };
     },
   };
-  const routes = aclRoutes({
-    service: { access },
-    scheduler: { after: (_ms, run) => (turnCount++, queueMicrotask(run)) },
+  const timeSlicer = new TimeSlicer({
+    scheduler: {
+      after: (_ms, run) => {
+        turnCount++;
+        const timer = setImmediate(run);
+        return () => clearImmediate(timer);
+      },
+    },
   });
+  const routes = aclRoutes({ service: { access, timeSlicer } });
   const call = {
     apiVersion: 3,
     signal: new AbortController().signal,

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { createRandom } from "../../../../net/os/random.ts";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRouter } from "../../../../net/gateway/streams/service_router.ts";
@@ -150,7 +151,10 @@ function createNode(
   };
   const service = createTestService(node, {
     ...timers,
-    liveReaders: new LiveReaders(time, { perNode, perSubject }),
+    liveReaders: new LiveReaders(
+      new TimeSlicer({ clock: time, scheduler: time }),
+      { perNode, perSubject },
+    ),
     limits: new SubjectLimits({
       ...timers,
       rules: [{ subject: "slow", resource: "bytes", max: slowBytesMax }],

@@ -225,6 +225,7 @@ export class AccessNode {
       ...timers,
       ...serviceHooks(service),
       service,
+      timeSlicer: service.timeSlicer,
       random: new SeededRandom(2),
       methods: () => this.#connect(toPeer("bob")).server.methods,
       messageSizeMaxBytes: MESSAGE_BYTES_MAX,

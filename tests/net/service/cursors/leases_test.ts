@@ -7,6 +7,7 @@ import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { ConsumerState } from "../../../../net/service/consumer_state.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 import { CURSORS } from "../../../../core/cluster/section_tags.ts";
+import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 
 const CURSOR = { logId: DEFAULT_LOG_ID, name: "billing" };
 const LEASE_MS = 10_000;
@@ -31,6 +32,7 @@ async function makeConsumers() {
   await group.execute({ section: CURSORS, bytes });
   const openConsumers = () =>
     new ConsumerState({
+      timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
       ...{ replica: group, clock: time, scheduler: time },
       log: () => log,
     });

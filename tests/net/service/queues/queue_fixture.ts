@@ -10,6 +10,7 @@ import { computeQueueStats } from "../../../../net/service/queues/queue_stats.ts
 import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
+import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 
 export const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const LIMITS = { bytesMax: undefined, ageMaxMs: undefined };
@@ -59,6 +60,7 @@ export class Fixture {
     const { group, time, log } = this;
     this.queues?.close();
     this.queues = new LeaderQueues({
+      timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
       replica: group,
       nodeBudget,
       clock: time,

@@ -13,7 +13,7 @@ Deno.test("trim() gives each partition its own offset, in whatever order the sea
     await topic.produce(["new", "new"], { partition: 1 });
     // The first search waits, as it would for a slow disk.
     const delays = [{ cold: fixture.sleep(1_000) }];
-    cluster.leader.group.catchUpPacer.deferIfDue = () => delays.pop();
+    cluster.leader.group.timeSlicer.deferIfDue = () => delays.pop();
     await topic.trim({ before });
     assert.deepEqual(delays, []);
     assert.deepEqual(await fixture.readPartition(0), ["=new"]);

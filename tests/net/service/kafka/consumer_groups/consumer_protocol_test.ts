@@ -14,6 +14,7 @@ import {
   findSubscribedTopics,
 } from "../../../../../core/kafka/consumer_protocol.ts";
 import { GENERATION_BYTES_MAX } from "../../../../../core/limits.ts";
+import { TimeSlicer } from "../../../../../core/timing/time_slicer.ts";
 import { Coordinator } from "../../../../../net/service/kafka/consumer_groups/coordinator.ts";
 import { SeededRandom } from "../../../../sim/world/random.ts";
 import { VirtualTime } from "../../../../support/virtual_time.ts";
@@ -61,6 +62,7 @@ class World {
       warn: (message) => this.warnings.push(message),
       clock: this.time,
       scheduler: this.time,
+      timeSlicer: new TimeSlicer({ clock: this.time, scheduler: this.time }),
       random: new SeededRandom(this.storeSizes.length),
     });
   }

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { CoalescingScheduler } from "../../../../../core/timing/coalescing_scheduler.ts";
+import { TimeSlicer } from "../../../../../core/timing/time_slicer.ts";
 import { Coordinator } from "../../../../../net/service/kafka/consumer_groups/coordinator.ts";
 import { SeededRandom } from "../../../../sim/world/random.ts";
 import { VirtualTime } from "../../../../support/virtual_time.ts";
@@ -43,6 +44,7 @@ Deno.test("Coordinator ends a session on time although timers are coalesced", as
       },
     },
     clock: time,
+    timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
     scheduler: new CoalescingScheduler(time, time),
     random: new SeededRandom(1),
   });
@@ -66,6 +68,7 @@ Deno.test("Coordinator rejects the commit of a member of a deleted or empty grou
       get: (id) => id === empty.id ? empty : undefined,
     },
     clock: time,
+    timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
     scheduler: time,
     random: new SeededRandom(1),
   });
@@ -86,11 +89,13 @@ Deno.test("Coordinator serves a member whose group a new leader has not loaded y
   );
   const confirmed = new AbortController().signal;
   let workMs = 0;
+  const clock = { monotonicMs: () => time.monotonicMs() + (workMs += 0.1) };
   const coordinator = new Coordinator({
     replica: { isLeader: true },
     leaderTerm: { confirmed, confirm: () => Promise.resolve(confirmed) },
     store: { values: () => stored, get: (id) => stored[id] },
-    clock: { monotonicMs: () => time.monotonicMs() + (workMs += 0.1) },
+    clock,
+    timeSlicer: new TimeSlicer({ clock, scheduler: time }),
     scheduler: time,
     random: new SeededRandom(1),
   });

@@ -76,11 +76,9 @@ export interface RestoreDecision {
 export type DamageDecision =
   /** The section does not change until the state is rebuilt, for this reason. */
   | { readonly frozen: string }
-  | {
-    /** Whether the section still applies entries. */
-    readonly appliesEntries: boolean;
-    readonly execute?: DamageExecutor;
-  };
+  /** The section still applies entries, executes some commands, or both. */
+  | { readonly appliesEntries: true; readonly execute?: DamageExecutor }
+  | { readonly appliesEntries?: false; readonly execute: DamageExecutor };
 
 /** Executes a command of a section if its effect does not depend on earlier ones. */
 export type DamageExecutor = (

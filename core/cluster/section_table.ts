@@ -10,20 +10,13 @@ import type { SectionDefinition } from "./life_cycle.ts";
 import { findDeletedOrRenamedLog } from "./logs/log_commands.ts";
 import { CursorInference } from "./lost_effects/cursor_inference.ts";
 import { TransactionInference } from "./lost_effects/transaction_inference.ts";
-import type { SectionTag } from "./replicated_state.ts";
 import * as tags from "./section_tags.ts";
 import type { SectionSet } from "./section_set.ts";
 
 /** The sections whose commands can delete cursors, and thereby queues. */
-const CURSOR_DELETERS: readonly SectionTag[] = [
-  tags.CURSORS,
-  tags.LOGS,
-  tags.TOPICS,
-];
+const CURSOR_DELETERS = [tags.CURSORS, tags.LOGS, tags.TOPICS];
 const REPLACED = { isReplaced: true };
-const FROZEN = {
-  frozen: "the outcome of a command depends on earlier commands",
-};
+const FROZEN = { frozen: "a command depends on the earlier ones" };
 
 /** The built-in sections. */
 export const SECTIONS: readonly SectionDefinition[] = [
@@ -39,7 +32,6 @@ export const SECTIONS: readonly SectionDefinition[] = [
         features.raiseTo(previousLevel),
     },
     damage: {
-      appliesEntries: false,
       execute: ({ features }, { bytes }, entry) =>
         features.execute(bytes, entry),
     },
@@ -85,7 +77,6 @@ export const SECTIONS: readonly SectionDefinition[] = [
     backup: ({ topics }, { isKept }) => topics.retainLogs(isKept),
     restore: REPLACED,
     damage: {
-      appliesEntries: false,
       execute: ({ topics }, command) => topics.executeDespiteDamage(command),
     },
     loss: {
@@ -260,7 +251,6 @@ export const SECTIONS: readonly SectionDefinition[] = [
       },
     },
     damage: {
-      appliesEntries: false,
       execute: ({ storage }, { bytes }, entry) => storage.execute(bytes, entry),
     },
     loss: { tolerated: "a later manifest or setting replaces a lost one" },

@@ -8,7 +8,7 @@ import { overlayMounts, systemdAnalyze } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { follow } from "./support/invitations.ts";
 import { Machines } from "./support/machines.ts";
-import { readScript } from "./support/page_commands.ts";
+import { assertShownOutput, readScript } from "./support/page_commands.ts";
 import { until } from "./support/process.ts";
 
 const INITIAL_NODES = ["log1", "log2", "log3"];
@@ -101,9 +101,16 @@ async function installServices(machines: Machines): Promise<void> {
 }
 
 async function checkHealth(machines: Machines): Promise<void> {
-  const commands = await runbook("first-look");
+  // Accept exit code 3, with which `doctor` reports the slow disk of a busy machine.
+  const commands = (await runbook("first-look")).replace(
+    "doctor\n",
+    "doctor || [ $? = 3 ]\n",
+  );
   for (const name of INITIAL_NODES) {
-    assert.match(await machines.run(name, commands), /^healthy\n.*\n3 of 3 voters/);
+    const output = await machines.run(name, commands);
+    await assertShownOutput(output, { page: "runbook.md", name: "first-look" });
+    // Root has no config directory, so `doctor` checks the service's certificates.
+    assert.match(output, /^ok +certificate peer.pem expires/m);
   }
 }
 

@@ -34,6 +34,7 @@ import {
 import { findHint } from "../../terminal/hints.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   type ClientOptions,
   defineCommand,
   findOption,
@@ -87,7 +88,7 @@ export function doctorCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const localDiagnoses = [
         ...(options.tls && !options.bearer
-          ? checkCertificates(findCertificateDirectory(options.tls.caFile))
+          ? checkCertificates(findCertificateDirectory(cmd, options.tls.caFile))
           : []),
         checkOpenFiles(),
         await checkDisk(cmd.opts().dir).catch((error): Diagnosis => {
@@ -261,10 +262,17 @@ function formatDiagnosis(
   ];
 }
 
-/** Returns the directory of an invited client's context, or else the config directory. */
-function findCertificateDirectory(caFile: string): string {
+/**
+ * Returns the directory of the certificates in use: the local agent's, an invitation's,
+ * or else the config directory.
+ */
+function findCertificateDirectory(
+  command: ClientCommand,
+  caFile: string,
+): string {
   const directory = configDirectory(getEnv);
   const isInvited =
     dirname(dirname(caFile)) === resolve(directory, CONTEXTS_DIRECTORY);
-  return isInvited ? dirname(caFile) : directory;
+  const isFromAgent = optionSource(command, "tlsCaFile") === "agent";
+  return isInvited || isFromAgent ? dirname(caFile) : directory;
 }

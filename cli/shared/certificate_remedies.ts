@@ -14,4 +14,4 @@ export const SETUP_REMEDY =
 
 /** How to continue without the key of the CA. */
 export const LOST_KEY_REMEDY =
-  "If the key is lost, replace the CA with `proglog certs rotate-ca` on a node, as described in the runbook";
+  "If the key is lost, replace the CA with `proglog certs rotate-ca` on a node, as described in docs/reference/disaster_recovery.md#lost-ca-key";

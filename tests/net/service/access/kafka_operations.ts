@@ -1,4 +1,4 @@
-/** The Kafka APIs. The permissions are those of docs/security.md. */
+/** The Kafka APIs. The permissions are those of docs/reference/file_access.md. */
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";

@@ -1,6 +1,6 @@
 /**
  * The methods of the gRPC API. The permissions are those of the protos,
- * docs/security.md, docs/logs.md and docs/work_queues.md.
+ * docs/reference/file_access.md, docs/logs.md and docs/work_queues.md.
  */
 import type { Action } from "../../../../core/actions.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";

@@ -1,6 +1,6 @@
 /**
  * Sends a request of every protocol to a log in every state. The expected results
- * are those of docs/logs.md, docs/clients.md, docs/kafka.md and docs/runbook.md.
+ * are those of docs/logs.md, docs/clients.md, docs/kafka.md and docs/reference/disaster_recovery.md.
  */
 import assert from "node:assert/strict";
 import { Sections } from "../../../../core/cluster/sections.ts";

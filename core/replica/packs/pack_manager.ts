@@ -16,8 +16,8 @@
  * 2. A step derives its work from the current state, so a failed or interrupted step
  *    is planned again. It is abandoned at its next pause if a snapshot replaces the
  *    log or the manifest under it.
- * 3. Segments and packs are dropped only for the manifest that is durable on this
- *    node, never for one that is merely published.
+ * 3. Segments and packs with live records are dropped only for the manifest that is
+ *    durable on this node, never for one that is merely published.
  * 4. An erasure is reported as complete only when no segment, pack or checkpoint of
  *    this node holds a record that it covers. The reported index never decreases.
  *

@@ -227,17 +227,7 @@ export class LossCorrector implements ReplayObserver {
 
   /** Adds the corrections on which no later entry depends. */
   #finish(base: Sections, { sections: end, hasStoppedAtDamage }: Replay): void {
-    for (const applied of hasStoppedAtDamage ? [] : this.#appliedCursors) {
-      const [first, last] = [
-        base.cursors.get(applied),
-        end.cursors.get(applied),
-      ];
-      if (
-        last === undefined || last.offset !== first?.offset ||
-        end.queues.get(applied)
-      ) continue;
-      base.cursors.overwrite(applied, { offset: applied.offset });
-    }
+    if (!hasStoppedAtDamage) this.#restoreOffsets(base, end);
     this.#needsFence &&= end.transactions.isInUse ||
       end.features.level >= FEATURES.transactions.level;
     if (this.#needsFence) requestFence(base.logs);
@@ -273,6 +263,16 @@ export class LossCorrector implements ReplayObserver {
     this.warnings.push(
       `a revocation may be lost: repeat any change of access from ${from} to ${to}`,
     );
+  }
+
+  /** Gives the cursors that no later entry moves the offsets that this node had applied. */
+  #restoreOffsets(base: Sections, end: Sections): void {
+    for (const applied of this.#appliedCursors) {
+      const offset = end.cursors.get(applied)?.offset;
+      if (offset === undefined || end.queues.get(applied)) continue;
+      if (offset !== base.cursors.get(applied)?.offset) continue;
+      base.cursors.overwrite(applied, { offset: applied.offset });
+    }
   }
 
   /** Throws if an expired transaction would be visible, and warns of other doubtful records. */

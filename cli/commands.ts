@@ -4,13 +4,11 @@
  */
 import { assert } from "../core/assert.ts";
 import { type AnyCommand, Command } from "./options/commander.ts";
-import {
-  FORMER_COMMANDS,
-  type FormerCommand,
-  resolveAlias,
-} from "./options/former_commands.ts";
+import { FORMER_COMMANDS, resolveAlias } from "./options/former_commands.ts";
 import { findHelpGroup } from "./options/help_format.ts";
 import { defineCommand } from "./options/options.ts";
+
+type Loader = () => Promise<AnyCommand>;
 
 /** A command that only contains other commands. */
 interface Group {
@@ -24,173 +22,165 @@ interface Group {
  * The commands by path, in the order of the help. A loaded command may have more
  * subcommands than are listed here. An alias uses the entry of its successor.
  */
-const COMMANDS: Readonly<Record<string, Group | (() => Promise<AnyCommand>)>> =
-  {
-    "produce": async () =>
-      (await import("./commands/records/produce.ts")).produceCommand(),
-    "consume": async () =>
-      (await import("./commands/records/consume.ts")).consumeCommand(),
-    "get": async () => (await import("./commands/records/get.ts")).getCommand(),
-    "transact": async () =>
-      (await import("./commands/transactions/transact.ts")).transactCommand(),
-    "copy": async () => (await import("./commands/copy/copy.ts")).copyCommand(),
-    "console": async () =>
-      (await import("./console/command.ts")).consoleCommand(),
-    "work": async () =>
-      (await import("./commands/queues/work.ts")).workCommand(),
-    "queues": async () =>
-      (await import("./commands/queues/queues.ts")).queuesCommand(),
-    "topics": async () =>
-      (await import("./commands/topics/topics.ts")).topicsCommand(),
-    "groups": async () =>
-      (await import("./commands/topics/groups.ts")).groupsCommand(),
-    "status": async () =>
-      (await import("./commands/monitor/status.ts")).statusCommand(),
-    "doctor": async () =>
-      (await import("./commands/monitor/doctor.ts")).doctorCommand(),
-    "doctor history": async () =>
-      (await import("./commands/monitor/explain.ts")).historyCommand(),
-    "dev": async () => (await import("./commands/agent/dev.ts")).devCommand(),
-    "agent": async () =>
-      (await import("./commands/agent/agent.ts")).agentCommand(),
-    "invite": async () =>
-      (await import("./commands/invite/invite.ts")).inviteCommand(),
-    "certs": async () =>
-      (await import("./commands/security/certs.ts")).certsCommand(),
-    "users": async () =>
-      (await import("./commands/access/users.ts")).usersCommand(),
-    "users cert": {
-      summary: "register and revoke client certificates",
-      examples: ["proglog users cert revoke alice"],
-    },
-    "users cert add": async () =>
-      (await import("./commands/access/certificates.ts"))
-        .addCertificateCommand(),
-    "users cert revoke": async () =>
-      (await import("./commands/access/certificates.ts"))
-        .revokeCertificateCommand(),
-    "access": async () =>
-      (await import("./commands/access/access.ts")).accessCommand(),
-    "config": async () =>
-      (await import("./commands/agent/config.ts")).configCommand(),
-    "config context": async () =>
-      (await import("./commands/agent/context.ts")).contextCommand(),
-    "cluster": {
-      summary: "watch and change the cluster and its nodes",
-      examples: [
-        "proglog cluster top",
-        "proglog cluster drain --addr log2:8400",
-      ],
-    },
-    "cluster top": async () =>
-      (await import("./commands/monitor/top.ts")).topCommand(),
-    "cluster usage": async () =>
-      (await import("./commands/monitor/usage.ts")).usageCommand(),
-    "cluster servers": async () =>
-      (await import("./commands/cluster/servers.ts")).serversCommand(),
-    "cluster members": async () =>
-      (await import("./commands/cluster/members.ts")).membersCommand(),
-    "cluster transfer-leader": async () =>
-      (await import("./commands/cluster/transfer_leader.ts"))
-        .transferLeaderCommand(),
-    "cluster drain": async () =>
-      (await import("./commands/cluster/drain.ts")).drainCommand(),
-    "cluster remove": async () =>
-      (await import("./commands/cluster/remove.ts")).removeCommand(),
-    "cluster leave": async () =>
-      (await import("./commands/cluster/leave.ts")).leaveCommand(),
-    "cluster gossip": async () =>
-      (await import("./commands/security/gossip.ts")).gossipCommand(),
-    "cluster feature-level": async () =>
-      (await import("./commands/cluster/feature_level.ts"))
-        .featureLevelCommand(),
-    "cluster log-level": async () =>
-      (await import("./commands/cluster/log_level.ts")).logLevelCommand(),
-    "cluster transactions": async () =>
-      (await import("./commands/transactions/transactions.ts"))
-        .transactionsCommand(),
-    "cluster pack": async () =>
-      (await import("./commands/storage/pack.ts")).packCommand(),
-    "cluster bench": async () =>
-      (await import("./commands/bench/bench.ts")).benchCommand(),
-    "backup": {
-      summary: "back up to a file or an archive, and restore",
-      examples: [
-        "proglog backup monday.backup",
-        "proglog backup enable --archive s3://my-bucket/proglog",
-        "proglog backup restore monday.backup",
-      ],
-      defaultCommand: "take",
-    },
-    "backup take": async () =>
-      (await import("./commands/backup/backup.ts")).takeCommand(),
-    "backup enable": async () =>
-      (await import("./commands/storage/storage.ts")).enableCommand(),
-    "backup status": async () =>
-      (await import("./commands/storage/storage_status.ts")).statusCommand(),
-    "backup set": async () =>
-      (await import("./commands/storage/storage.ts")).setCommand(),
-    "backup verify": async () =>
-      (await import("./commands/backup/backup.ts")).verifyCommand(),
-    "backup restore": async () =>
-      (await import("./commands/backup/restore.ts")).restoreCommand(),
-    "repair": {
-      summary: "recover from lost nodes and damaged data",
-      examples: [
-        "proglog repair verify ~/.local/state/proglog",
-        "proglog repair force-election --dry-run",
-      ],
-    },
-    "repair verify": async () =>
-      (await import("./commands/offline/log.ts")).verifyCommand(),
-    "repair log": async () =>
-      (await import("./commands/offline/log.ts")).repairCommand(),
-    "repair dump": async () =>
-      (await import("./commands/offline/log.ts")).dumpCommand(),
-    "repair discarded": async () =>
-      (await import("./commands/offline/log_discarded.ts")).discardedCommand(),
-    "repair upgrade": async () =>
-      (await import("./commands/offline/log.ts")).upgradeCommand(),
-    "repair force-election": async () =>
-      (await import("./commands/cluster/force_election.ts"))
-        .forceElectionCommand(),
-    "repair dismiss-loss": async () =>
-      (await import("./commands/cluster/force_election.ts"))
-        .dismissLossCommand(),
-    "repair recover": async () =>
-      (await import("./commands/offline/recover.ts")).recoverCommand(),
-    "repair accept-loss": async () =>
-      (await import("./commands/storage/accept_loss.ts")).acceptLossCommand(),
-    "repair fork": async () =>
-      (await import("./commands/storage/ownership.ts")).forkCommand(),
-    "repair claim": async () =>
-      (await import("./commands/storage/ownership.ts")).claimCommand(),
-    "repair reset-backup": async () =>
-      (await import("./commands/storage/reset_backup.ts")).resetBackupCommand(),
-    "help": async () => (await import("./commands/help/help.ts")).helpCommand(),
-    "completion": async () =>
-      (await import("./commands/help/completion.ts")).completionCommand(),
-    // Former commands that have their own definition.
-    "health": async () =>
-      (await import("./commands/monitor/health.ts")).healthCommand(),
-    "logs": async () => (await import("./commands/logs/logs.ts")).logsCommand(),
-    "trim": async () => (await import("./commands/logs/trim.ts")).trimCommand(),
-    "cursors": async () =>
-      (await import("./commands/logs/cursors.ts")).cursorsCommand(),
-    "tokens": async () =>
-      (await import("./commands/security/tokens.ts")).tokensCommand(),
-    "storage": {
-      summary: "show and manage packs, the archive and erasure",
-      examples: ["proglog backup status"],
-      defaultCommand: "status",
-    },
-    "storage verify": async () =>
-      (await import("./commands/storage/verify.ts")).verifyCommand(),
-    "log": {
-      summary: "check, print, repair or upgrade the files of a stopped agent",
-      examples: ["proglog repair verify ~/.local/state/proglog"],
-    },
-  };
+const COMMANDS: Readonly<Record<string, Group | Loader>> = {
+  "produce": async () =>
+    (await import("./commands/records/produce.ts")).produceCommand(),
+  "consume": async () =>
+    (await import("./commands/records/consume.ts")).consumeCommand(),
+  "get": async () => (await import("./commands/records/get.ts")).getCommand(),
+  "transact": async () =>
+    (await import("./commands/transactions/transact.ts")).transactCommand(),
+  "copy": async () => (await import("./commands/copy/copy.ts")).copyCommand(),
+  "console": async () =>
+    (await import("./console/command.ts")).consoleCommand(),
+  "work": async () => (await import("./commands/queues/work.ts")).workCommand(),
+  "queues": async () =>
+    (await import("./commands/queues/queues.ts")).queuesCommand(),
+  "topics": async () =>
+    (await import("./commands/topics/topics.ts")).topicsCommand(),
+  "groups": async () =>
+    (await import("./commands/topics/groups.ts")).groupsCommand(),
+  "status": async () =>
+    (await import("./commands/monitor/status.ts")).statusCommand(),
+  "doctor": async () =>
+    (await import("./commands/monitor/doctor.ts")).doctorCommand(),
+  "doctor history": async () =>
+    (await import("./commands/monitor/explain.ts")).historyCommand(),
+  "dev": async () => (await import("./commands/agent/dev.ts")).devCommand(),
+  "agent": async () =>
+    (await import("./commands/agent/agent.ts")).agentCommand(),
+  "invite": async () =>
+    (await import("./commands/invite/invite.ts")).inviteCommand(),
+  "certs": async () =>
+    (await import("./commands/security/certs.ts")).certsCommand(),
+  "users": async () =>
+    (await import("./commands/access/users.ts")).usersCommand(),
+  "users cert": {
+    summary: "register and revoke client certificates",
+    examples: ["proglog users cert revoke alice"],
+  },
+  "users cert add": async () =>
+    (await import("./commands/access/certificates.ts"))
+      .addCertificateCommand(),
+  "users cert revoke": async () =>
+    (await import("./commands/access/certificates.ts"))
+      .revokeCertificateCommand(),
+  "access": async () =>
+    (await import("./commands/access/access.ts")).accessCommand(),
+  "config": async () =>
+    (await import("./commands/agent/config.ts")).configCommand(),
+  "config context": async () =>
+    (await import("./commands/agent/context.ts")).contextCommand(),
+  "cluster": {
+    summary: "watch and change the cluster and its nodes",
+    examples: ["proglog cluster top", "proglog cluster servers"],
+  },
+  "cluster top": async () =>
+    (await import("./commands/monitor/top.ts")).topCommand(),
+  "cluster usage": async () =>
+    (await import("./commands/monitor/usage.ts")).usageCommand(),
+  "cluster servers": async () =>
+    (await import("./commands/cluster/servers.ts")).serversCommand(),
+  "cluster members": async () =>
+    (await import("./commands/cluster/members.ts")).membersCommand(),
+  "cluster transfer-leader": async () =>
+    (await import("./commands/cluster/transfer_leader.ts"))
+      .transferLeaderCommand(),
+  "cluster drain": async () =>
+    (await import("./commands/cluster/drain.ts")).drainCommand(),
+  "cluster remove": async () =>
+    (await import("./commands/cluster/remove.ts")).removeCommand(),
+  "cluster leave": async () =>
+    (await import("./commands/cluster/leave.ts")).leaveCommand(),
+  "cluster gossip": async () =>
+    (await import("./commands/security/gossip.ts")).gossipCommand(),
+  "cluster feature-level": async () =>
+    (await import("./commands/cluster/feature_level.ts"))
+      .featureLevelCommand(),
+  "cluster log-level": async () =>
+    (await import("./commands/cluster/log_level.ts")).logLevelCommand(),
+  "cluster transactions": async () =>
+    (await import("./commands/transactions/transactions.ts"))
+      .transactionsCommand(),
+  "cluster pack": async () =>
+    (await import("./commands/storage/pack.ts")).packCommand(),
+  "cluster bench": async () =>
+    (await import("./commands/bench/bench.ts")).benchCommand(),
+  "backup": {
+    summary: "back up to a file or an archive, and restore",
+    examples: [
+      "proglog backup monday.backup",
+      "proglog backup enable --archive s3://my-bucket/proglog",
+      "proglog backup restore monday.backup",
+    ],
+    defaultCommand: "take",
+  },
+  "backup take": async () =>
+    (await import("./commands/backup/backup.ts")).takeCommand(),
+  "backup enable": async () =>
+    (await import("./commands/storage/storage.ts")).enableCommand(),
+  "backup status": async () =>
+    (await import("./commands/storage/storage_status.ts")).statusCommand(),
+  "backup set": async () =>
+    (await import("./commands/storage/storage.ts")).setCommand(),
+  "backup verify": async () =>
+    (await import("./commands/backup/backup.ts")).verifyCommand(),
+  "backup restore": async () =>
+    (await import("./commands/backup/restore.ts")).restoreCommand(),
+  "repair": {
+    summary: "recover from lost nodes and damaged data",
+    examples: ["proglog repair verify ~/.local/state/proglog"],
+  },
+  "repair verify": async () =>
+    (await import("./commands/offline/log.ts")).verifyCommand(),
+  "repair log": async () =>
+    (await import("./commands/offline/log.ts")).repairCommand(),
+  "repair dump": async () =>
+    (await import("./commands/offline/log.ts")).dumpCommand(),
+  "repair discarded": async () =>
+    (await import("./commands/offline/log_discarded.ts")).discardedCommand(),
+  "repair upgrade": async () =>
+    (await import("./commands/offline/log.ts")).upgradeCommand(),
+  "repair force-election": async () =>
+    (await import("./commands/cluster/force_election.ts"))
+      .forceElectionCommand(),
+  "repair dismiss-loss": async () =>
+    (await import("./commands/cluster/force_election.ts"))
+      .dismissLossCommand(),
+  "repair recover": async () =>
+    (await import("./commands/offline/recover.ts")).recoverCommand(),
+  "repair accept-loss": async () =>
+    (await import("./commands/storage/accept_loss.ts")).acceptLossCommand(),
+  "repair fork": async () =>
+    (await import("./commands/storage/ownership.ts")).forkCommand(),
+  "repair claim": async () =>
+    (await import("./commands/storage/ownership.ts")).claimCommand(),
+  "repair reset-backup": async () =>
+    (await import("./commands/storage/reset_backup.ts")).resetBackupCommand(),
+  "help": async () => (await import("./commands/help/help.ts")).helpCommand(),
+  "completion": async () =>
+    (await import("./commands/help/completion.ts")).completionCommand(),
+  // Former commands that have their own definition.
+  "health": async () =>
+    (await import("./commands/monitor/health.ts")).healthCommand(),
+  "logs": async () => (await import("./commands/logs/logs.ts")).logsCommand(),
+  "trim": async () => (await import("./commands/logs/trim.ts")).trimCommand(),
+  "cursors": async () =>
+    (await import("./commands/logs/cursors.ts")).cursorsCommand(),
+  "tokens": async () =>
+    (await import("./commands/security/tokens.ts")).tokensCommand(),
+  "storage": {
+    summary: "show and manage packs, the archive and erasure",
+    examples: ["proglog backup status"],
+    defaultCommand: "status",
+  },
+  "storage verify": async () =>
+    (await import("./commands/storage/verify.ts")).verifyCommand(),
+  "log": {
+    summary: "check, print, repair or upgrade the files of a stopped agent",
+    examples: ["proglog repair verify ~/.local/state/proglog"],
+  },
+};
 
 const PATHS = [
   ...new Set([
@@ -215,15 +205,12 @@ export async function addCommands(
   name?: string,
   args?: readonly string[],
 ): Promise<void> {
-  const names = listSubcommands("").filter((other) =>
-    other === (name ?? other)
-  );
+  const names = listSubcommands("").filter((it) => it === (name ?? it));
   const commands = await Promise.all(names.map((path) => load(path, args)));
   for (const command of commands) {
-    const hidden = findFormer(command.name()) !== undefined;
-    if (!hidden) command.helpGroup(findHelpGroup(command.name()));
+    command.helpGroup(findHelpGroup(command.name()));
     nameSuccessor(command, command.name());
-    program.addCommand(command, { hidden });
+    program.addCommand(command, { hidden: isFormer(command.name()) });
   }
 }
 
@@ -256,8 +243,7 @@ async function load(
       : new Command(childName);
     command.addCommand(child, {
       isDefault: childName === defaultName,
-      hidden: findFormer(path) === undefined &&
-        findFormer(childPath) !== undefined,
+      hidden: isFormer(childPath) && !isFormer(path),
     });
   }
   for (const child of command.commands) {
@@ -268,12 +254,10 @@ async function load(
 
 /** Ends the help of a former command with the name of its successor. */
 function nameSuccessor(command: AnyCommand, path: string): void {
-  const successor = findFormer(path)?.successor;
-  if (successor === undefined) return;
-  command.addHelpText(
-    "after",
-    `This command keeps working. The manual uses \`proglog ${successor}\`.`,
-  );
+  const former = FORMER_COMMANDS.find((other) => other.path === path);
+  if (former === undefined) return;
+  const text = `The manual uses \`proglog ${former.successor}\` instead.`;
+  command.addHelpText("after", text);
 }
 
 /** Returns the names of the registered commands directly below `path`. */
@@ -284,6 +268,6 @@ function listSubcommands(path: string): string[] {
     .filter((name) => !name.includes(" "));
 }
 
-function findFormer(path: string): FormerCommand | undefined {
-  return FORMER_COMMANDS.find((former) => former.path === path);
+function isFormer(path: string): boolean {
+  return FORMER_COMMANDS.some((former) => former.path === path);
 }

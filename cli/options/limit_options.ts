@@ -19,7 +19,7 @@ import {
 
 /** Declares --limit and --disk-free-min. */
 export function limitOptions() {
-  return new Command()
+  return new Command().optionsGroup("Storage:")
     .addOption(
       listOption(
         "--limit <subject:resource=n>",

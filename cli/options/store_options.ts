@@ -16,7 +16,7 @@ const KMS_KEY = /^[\x21-\x7e]{1,2048}$/;
 
 /** Declares --s3-credentials, --s3-encryption, --s3-kms-key and --archive-timeout. */
 export function storeOptions() {
-  return new Command()
+  return new Command().optionsGroup("Archive:")
     .addOption(
       new Option(
         "--s3-credentials <source>",

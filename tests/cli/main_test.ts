@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { Command } from "commander";
 import { buildProgram, run } from "../../cli/main.ts";
+import { visibleCommands } from "../../cli/options/options.ts";
 import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
 
@@ -87,7 +88,7 @@ Deno.test("help prints each topic within 80 columns, rejects unknown topics, and
     assert.deepEqual(long, [], name);
   }
   assert.equal(await run(["help", "offests"]), 2);
-  const { commands } = await buildProgram();
+  const commands = visibleCommands(await buildProgram());
   const groups = commands.map((command) => command.helpGroup());
   assert.ok(groups.filter((group) => group === "More:").length < 5);
 });

@@ -206,37 +206,28 @@ async function listOtherSubjects(
   command: ClientCommand,
   bySubject: ReadonlyMap<string, readonly AccessInfo[]>,
 ): Promise<{ subject: string; source: string }[]> {
-  const sources = new Map<string, string>();
-  await withClient(
-    { ...readClientOptions(command), isQuiet: true },
-    async ({ access }) => {
-      for (
-        const resource of [{ kind: "cluster" }, {
-          kind: "log",
-          name: DEFAULT_LOG,
-        }] as const
-      ) {
-        for (
-          const { subject } of (await access.listHolders(resource)).holders
-        ) {
-          sources.set(subject, "policy.csv");
-        }
-      }
-    },
-  ).catch((error) => {
-    // Agents before 0.8.0 cannot list holders.
-    if (!isProglogError(error, "invalid_argument")) throw error;
-  });
+  const options = { ...readClientOptions(command), isQuiet: true };
+  const listings = await withClient(options, ({ access }) =>
+    Promise.all([
+      access.listHolders({ kind: "cluster" }),
+      access.listHolders({ kind: "log", name: DEFAULT_LOG }),
+    ])).catch((error) => {
+      // Agents before 0.8.0 cannot list holders.
+      if (!isProglogError(error, "invalid_argument")) throw error;
+      return [];
+    });
+  const holders = listings.flatMap(({ holders }) => holders);
+  const sources = new Map(
+    holders.map(({ subject }) => [subject, "policy.csv"]),
+  );
   for (const [subject, entries] of bySubject) {
-    if (entries.some(({ kind }) => kind === "user")) sources.delete(subject);
-    else {sources.set(
-        subject,
-        [...new Set(entries.map(({ kind }) => kind))].join(", "),
-      );}
+    const kinds = new Set(entries.map(({ kind }) => kind));
+    if (kinds.has("user")) sources.delete(subject);
+    else sources.set(subject, [...kinds].join(", "));
   }
-  return [...sources.keys()].filter((subject) => !["", "*"].includes(subject))
-    .sort()
-    .map((subject) => ({ subject, source: sources.get(subject) ?? "" }));
+  return Array.from(sources, ([subject, source]) => ({ subject, source }))
+    .filter(({ subject }) => subject !== "" && subject !== "*")
+    .sort((a, b) => a.subject < b.subject ? -1 : 1);
 }
 
 function isValidCredential(entry: AccessInfo): boolean {

@@ -9,7 +9,7 @@ import { parseWholeNumber } from "../../text/units.ts";
 
 /** Declares the logging, audit and tracing options. */
 export function observabilityOptions() {
-  return new Command()
+  return new Command().optionsGroup("Logs and traces:")
     .addOption(
       new Option(
         "--log-level <level>",

@@ -48,7 +48,7 @@ import {
   readStoreSettings,
   storeOptions,
 } from "../../options/store_options.ts";
-import { listOption, valueOption } from "../../options/options.ts";
+import { findOption, listOption, valueOption } from "../../options/options.ts";
 import {
   type Parsed,
   parseDelayMs,
@@ -70,19 +70,8 @@ const NONE = "none";
 export const GOSSIP_PORT_DEFAULT = 8401;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 /** The options that most people need. The help starts with them and --config-file. */
-const COMMON_OPTIONS = [
-  "data-dir",
-  "node-name",
-  "bind-addr",
-  "rpc-port",
-  "http-addr",
-  "kafka-addr",
-  "join",
-  "bootstrap-expect",
-  "insecure",
-  "retention-bytes",
-  "retention-age",
-];
+const COMMON_OPTIONS =
+  "data-dir node-name bind-addr rpc-port http-addr kafka-addr join bootstrap-expect insecure retention-bytes retention-age";
 
 /** Adds all agent options to `command`. `env` determines the default paths. */
 export function addAgentOptions(
@@ -93,37 +82,17 @@ export function addAgentOptions(
     "--config-file <path>",
     "YAML or JSON config file",
   );
-  const withNode = addOptions(
-    withConfig,
-    under("Addresses:", nodeOptions(env)),
-  );
-  const withKafka = addOptions(withNode, under("Kafka:", kafkaOptions()));
-  const withMembership = addOptions(
-    withKafka,
-    under("Membership:", membershipOptions()),
-  );
-  const withSecurity = addOptions(
-    withMembership,
-    under("Security:", securityOptions(env)),
-  );
-  const withStorage = addOptions(
-    withSecurity,
-    under("Storage:", storageOptions()),
-  );
-  const withLimits = addOptions(withStorage, under("Storage:", limitOptions()));
-  const withStore = addOptions(withLimits, under("Archive:", storeOptions()));
-  return addOptions(
-    withStore,
-    under("Logs and traces:", observabilityOptions()),
-  );
-}
-
-/** Lists the options of a group under a heading, except the common ones. */
-function under<Group extends AnyCommand>(heading: string, group: Group): Group {
-  for (const option of group.options) {
-    if (!COMMON_OPTIONS.includes(option.name())) option.helpGroup(heading);
+  const withNode = addOptions(withConfig, nodeOptions(env));
+  const withKafka = addOptions(withNode, kafkaOptions());
+  const withMembership = addOptions(withKafka, membershipOptions());
+  const withSecurity = addOptions(withMembership, securityOptions(env));
+  const withStorage = addOptions(withSecurity, storageOptions());
+  const withStore = addOptions(withStorage, storeOptions());
+  const withLimits = addOptions(withStore, limitOptions());
+  for (const name of COMMON_OPTIONS.split(" ")) {
+    findOption(withLimits, name)?.helpGroup("Options:");
   }
-  return group;
+  return addOptions(withLimits, observabilityOptions());
 }
 
 /** The values of the options that addAgentOptions declares. */
@@ -133,7 +102,7 @@ export type AgentValues = OptionsOf<typeof addAgentOptions>;
 export type AgentCommand = CommandWith<AgentValues>;
 
 function nodeOptions(env: Environment) {
-  return new Command()
+  return new Command().optionsGroup("Addresses:")
     .addOption(
       new Option("--data-dir <path>", "directory for records and Raft state")
         .default(defaultDataDirectory(env)),
@@ -196,7 +165,7 @@ function nodeOptions(env: Environment) {
 }
 
 function kafkaOptions() {
-  return new Command()
+  return new Command().optionsGroup("Kafka:")
     .addOption(
       valueOption(
         "--kafka-addr <host:port>",
@@ -268,7 +237,7 @@ function parseRack(text: string): Parsed<string> {
 }
 
 function membershipOptions() {
-  return new Command()
+  return new Command().optionsGroup("Membership:")
     .addOption(
       listOption(
         "--join <seed>",
@@ -343,7 +312,7 @@ function securityOptions(env: Environment) {
   const directory = configDirectory(env);
   const configPath = (name: string) => join(directory, name);
   const { ca, server, peer, aclModel, aclPolicy, gossipKey } = SECURITY_FILES;
-  return new Command()
+  return new Command().optionsGroup("Security:")
     .addOption(
       new Option("--acl-model-file <path>", "Casbin model").default(
         configPath(aclModel),
@@ -431,7 +400,7 @@ function securityOptions(env: Environment) {
 }
 
 function storageOptions() {
-  const withSegments = new Command()
+  const withSegments = new Command().optionsGroup("Storage:")
     .addOption(
       valueOption(
         "--fsync <policy>",

@@ -75,12 +75,7 @@ export function healthCommand(): AnyCommand {
   const command = defineCommand("health", {
     summary:
       "check the health of the cluster: exit code 0 if healthy, 1 if down, 3 if something needs attention",
-    examples: [
-      "proglog status --check",
-      "proglog status --check --wait --timeout 60s && ./after_the_start.sh",
-      "proglog status --check --watch",
-      "proglog status --check --live",
-    ],
+    examples: ["proglog status --check --wait --timeout 60s"],
   });
   return addCheckOptions(command).action((_, cmd) => runCheck(cmd));
 }

@@ -14,7 +14,7 @@ const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
 /** The maximum number of words of each guide as `wc -w` counts them, including code. */
 const WORDS_MAX: Readonly<Record<string, number>> = {
-  "README.md": 750,
+  "README.md": 730,
   "docs/README.md": 170,
   "docs/clients.md": 1_000,
   "docs/compatibility.md": 370,

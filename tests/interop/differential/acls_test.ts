@@ -87,7 +87,7 @@ testWith(
 
 Deno.test("the manual states each difference from Kafka's authorizer", () => {
   const page = Deno.readTextFileSync(
-    new URL("../../../docs/kafka.md", import.meta.url),
+    new URL("../../../docs/reference/kafka_behavior.md", import.meta.url),
   ).replace(/\s+/g, " ");
   for (const { manual } of ACL_DIFFERENCES) {
     assert(page.includes(manual), manual);

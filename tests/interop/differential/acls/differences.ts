@@ -2,7 +2,7 @@
 
 /** An intended difference. */
 export interface AclDifference {
-  /** A phrase of docs/kafka.md that states it. */
+  /** A phrase of docs/reference/kafka_behavior.md that states it. */
   readonly manual: string;
   /** The names of the sets under which it may occur. */
   readonly sets: RegExp;
@@ -18,7 +18,7 @@ const ON_CLUSTER = /^Cluster|only the cluster|denials of names/;
 /** The intended differences. */
 export const ACL_DIFFERENCES: readonly AclDifference[] = [
   {
-    manual: "may create a group or transactional ID",
+    manual: "A user with any permission may create it",
     needsOwnership: true,
     sets: WITHOUT_DENIAL,
     outcomes: {
@@ -27,7 +27,7 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     },
   },
   {
-    manual: "These requests need no ACL",
+    manual: "They need no ACL",
     sets: WITHOUT_DENIAL,
     outcomes: {
       "FindCoordinator of a group": ["group/allowed"],
@@ -42,15 +42,14 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     },
   },
   {
-    manual: "IdempotentWrite has no effect",
+    manual: "Every client can get a producer ID",
     sets: /./,
     outcomes: {
       "InitProducerId without a transactional ID": ["cluster/allowed"],
     },
   },
   {
-    manual:
-      "An ACL on the cluster gives no access to existing topics or groups",
+    manual: "It gives no access to existing topics or groups",
     sets: ON_CLUSTER,
     outcomes: {
       "ListGroups": ["allowed/hidden"],
@@ -67,12 +66,12 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     outcomes: { "CreateTopics": ["allowed/topic"] },
   },
   {
-    manual: "can grant only access that it has",
+    manual: "can grant only what it has",
     sets: ON_CLUSTER,
     outcomes: { "CreateAcls beyond the caller's access": ["allowed/cluster"] },
   },
   {
-    manual: "can grant only access that it has",
+    manual: "can grant only what it has",
     sets: /Cluster: deny Describe$/,
     outcomes: { "CreateAcls": ["allowed/cluster"] },
   },
@@ -90,7 +89,7 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     outcomes: { "Produce in a transaction": ["transaction/topic"] },
   },
   {
-    manual: "Authorized operations never include",
+    manual: "They never include ClusterAction",
     sets: /./,
     outcomes: {
       "DescribeGroups reports AlterConfigs": ["allowed/hidden"],

@@ -264,9 +264,9 @@ async function checkRetention(cluster: TopicWorld): Promise<void> {
 }
 
 /** Returns the keys in the first column of the table in a section of the manual. */
-function readManualKeys(heading: string): string[] {
+function readManualKeys(page: string, heading: string): string[] {
   const manual = Deno.readTextFileSync(
-    new URL("../../../../docs/kafka.md", import.meta.url),
+    new URL(`../../../../docs/reference/${page}`, import.meta.url),
   );
   const section = manual.split(`# ${heading}\n`)[1].split("\n#")[0];
   return section.match(/^\|[^|]+/gm)!
@@ -282,11 +282,11 @@ for (const [key, { value, configs, check }] of Object.entries(EFFECTS)) {
 
 Deno.test("every accepted key has a tested effect, or is documented as having none", () => {
   assert.deepEqual(
-    readManualKeys("Topic settings"),
+    readManualKeys("kafka_behavior.md", "Topic settings"),
     Object.keys(EFFECTS).sort(),
   );
   assert.deepEqual(
-    readManualKeys("Settings without an effect"),
+    readManualKeys("kafka.md", "Settings without an effect"),
     [...CONFIG_KEYS.keys()].filter((key) => !(key in EFFECTS)),
   );
 });

@@ -9,7 +9,10 @@ import {
   ProglogError,
   withOutcome,
 } from "../../../core/errors.ts";
-import { PROPOSAL_BYTES_MAX, RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
+import {
+  PROPOSAL_BYTES_MAX,
+  RECORD_BYTES_DEFAULT,
+} from "../../../core/limits.ts";
 import type { NewRecord } from "../../../core/log/record/record.ts";
 import {
   type Accepted,

@@ -15,11 +15,13 @@ Deno.test("docs/observability.md: the commands print what the page shows", () =>
           ${index === 0 ? "" : "--join 127.0.0.1:8401"} &`
       ),
     ],
-    eventually: /status|doctor/, fails: /doctor/ }, async (shell) => {
-await shell.run("status");
-await shell.type("kill %3");
-await shell.run("doctor");
-}));
+    eventually: /status|doctor/,
+    fails: /doctor/,
+  }, async (shell) => {
+    await shell.run("status");
+    await shell.type("kill %3");
+    await shell.run("doctor");
+  }));
 
 Deno.test("docs/observability.md: the example filter selects records", async () => {
   const page = await Deno.readTextFile(

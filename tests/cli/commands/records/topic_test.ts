@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { TestCluster } from "../../support/cluster.ts";
 
 // With Kafka's hash, "21" is in partition 0 of 4, "foobar" in 2, and "abc" in 3.
-const WARNING = /only partition 0 of a topic with 4 partitions.*(--topic|topics trim) users/;
+const WARNING =
+  /only partition 0 of a topic with 4 partitions.*(--topic|topics trim) users/;
 
 Deno.test("--topic covers all partitions, and --log warns that it does not", async (t) => {
   await using cluster = await TestCluster.start();

@@ -253,7 +253,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   unknown_key:
     "`proglog consume --topic NAME --key KEY` prints the remaining records of a key",
   unknown_log: MISSING_TOPIC_HINT,
-  unknown_topic: MISSING_TOPIC_HINT,
+  unknown_topic: `${MISSING_TOPIC_HINT}; --partition selects a partition`,
   upgrade:
     "Specify the data directory of an older version; --to must be an empty directory with enough space",
   verifying: "Wait until that check has finished",

@@ -42,10 +42,7 @@ export function cursorsCommand(): AnyCommand {
   return defineCommand("cursors", {
     summary:
       "list, reset and delete cursors: the stored positions of consumers",
-    examples: [
-      "proglog cursors",
-      "proglog cursors reset billing --to -100 --dry-run",
-    ],
+    examples: ["proglog cursors"],
   })
     .addCommand(listCommand(), { isDefault: true })
     .addCommand(resetCommand())
@@ -106,12 +103,7 @@ async function listCursors(
 function resetCommand(): AnyCommand {
   const command = defineChangeCommand("reset", {
     summary: "move a cursor forward or back; its consumers continue from there",
-    examples: [
-      "proglog cursors reset billing --to earliest --dry-run",
-      "proglog cursors reset billing --to 2026-01-31T08:00:00Z",
-      "proglog cursors reset billing --topic orders --to @1h",
-      "proglog cursors reset billing --by 1",
-    ],
+    examples: ["proglog cursors reset billing --to earliest --dry-run"],
   });
   return addOptions(command, resetPositionOptions()).action(
     (cursor, values, cmd) =>
@@ -183,18 +175,12 @@ export async function changeCursor(
     readonly partitions?: readonly number[] | undefined;
   },
 ): Promise<void> {
-  const change = (client: ProglogClient, mode: Mode) =>
-    topic === undefined ? apply(client, log, mode) : changeTopicCursor(
-      client,
-      {
-        topic,
-        partitions,
-        cursor,
-        verb,
-        apply: (log, mode) => apply(client, log, mode),
-      },
-      mode,
-    );
+  const change = (client: ProglogClient, mode: Mode) => {
+    const applyTo = (log: string, mode: Mode) => apply(client, log, mode);
+    if (topic === undefined) return applyTo(log, mode);
+    const request = { topic, partitions, cursor, verb, apply: applyTo };
+    return changeTopicCursor(client, request, mode);
+  };
   await confirmPlan(cmd, (client) => change(client, "dry_run"));
   const options = readClientOptions(cmd);
   const advice = {

@@ -53,7 +53,7 @@ import {
   readMode,
 } from "../../shared/plan.ts";
 import { formatTable } from "../../text/table.ts";
-import { formatLocalSeconds } from "../../text/times.ts";
+import { formatAge, formatLocalSeconds } from "../../text/times.ts";
 import { parseKeyValue } from "../../text/units.ts";
 import { formatCommand } from "../../text/command_line.ts";
 
@@ -85,22 +85,16 @@ function listCommand(): AnyCommand {
         (client) => Array.fromAsync(client.logs.list({ prefix })),
       );
       if (options.json) printJson({ logs: logs.map(logToJson) });
-      else {for (
-          const line of formatLogTable(logs, Date.now(), outputWidth())
-        ) {
-          printEscaped(line);
-        }}
+      else {formatLogTable(logs, Date.now(), outputWidth()).forEach(
+          printEscaped,
+        );}
     });
 }
 
 function createCommand(): AnyCommand {
   return defineSettingsCommand("create", {
     summary: "create a log",
-    examples: [
-      "proglog logs create orders/eu",
-      "proglog logs create sensors/7 --retention-age 7d --label site=north",
-      "proglog logs create users --compact --if-not-exists",
-    ],
+    examples: ["proglog logs create sensors/7 --retention-age 7d"],
   }).addOption(ifNotExistsOption("the log exists")).action(
     async (name, values, cmd) => {
       const changes = toLogChanges(values);
@@ -120,9 +114,7 @@ function createCommand(): AnyCommand {
           actual: log.labels,
         });
       }
-      for (const warning of validateLabels(values.label).warnings) {
-        printNotice(warning);
-      }
+      validateLabels(values.label).warnings.forEach(printNotice);
       if (options.json) printJson(logToJson(log));
       else for (const line of formatLogDetails(log)) printEscaped(line);
     },
@@ -132,12 +124,7 @@ function createCommand(): AnyCommand {
 function setCommand(): AnyCommand {
   const command = defineSettingsCommand("set", {
     summary: "change the retention, compaction and labels of a log",
-    examples: [
-      "proglog logs set orders/eu --retention-bytes 10GB --dry-run",
-      "proglog logs set orders/eu --dry-run",
-      "proglog logs set orders/eu --retention-bytes default --label site=",
-      "proglog logs set users --compact --tombstone-age 7d",
-    ],
+    examples: ["proglog logs set orders/eu --retention-bytes 10GB --dry-run"],
   });
   return addPlanOptions(command).action((name, values, cmd) =>
     setLog(cmd, name, toLogChanges(values))
@@ -173,9 +160,7 @@ export async function setLog(
       ),
   );
   const { json } = options;
-  if (!json && plan.done) {
-    for (const line of formatLogDetails(log)) printEscaped(line);
-  }
+  if (!json && plan.done) formatLogDetails(log).forEach(printEscaped);
   printPlan(plan, { json, extraFields: { log: logToJson(log) } });
 }
 
@@ -352,9 +337,7 @@ export function formatLogTable(
       formatOffsets(log),
       formatRecordRange(log),
       formatSize(log.sizeBytes),
-      log.appendedMs === undefined
-        ? "-"
-        : `${formatDuration(Math.max(0, nowMs - log.appendedMs))} ago`,
+      formatAge(log.appendedMs, nowMs),
       ...(showsCompaction ? [formatCompactionMode(log)] : []),
     ]),
   ], { width, optional: ["OFFSETS", "LAST RECORD", "SIZE"] });

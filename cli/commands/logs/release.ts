@@ -6,6 +6,7 @@ import {
 } from "../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
+import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import type { LogInfo, Logs, Mode, Plan } from "../../../net/client/mod.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import {
@@ -19,6 +20,7 @@ import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,
   confirmPlan,
+  localPlan,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
@@ -80,20 +82,12 @@ async function release(
 ): Promise<Plan & { readonly logs: readonly string[] }> {
   const changes = selectChanges(await Array.fromAsync(logs.list()), selection);
   const plans: (Plan & { readonly log: string })[] = [];
-  for (let start = 0; start < changes.length; start += REQUESTS_IN_FLIGHT_MAX) {
-    const requests = changes.slice(start, start + REQUESTS_IN_FLIGHT_MAX).map(
-      async ({ name, label }) => {
-        const { plan } = await logs.alter(
-          name,
-          { labels: { [label]: "" } },
-          mode,
-        );
-        return { ...plan, log: label === PAUSE_LABEL ? name : "*" };
-      },
-    );
-    plans.push(...await Promise.all(requests));
-  }
-  plans.sort((a, b) => b.records - a.records);
+  await forEachConcurrently(changes, REQUESTS_IN_FLIGHT_MAX, async (change) => {
+    const { name, label } = change;
+    const { plan } = await logs.alter(name, { labels: { [label]: "" } }, mode);
+    plans.push({ ...plan, log: label === PAUSE_LABEL ? name : "*" });
+  });
+  plans.sort((a, b) => b.records - a.records || (a.log < b.log ? -1 : 1));
   const sum = (field: "records" | "bytes" | "cursorCount"): number =>
     plans.reduce((total, plan) => total + plan[field], 0);
   const remarks = plans.slice(0, LISTED_MAX).map(({ log, records, remarks }) =>
@@ -107,16 +101,13 @@ async function release(
     remarks.push(`and ${plans.length - LISTED_MAX} more logs`);
   }
   const count = plans.some(({ log }) => log === "*") ? "all" : plans.length;
+  const change = `release ${count} paused ${count === 1 ? "log" : "logs"}`;
   return {
-    change: `release ${count} paused ${count === 1 ? "log" : "logs"}`,
-    done: mode === "do",
-    refusal: undefined,
-    voters: undefined,
+    ...localPlan(change, mode, remarks),
     records: sum("records"),
     bytes: sum("bytes"),
     cursors: plans.flatMap(({ cursors }) => cursors).slice(0, LISTED_MAX),
     cursorCount: sum("cursorCount"),
-    remarks,
     logs: plans.map(({ log }) => log),
   };
 }

@@ -113,20 +113,18 @@ export async function resolveQueues(
   );
 }
 
-function listLogQueues(
+/** Returns the queues of a log, or of all logs if it is undefined. */
+export function listLogQueues(
   client: ProglogClient,
-  log: string,
+  log: string | undefined,
 ): Promise<QueueInfo[]> {
   const advice = {
     log,
     command: `proglog queues --topic ${log}`,
     purpose: "each has its own queue and offsets; to list their logs",
   };
-  return withTopicWarning(
-    client,
-    advice,
-    () => Array.fromAsync(client.queues.list({ log })),
-  );
+  const list = () => client.queues.list(log === undefined ? {} : { log });
+  return withTopicWarning(client, advice, () => Array.fromAsync(list()));
 }
 
 /**

@@ -21,11 +21,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import {
-  logOption,
-  topicOption,
-  withTopicWarning,
-} from "../../options/topic_option.ts";
+import { logOption, topicOption } from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { pauseCommand, resumeCommand } from "./queue_pause.ts";
@@ -42,6 +38,7 @@ import {
 import {
   defineJobCommand,
   type JobCommand,
+  listLogQueues,
   listTopicQueues,
   readSelection,
   resolveQueues,
@@ -89,7 +86,7 @@ function listCommand(): AnyCommand {
         options,
         (client) =>
           topic === undefined
-            ? listQueues(client, log)
+            ? listLogQueues(client, log)
             : listTopicQueues(client, { name: topic }),
       );
       if (options.json) return printJson({ queues: queues.map(queueToJson) });
@@ -107,17 +104,6 @@ function listCommand(): AnyCommand {
       }
       printLines(notices.flatMap((line) => wrapLine(line, width)));
     });
-}
-
-function listQueues(
-  client: ProglogClient,
-  log: string | undefined,
-): Promise<QueueInfo[]> {
-  return withTopicWarning(
-    client,
-    { log, command: `proglog queues --topic ${log}` },
-    () => Array.fromAsync(client.queues.list(log === undefined ? {} : { log })),
-  );
 }
 
 function jobsCommand(): AnyCommand {

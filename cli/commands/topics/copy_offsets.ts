@@ -6,6 +6,7 @@ import type {
   GroupResetResult,
   Mode,
   OffsetMove,
+  PartitionOffset,
   Plan,
   ProglogClient,
 } from "../../../net/client/mod.ts";
@@ -49,61 +50,42 @@ export async function copyOffsets(
       : (cursor ?? sourceCursor)?.kind ?? "group");
   const change = `reset ${kind} ${quoteName(name)} from ${quoteName(from)}`;
   if (kind === "queue" || kind === "cursor" && cursor?.kind === "queue") {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot ${change}: a work queue has more state than offsets`,
-    );
+    const message = `Cannot ${change}: the target would be a work queue`;
+    throw new ProglogError("invalid_argument", message);
   }
   const moves: OffsetMove[] = [];
   const plans: Plan[] = [];
   for (const { topic, partitions } of sourceTopics) {
     for (const { partition, committedOffset, lag } of partitions) {
-      if (
-        committedOffset === undefined || numbers?.includes(partition) === false
-      ) continue;
+      if (numbers && !numbers.includes(partition)) continue;
+      if (committedOffset === undefined) continue;
       const offset = committedOffset + lag.lostRecords;
-      const target = { topic, partition, offset };
+      const reset = { topics: [topic], partitions: [partition], offset };
       const result = kind === "group"
-        ? await client.groups.reset(name, {
-          topics: [topic],
-          partitions: [partition],
-          offset,
-        }, mode)
-        : await setCursor(client, { ...target, cursor: name }, mode);
+        ? await client.groups.reset(name, reset, mode)
+        : await setCursor(client, name, { topic, partition, offset }, mode);
       moves.push(...result.moves);
       plans.push(result.plan);
     }
   }
   if (moves.length === 0) {
-    throw new ProglogError(
-      "not_found",
-      `Cannot ${change}: the source has no offset in the selected partitions`,
-    );
+    const message = `Cannot ${change}: it has no offset in these partitions`;
+    throw new ProglogError("not_found", message);
   }
-  const sum = (sign: number): number =>
-    moves.reduce(
-      (total, { toOffset, fromOffset = toOffset }) =>
-        total + Math.max(0, sign * (toOffset - fromOffset)),
-      0,
-    );
+  const sum = (field: "skipped" | "repeated"): number =>
+    plans.flatMap((plan) => plan.cursors).reduce((n, it) => n + it[field], 0);
   const remarks = [...new Set(plans.flatMap(({ remarks }) => remarks))];
-  const plan = {
-    ...plans.find(({ refusal }) => refusal) ?? plans[0]!,
-    change,
-    remarks,
-  };
-  return { plan, moves, skippedRecords: sum(1), repeatedRecords: sum(-1) };
+  const first = plans.find(({ refusal }) => refusal) ?? plans[0]!;
+  const [skippedRecords, repeatedRecords] = [sum("skipped"), sum("repeated")];
+  const plan = { ...first, change, remarks };
+  return { plan, moves, skippedRecords, repeatedRecords };
 }
 
 /** Moves the cursor of a partition, or creates it. */
 async function setCursor(
   { cursors }: ProglogClient,
-  { topic, partition, cursor, offset }: {
-    topic: string;
-    partition: number;
-    cursor: string;
-    offset: number;
-  },
+  cursor: string,
+  { topic, partition, offset }: PartitionOffset & { readonly topic: string },
   mode: Mode,
 ): Promise<Pick<GroupResetResult, "plan" | "moves">> {
   const position = { log: partitionLogName(topic, partition), cursor, offset };

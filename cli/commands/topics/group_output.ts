@@ -15,7 +15,8 @@ import { toPlainJson } from "../../terminal/output.ts";
 import { formatTable, type TableOptions } from "../../text/table.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import type { Reader } from "./readers.ts";
-import { formatAge, formatPartitionCount, type View } from "./topic_output.ts";
+import { formatAge } from "../../text/times.ts";
+import { formatPartitionCount, type View } from "./topic_output.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;

@@ -31,7 +31,7 @@ import {
   readMode,
   throwIfRefused,
 } from "../../shared/plan.ts";
-import { printEscaped, printJson } from "../../terminal/output.ts";
+import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { parseDurationMs, parseText } from "../../text/units.ts";
 import { changeCursor, deleteCursor, moveCursor } from "../logs/cursors.ts";
 import {
@@ -107,6 +107,9 @@ function describeCommand(): AnyCommand {
         await findCursorReader(client, name, values) ??
           client.groups.describe(name),
     );
+    if (values.topic !== undefined && !("kind" in group)) {
+      printNotice("--topic has no effect on a consumer group");
+    }
     if (options.json) return printJson(toJson(group));
     const view = { nowMs: Date.now(), width: outputWidth() };
     formatGroupDetails(group, view).forEach(printEscaped);

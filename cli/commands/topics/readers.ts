@@ -43,6 +43,7 @@ export async function listCursorReaders(
 ): Promise<Reader[]> {
   if (kind === "group") return [];
   const queues = Map.groupBy(await listQueues(client), ({ log }) => log);
+  const selected = new Set([topics].flat());
   const counts = new Map<string, number>();
   const cursors: PlacedCursor[] = [];
   for await (const info of client.cursors.list()) {
@@ -57,19 +58,13 @@ export async function listCursorReaders(
       ? [parent, Number(number)]
       : [log, 0];
     const queue = queues.get(log)?.find(({ queue }) => queue === cursor);
-    const isSelected = [topics ?? log].flat().some((it) =>
-      it === topic || it === log
-    );
-    if (isSelected) cursors.push({ ...info, topic, partition, queue });
+    if (topics && !selected.has(topic) && !selected.has(log)) continue;
+    cursors.push({ ...info, topic, partition, queue });
   }
   cursors.sort((a, b) => a.partition - b.partition);
-  const byReader = Map.groupBy(
-    cursors,
-    (it) => `${it.cursor} ${it.topic} ${!it.queue}`,
-  );
-  return [...byReader.values()].map(toReader).filter((it) =>
-    it.kind === (kind ?? it.kind)
-  );
+  const toKey = (it: PlacedCursor) => `${it.cursor} ${it.topic} ${!it.queue}`;
+  const readers = [...Map.groupBy(cursors, toKey).values()].map(toReader);
+  return readers.filter((reader) => reader.kind === (kind ?? reader.kind));
 }
 
 /** Returns the partition count of a topic, or 0 if it is missing or not visible. */
@@ -91,7 +86,7 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
     committedOffset: info.nextOffset,
     nextOffset: info.nextOffset + info.lostRecords + info.lagRecords,
     lag: sumLag([info]),
-    memberId: info.holder,
+    memberId: queue ? undefined : info.holder,
   }));
   const holders = new Set(cursors.flatMap(({ holder }) => holder ?? []));
   const memberCount = queue?.workers ?? holders.size;
@@ -115,16 +110,14 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
 /** Returns the total lag of cursors. That of a queue counts its open jobs. */
 function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
   const lossMs = Math.min(...cursors.map((it) => it.timeToLossMs ?? Infinity));
-  return {
-    records: cursors.reduce(
-      (n, it) => n + (it.queue?.open ?? it.lagRecords),
-      0,
-    ),
-    bytes: cursors.reduce((n, it) => n + it.lagBytes, 0),
-    ageMs: Math.max(...cursors.map((it) => it.lagMs)),
-    timeToLossMs: lossMs === Infinity ? undefined : lossMs,
-    lostRecords: cursors.reduce((n, it) => n + it.lostRecords, 0),
-  };
+  const lag = { records: 0, bytes: 0, ageMs: 0, lostRecords: 0 };
+  for (const { queue, lagRecords, lagBytes, lagMs, lostRecords } of cursors) {
+    lag.records += queue?.open ?? lagRecords;
+    lag.bytes += lagBytes;
+    lag.ageMs = Math.max(lag.ageMs, lagMs);
+    lag.lostRecords += lostRecords;
+  }
+  return { ...lag, timeToLossMs: lossMs === Infinity ? undefined : lossMs };
 }
 
 /**
@@ -142,10 +135,8 @@ export async function findCursorReader(
   const readers = await listCursorReaders(client, filter, name);
   if (readers.length === 0 && (kind ?? "group") === "group") return undefined;
   if (readers.length === 0) {
-    throw new ProglogError(
-      "not_found",
-      `There is no such ${kind}: ${quoteName(name)}`,
-    );
+    const message = `There is no such ${kind}: ${quoteName(name)}`;
+    throw new ProglogError("not_found", message);
   }
   const isGroup = !kind && (createsGroup || await hasGroup(client, name));
   if (readers.length === 1 && !isGroup) return readers[0];

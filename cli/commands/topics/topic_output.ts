@@ -3,7 +3,7 @@ import {
   countWithheld,
   toLogEnds,
 } from "../../../core/cluster/logs/log_ends.ts";
-import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import { formatSize } from "../../../core/text/units.ts";
 import type {
   LogInfo,
   PartitionInfo,
@@ -11,6 +11,7 @@ import type {
   TopicInfo,
 } from "../../../net/client/mod.ts";
 import { formatTable } from "../../text/table.ts";
+import { formatAge } from "../../text/times.ts";
 import { isCompactionLabel } from "../logs/compaction_options.ts";
 import { formatConfigValue, isCompacted } from "./topic_settings.ts";
 
@@ -99,12 +100,6 @@ export function formatConfigs({ configs }: TopicDefinition): string[] {
 /** Formats a number of partitions, such as "1 partition". */
 export function formatPartitionCount(count: number): string {
   return `${count} ${count === 1 ? "partition" : "partitions"}`;
-}
-
-/** Formats the time since an event, or "-" if there was none. */
-export function formatAge(timeMs: number | undefined, nowMs: number): string {
-  if (timeMs === undefined) return "-";
-  return `${formatDuration(Math.max(0, nowMs - timeMs))} ago`;
 }
 
 /** Formats a number of records, which is an upper bound in a compacted topic. */

@@ -124,12 +124,19 @@ function createCommand(): AnyCommand {
     const settings = { partitionCount: values.partitions, configs };
     const options = readClientOptions(cmd);
     const topic = await withClient(options, async ({ logs, topics }) => {
-      const method = values.ifNotExists ? "ensure" : "create";
+      // The API of logs sets labels atomically, and agents of any version accept "/".
+      const { partitions, config, compact, dryRun, ifNotExists } = values;
+      const needsTopic = partitions > 1 || config || compact || dryRun;
+      if ((labels || name.includes("/")) && !needsTopic && !ifNotExists) {
+        await logs.create(name, toLogChanges(values));
+        return await topics.describe(name);
+      }
+      const method = ifNotExists ? "ensure" : "create";
       const topic = await topics[method](name, settings, readMode(cmd));
       if (labels && "existed" in topic && topic.existed) {
         const actual = (await logs.describe(name)).labels;
         warnOfOtherSettings(`topic ${name}`, { requested: labels, actual });
-      } else if (labels && !values.dryRun) await logs.alter(name, { labels });
+      } else if (labels && !dryRun) await logs.alter(name, { labels });
       return topic;
     });
     if ("existed" in topic && topic.existed) {

@@ -105,7 +105,7 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
     );
     assert.match(
       (await cluster.run(["logs", "release"])).err,
-      /either the logs to release or --all/,
+      /either the names of topics, --prefix or --all/,
     );
     assert.match(
       (await cluster.run(["logs", "release", "stream", "typo"])).err,

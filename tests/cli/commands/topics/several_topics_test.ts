@@ -45,6 +45,11 @@ Deno.test("proglog topics and --topic accept any log name", () =>
       code: 1,
     });
 
+    await expect(
+      "topics create own/1 --label a=b --retention-age 1h",
+      /retention.ms +3600000/,
+    );
+    assert.deepEqual((await root.logs.describe("own/1")).labels, { a: "b" });
     await expect("topics create t -p 2", /^created/);
     await expect("produce --topic t -p 0 --idempotency-key a x", /^0\n$/);
     await expect("produce --topic t -p 1 y", /^1:0\n$/);

@@ -209,7 +209,7 @@ function describeProgress(
 
 function renderEmptyState(
   { scannedCount, filterFailure, state }: ReadProgress,
-  { name }: RecordSource,
+  { kind, name }: RecordSource,
 ) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
@@ -217,6 +217,8 @@ function renderEmptyState(
   if (filterFailure !== undefined) {
     return html`<p>The filter failed, so matching records may be missing.</p>`;
   }
+  // The log of a partition, such as "orders/1", is not a topic of its own.
+  const topic = kind === "log" && /\/\d+$/.test(name) ? "NAME" : name;
   return scannedCount > 0
     ? html`
       <p>No record matches.</p>
@@ -229,7 +231,7 @@ function renderEmptyState(
     : html`
       <p>There is nothing here yet.</p>
       <p class="quiet">Append something with${" "}
-            “New record”, or with <code>echo hello | proglog produce --topic ${name}</code>
+            “New record”, or with <code>echo hello | proglog produce --topic ${topic}</code>
             </p>
     `;
 }

@@ -1,4 +1,4 @@
-# Loads the log "orders" into PostgreSQL, exactly once. Run it with sh in this
+# Loads the topic "orders" into PostgreSQL, exactly once. Run it with sh in this
 # directory, under a supervisor. It fails in these cases:
 #
 # - The database is down or was restored. The next start continues from the
@@ -11,10 +11,10 @@
 #
 # To load everything again, empty both tables.
 set -e
-log=$(proglog logs describe orders --json)
+log=$(proglog topics describe orders -p 0 --json)
 position=$(psql -qXAt -v ON_ERROR_STOP=1 -v log="$log" -f position.sql)
 case $log in
-  *'"postgresql"'*) proglog cursors reset postgresql --log orders --to "$position" ;;
+  *'"postgresql"'*) proglog groups reset postgresql --kind cursor --topic orders -p 0 --to "$position" ;;
 esac
-exec proglog consume --log orders --cursor postgresql --json --exec-batch 1000 \
+exec proglog consume --topic orders -p 0 --cursor postgresql --json --exec-batch 1000 \
   --exec 'psql -qX -v ON_ERROR_STOP=1 -f load.sql > /dev/null'

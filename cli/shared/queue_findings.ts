@@ -3,7 +3,7 @@ import { isProglogError } from "../../core/errors.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
 import { formatDuration } from "../../core/text/units.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
-import type { ClusterSnapshot } from "../commands/monitor/cluster_snapshot.ts";
+import type { ClusterSnapshot } from "./cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { formatCount, listQueues } from "./queue_table.ts";

@@ -10,8 +10,8 @@ import {
   LOST_KEY_REMEDY,
   RENEWAL_REMEDY,
   SETUP_REMEDY,
-} from "../shared/certificate_remedies.ts";
-import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
+} from "./certificate_remedies.ts";
+import { ARCHIVE_REMEDIES } from "./archive_remedies.ts";
 
 const MISSING_TOPIC_HINT =
   "List the topics with `proglog topics`, or create it with `proglog topics create NAME`";

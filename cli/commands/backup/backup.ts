@@ -34,7 +34,7 @@ import {
   writeStream,
 } from "../../../net/os/terminal.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { logListOption } from "../../options/topic_option.ts";
+import { logListOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,

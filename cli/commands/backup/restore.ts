@@ -60,7 +60,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import { logListOption } from "../../options/topic_option.ts";
+import { logListOption } from "../../shared/topic_option.ts";
 import {
   readStoreSettings,
   storeOptions,

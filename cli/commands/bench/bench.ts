@@ -29,7 +29,7 @@ import {
   unlessPartition,
   usePartitionLog,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,

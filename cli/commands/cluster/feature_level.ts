@@ -11,7 +11,7 @@ import type {
   ProglogClient,
   RaiseFeatureLevelResponse,
 } from "../../../net/client/mod.ts";
-import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
+import { takeClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   featureLevelToJson,

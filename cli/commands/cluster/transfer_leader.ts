@@ -6,7 +6,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { logOption } from "../../options/topic_option.ts";
+import { logOption } from "../../shared/topic_option.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
 /** Creates the `proglog cluster transfer-leader` command. */

@@ -19,7 +19,7 @@ import { printWithheldNotice } from "../../shared/withheld.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import { copyTopic } from "./copy_topic.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import { topicOption, withTopicWarning } from "../../shared/topic_option.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { getEnv, onSignal } from "../../../net/os/process.ts";

@@ -18,7 +18,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import { topicOption, withTopicWarning } from "../../shared/topic_option.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { printEscaped, printJson } from "../../terminal/output.ts";
 import {

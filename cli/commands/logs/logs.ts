@@ -43,7 +43,7 @@ import {
 import {
   unlessPartition,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,

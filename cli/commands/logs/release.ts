@@ -15,7 +15,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { prefixOption } from "../../options/topic_option.ts";
+import { prefixOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,

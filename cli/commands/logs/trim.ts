@@ -28,7 +28,7 @@ import {
   topicOption,
   unlessPartition,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,

@@ -3,7 +3,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
-import type { ClusterSnapshot } from "./cluster_snapshot.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 
 /** The timeout of the request, so that a slow leader does not stall the check. */
 const TIMEOUT_MS = 5_000;

@@ -1,6 +1,6 @@
 /** Describes the pending clock jumps of a cluster's nodes. */
 import { formatDuration } from "../../../core/text/units.ts";
-import type { ClusterSnapshot } from "./cluster_snapshot.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 
 /**
  * Returns one line for each node whose clock is ahead of the trusted time. It is

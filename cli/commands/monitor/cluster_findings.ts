@@ -9,7 +9,10 @@ import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import { checkNodeStatus } from "../../shared/node_problems.ts";
-import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
+import type {
+  ClusterSnapshot,
+  NodeSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import {
   checkElection,
   checkPossibleLoss,

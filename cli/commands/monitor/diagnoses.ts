@@ -6,7 +6,7 @@ import {
   HOST_REMEDY,
   RENEWAL_REMEDY,
   SETUP_REMEDY,
-} from "../../shared/certificate_remedies.ts";
+} from "../../terminal/certificate_remedies.ts";
 import { join } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -21,7 +21,7 @@ import {
   type ClusterSnapshot,
   formatVersions,
   queryNode,
-} from "./cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";

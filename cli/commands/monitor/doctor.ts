@@ -22,7 +22,7 @@ import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import {
   type ClusterSnapshot,
   takeClusterSnapshot,
-} from "./cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   checkCertificates,

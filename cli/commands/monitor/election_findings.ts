@@ -6,7 +6,7 @@ import {
   getBlockedElectionRemedy,
 } from "../../../core/text/elections.ts";
 import type { PossibleLoss } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import type { ClusterSnapshot } from "./cluster_snapshot.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import type { Explanation } from "./explanations.ts";
 import type { Finding } from "./finding.ts";
 

@@ -6,7 +6,7 @@
 import { DAY_MS } from "../../../core/timing/time.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
-import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { takeClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { explainPossibleLoss } from "./election_findings.ts";
 import { explain, type Explanation } from "./explanations.ts";
 import {

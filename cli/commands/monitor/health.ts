@@ -23,7 +23,7 @@ import {
 import {
   type ClusterSnapshot,
   takeClusterSnapshot,
-} from "./cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";

@@ -1,8 +1,8 @@
 /** Turns the problems of a node into findings, which add a remedy. */
-import { RENEWAL_REMEDY } from "../../shared/certificate_remedies.ts";
+import { RENEWAL_REMEDY } from "../../terminal/certificate_remedies.ts";
 import { unreachable } from "../../../core/assert.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import { findArchiveRemedy } from "../../shared/archive_remedies.ts";
+import { findArchiveRemedy } from "../../terminal/archive_remedies.ts";
 import type { NodeProblem } from "../../shared/node_problems.ts";
 import type { Finding } from "./finding.ts";
 import { getTableRemedy } from "../../shared/table_usage.ts";

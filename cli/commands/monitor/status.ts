@@ -26,7 +26,7 @@ import {
   queryLeader,
   takeClusterSnapshot,
   withNodeAddresses,
-} from "./cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import { addCheckOptions, runCheck } from "./health.ts";
 import { formatNodeStatus } from "./node_status.ts";
 import {

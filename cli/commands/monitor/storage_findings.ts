@@ -1,7 +1,7 @@
 /** Derives the problems of a cluster's packs and archive from a snapshot. */
 import type { StorageStatus } from "../../../net/rpc/gen/proglog/v1/storage_pb.ts";
 import { checkNodeStorage } from "../../shared/node_problems.ts";
-import type { ClusterSnapshot } from "./cluster_snapshot.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import type { Finding } from "./finding.ts";
 import { toFindings } from "./node_findings.ts";
 

@@ -2,7 +2,10 @@
  * Merges the recent log events of all nodes into one timeline, corrected for
  * clock skew.
  */
-import { type ClusterSnapshot, queryNode } from "./cluster_snapshot.ts";
+import {
+  type ClusterSnapshot,
+  queryNode,
+} from "../../shared/cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
 /** A log event of one node, with its time converted to the local clock. */

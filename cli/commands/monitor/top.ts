@@ -4,7 +4,7 @@
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isTerminal, type TerminalSize } from "../../../net/os/terminal.ts";
-import { withNodeAddresses } from "./cluster_snapshot.ts";
+import { withNodeAddresses } from "../../shared/cluster_snapshot.ts";
 import { FullScreen } from "../../terminal/full_screen.ts";
 import {
   addClientOptions,

@@ -13,7 +13,7 @@ import {
   type NodeSnapshot,
   queryLeader,
   takeClusterSnapshot,
-} from "./cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { estimateQuantile } from "../../../core/collections/quantile.ts";

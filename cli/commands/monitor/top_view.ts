@@ -9,7 +9,7 @@ import {
   findProblems,
   formatQuorum,
 } from "./cluster_findings.ts";
-import type { NodeSnapshot } from "./cluster_snapshot.ts";
+import type { NodeSnapshot } from "../../shared/cluster_snapshot.ts";
 import { formatWorkerCount } from "../../shared/queue_table.ts";
 import { formatTable, type TableOptions, wrapText } from "../../text/table.ts";
 import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";

@@ -22,7 +22,10 @@ import {
 import { printLines } from "../../terminal/lines.ts";
 import { printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
-import { queryLeader, takeClusterSnapshot } from "./cluster_snapshot.ts";
+import {
+  queryLeader,
+  takeClusterSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import { formatSize } from "../../../core/text/units.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 

@@ -4,7 +4,10 @@
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { isTerminal, terminalSize } from "../../../net/os/terminal.ts";
-import { type ClusterSnapshot, withNodeAddresses } from "./cluster_snapshot.ts";
+import {
+  type ClusterSnapshot,
+  withNodeAddresses,
+} from "../../shared/cluster_snapshot.ts";
 import { FullScreen } from "../../terminal/full_screen.ts";
 import {
   type Line,

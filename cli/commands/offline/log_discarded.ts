@@ -16,7 +16,7 @@ import {
   readDiscardedEntries,
   type ResolvedEntry,
 } from "../../../core/node/read_discarded.ts";
-import { logOption, topicOption } from "../../options/topic_option.ts";
+import { logOption, topicOption } from "../../shared/topic_option.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import {
   type AnyCommand,

@@ -14,7 +14,7 @@ import {
   partitionOption,
   topicOption,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 /** Declares a subcommand that works on one queue of a log or a topic. */

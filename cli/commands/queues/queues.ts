@@ -21,7 +21,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import { logOption, topicOption } from "../../options/topic_option.ts";
+import { logOption, topicOption } from "../../shared/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { pauseCommand, resumeCommand } from "./queue_pause.ts";

@@ -34,7 +34,7 @@ import {
   unlessPartition,
   usePartitionLog,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { requeue, requeueTopic } from "./requeue.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {

@@ -45,7 +45,7 @@ import {
   topicOption,
   usePartitionLog,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import {
   followLogUntil,
   followTopicUntil,

@@ -25,7 +25,7 @@ import { transformUntilStopped } from "./consume_transform.ts";
 import { translateBatch, type TranslateOptions } from "./consume_translate.ts";
 import { findOutputTarget } from "./exec_output.ts";
 import type { ClientOptions } from "../../options/options.ts";
-import { withTopicWarning } from "../../options/topic_option.ts";
+import { withTopicWarning } from "../../shared/topic_option.ts";
 import { printNotice } from "../../terminal/output.ts";
 import type { PrintableBatch, Printer } from "./record_printer.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";

@@ -9,7 +9,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { logOption, topicOption } from "../../options/topic_option.ts";
+import { logOption, topicOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { writeJsonLines, writeOut } from "../../terminal/output.ts";

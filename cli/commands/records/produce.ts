@@ -40,7 +40,7 @@ import {
   unlessPartition,
   usePartitionLog,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import {
   type Acknowledgement,
   type JobProducer,
@@ -48,7 +48,7 @@ import {
   ProduceJob,
 } from "./produce_job.ts";
 import { produceOnce } from "./produce_once.ts";
-import { idempotencyOptions } from "../transactions/idempotency_options.ts";
+import { idempotencyOptions } from "../../options/idempotency_options.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";

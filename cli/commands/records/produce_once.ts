@@ -8,7 +8,7 @@ import {
   DUPLICATE_NOTICE,
   type IdempotencyValues,
   toIdempotencyOptions,
-} from "../transactions/idempotency_options.ts";
+} from "../../options/idempotency_options.ts";
 import type { Line } from "./line_splitter.ts";
 import { addLine, type LineFormat } from "./produce_options.ts";
 import { NULS_WARNING, openInput } from "./text_input.ts";

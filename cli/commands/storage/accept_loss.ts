@@ -14,7 +14,7 @@ import {
   unlessPartition,
   usePartitionLog,
   withTopicWarning,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { addPlanOptions, confirmChange } from "../../shared/plan.ts";
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";

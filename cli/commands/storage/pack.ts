@@ -25,7 +25,7 @@ import {
   type ClusterSnapshot,
   takeClusterSnapshot,
   withNodeAddresses,
-} from "../monitor/cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import { findClusterStorage } from "../monitor/storage_findings.ts";
 import {
   formatExactDuration,

@@ -2,7 +2,7 @@
 import type { StorageSettings } from "../../../net/client/mod.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
-import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
+import { takeClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
 import { previewLevelRaise } from "../../shared/connection.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";

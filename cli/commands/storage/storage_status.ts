@@ -23,7 +23,7 @@ import {
   type ClusterSnapshot,
   type NodeSnapshot,
   takeClusterSnapshot,
-} from "../monitor/cluster_snapshot.ts";
+} from "../../shared/cluster_snapshot.ts";
 import {
   checkStorage,
   findClusterStorage,

@@ -23,7 +23,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import { parsePartition } from "../../options/topic_option.ts";
+import { parsePartition } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,

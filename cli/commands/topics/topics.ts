@@ -24,7 +24,7 @@ import {
 import {
   findPartitionLog,
   partitionOption,
-} from "../../options/topic_option.ts";
+} from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,

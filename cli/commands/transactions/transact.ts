@@ -16,14 +16,14 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { withTopicWarning } from "../../options/topic_option.ts";
+import { withTopicWarning } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   idempotencyOptions,
   type IdempotencyValues,
   transactOnce,
-} from "./idempotency_options.ts";
+} from "../../options/idempotency_options.ts";
 import { parseTransaction } from "./transaction_json.ts";
 
 /** Maximum size of the input. It allows for escapes and indentation. */

@@ -5,7 +5,7 @@ import * as fs from "node:fs";
 import { join } from "node:path";
 import { issueLeaf } from "../../../../certs/issue.ts";
 import { agentCommand } from "../../../../cli/commands/agent/agent.ts";
-import { joinByInvitation } from "../../../../cli/commands/invite/agent_join.ts";
+import { joinByInvitation } from "../../../../cli/commands/agent/agent_join.ts";
 import {
   encodeInvitation,
   readInvitation,

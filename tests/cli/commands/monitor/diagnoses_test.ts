@@ -3,7 +3,7 @@
  * connect to.
  */
 import assert from "node:assert/strict";
-import type { NodeSnapshot } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
+import type { NodeSnapshot } from "../../../../cli/shared/cluster_snapshot.ts";
 import { checkNodes } from "../../../../cli/commands/monitor/diagnoses.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import {

@@ -1,6 +1,6 @@
 /** Tests of the `proglog cluster top` screen, rendered from synthetic samples. */
 import assert from "node:assert/strict";
-import type { NodeSnapshot } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
+import type { NodeSnapshot } from "../../../../cli/shared/cluster_snapshot.ts";
 import type { Sample } from "../../../../cli/commands/monitor/top_sample.ts";
 import {
   renderTop,

@@ -12,14 +12,11 @@ import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import type { Logger } from "../../../net/telemetry/logger.ts";
 import { optionSource, setOption } from "../../options/commander.ts";
 import { formatCommand } from "../../text/command_line.ts";
-import {
-  type AgentCommand,
-  GOSSIP_PORT_DEFAULT,
-} from "../agent/agent_options.ts";
-import { acceptNode, readSavedSeeds } from "./accept_node.ts";
-import { acceptError } from "./certificates.ts";
-import { isInvitationPath, readInvitation } from "./invitation.ts";
-import { readNodeSettings } from "./node_settings.ts";
+import { type AgentCommand, GOSSIP_PORT_DEFAULT } from "./agent_options.ts";
+import { acceptNode, readSavedSeeds } from "../invite/accept_node.ts";
+import { acceptError } from "../invite/certificates.ts";
+import { isInvitationPath, readInvitation } from "../invite/invitation.ts";
+import { readNodeSettings } from "../invite/node_settings.ts";
 
 /**
  * Installs the invitation in --join, if there is one, and replaces it with its seeds.

@@ -1,15 +1,15 @@
 /** The options with which `produce` and `transact` set an idempotency key. */
-import { ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 import type {
   IdempotencyOptions,
   ProglogClient,
   Transaction,
   TransactionResult,
-} from "../../../net/client/mod.ts";
-import { Command, Option, type OptionsOf } from "../../options/commander.ts";
-import { commandLineOnly, valueOption } from "../../options/options.ts";
-import { printNotice } from "../../terminal/output.ts";
-import { parseDurationMs } from "../../text/units.ts";
+} from "../../net/client/mod.ts";
+import { Command, Option, type OptionsOf } from "./commander.ts";
+import { commandLineOnly, valueOption } from "./options.ts";
+import { printNotice } from "../terminal/output.ts";
+import { parseDurationMs } from "../text/units.ts";
 
 /** The notice for input whose idempotency key has been used. */
 export const DUPLICATE_NOTICE =

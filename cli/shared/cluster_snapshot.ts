@@ -2,20 +2,20 @@
  * Takes a snapshot of a cluster by querying the status of every node: the Raft
  * members, and the nodes known to gossip that are still joining.
  */
-import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { ProglogClient } from "../../net/client/mod.ts";
 import type {
   FeatureLevel,
   GetStatusResponse,
   LogStatus,
   Member,
   ReplicaStatus,
-} from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import { parseSupportedLevel } from "../../../core/membership/node_view.ts";
-import { type ErrorCode, isProglogError } from "../../../core/errors.ts";
-import { majority } from "../../../core/raft/quorum.ts";
-import { pause } from "../../terminal/lines.ts";
-import { withClient } from "../../shared/connection.ts";
-import type { ClientOptions } from "../../options/options.ts";
+} from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { parseSupportedLevel } from "../../core/membership/node_view.ts";
+import { type ErrorCode, isProglogError } from "../../core/errors.ts";
+import { majority } from "../../core/raft/quorum.ts";
+import { pause } from "../terminal/lines.ts";
+import { withClient } from "./connection.ts";
+import type { ClientOptions } from "../options/options.ts";
 
 /** How long to wait for a node before treating it as unreachable. */
 const NODE_TIMEOUT_MS = 2_000;

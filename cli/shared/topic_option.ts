@@ -8,20 +8,20 @@ import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { printNotice } from "../terminal/output.ts";
 import { type Parsed, parseText, parseWholeNumber } from "../text/units.ts";
-import { withClient } from "../shared/connection.ts";
+import { withClient } from "./connection.ts";
 import {
   type AnyCommand,
   type CommandWith,
   Option,
   setOption,
-} from "./commander.ts";
+} from "../options/commander.ts";
 import {
   type ClientValues,
   commandLineOnly,
   listOption,
   readClientOptions,
   valueOption,
-} from "./options.ts";
+} from "../options/options.ts";
 
 /** How long a finished command waits for a lookup that is still in flight. */
 const LOOKUP_GRACE_MS = 500;

@@ -6,7 +6,7 @@ import { quoteName } from "../../core/names.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import { formatDuration, formatSize } from "../../core/text/units.ts";
 import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import type { NodeStatus } from "../console/ui/messages.ts";
+import type { Json } from "./message_json.ts";
 import { formatNames } from "../text/names.ts";
 import {
   formatSubject,
@@ -26,7 +26,7 @@ const BACKUP_GRACE_MS = 60_000;
 const TRANSACTION_AGE_MAX_MS = 5 * 60_000;
 
 /** The status of a node, as a protobuf message or in its JSON form. */
-type Status = GetStatusResponse | NodeStatus;
+type Status = GetStatusResponse | Json<GetStatusResponse>;
 type StorageStatus = NonNullable<Status["storage"]>;
 
 /** A problem of a node that needs the attention of an operator. */

@@ -13,6 +13,9 @@ import { pathExists, readText } from "../os/files.ts";
 /** The agent address to use if none is configured. */
 export const DEFAULT_ADDRESS: Endpoint = { host: "127.0.0.1", port: 8400 };
 
+/** The gossip port of an address that names none. */
+export const GOSSIP_PORT_DEFAULT = 8401;
+
 /**
  * Parses HOST:PORT, HOST, :PORT or a URL. A URL must include its port, because
  * the default port of HTTP differs from the agent's. Returns undefined if the

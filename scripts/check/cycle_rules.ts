@@ -1,13 +1,16 @@
 /**
  * Detects import cycles, including those through type-only imports. A file in a
- * cycle cannot be understood without reading all the others.
+ * cycle cannot be understood without reading all the others. Sibling folders must
+ * not form a cycle either, so that they can be read from the bottom up.
  */
 import { posix } from "node:path";
 import { findImports, type SourceFile, type Violation } from "./source_text.ts";
 
-/** Returns one violation for each import cycle. */
+/** Returns one violation for each cycle of files or of sibling folders. */
 export function checkCycles(files: readonly SourceFile[]): Violation[] {
-  return findCycles(buildGraph(files)).map((cycle) => {
+  const graph = buildGraph(files);
+  const cycles = [...findCycles(graph), ...findCycles(toFolderGraph(graph))];
+  return cycles.map((cycle) => {
     const [path = "", ...others] = cycle.sort();
     const message = `is in an import cycle with ${others.join(", ")}`;
     return { path, line: 1, message };
@@ -28,7 +31,28 @@ function buildGraph(files: readonly SourceFile[]): Graph {
 }
 
 /**
- * Returns the strongly connected components that have more than one file. See
+ * Returns the imports between sibling folders. An import of `a/c/d/y.ts` by
+ * `a/b/x.ts` is an edge from `a/b/` to `a/c/`. Files that lie directly in `a/` add
+ * none, because they hold both the vocabulary and the assembly of the subfolders.
+ */
+function toFolderGraph(graph: Graph): Graph {
+  const folders = new Map<string, string[]>();
+  for (const [path, targets] of graph) {
+    const source = path.split("/");
+    for (const target of targets.map((name) => name.split("/"))) {
+      const depth = source.findIndex((name, i) => name !== target[i]) + 1;
+      if (depth === source.length || depth === target.length) continue;
+      const from = `${source.slice(0, depth).join("/")}/`;
+      const to = `${target.slice(0, depth).join("/")}/`;
+      const edges = folders.get(from) ?? [];
+      if (!edges.includes(to)) folders.set(from, [...edges, to]);
+    }
+  }
+  return folders;
+}
+
+/**
+ * Returns the strongly connected components that have more than one node. See
  * Tarjan, "Depth-First Search and Linear Graph Algorithms" (1972).
  */
 function findCycles(graph: Graph): string[][] {

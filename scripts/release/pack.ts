@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { packProgram } from "./pack_program.ts";
-import { runProgram } from "./run_program.ts";
+import { runProgram } from "../tools/run_program.ts";
 import { createTarball, extractTarball } from "./tarball.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");

@@ -17,7 +17,7 @@ import { packClient } from "./pack.ts";
 import { packProgram } from "./pack_program.ts";
 import { createSbom } from "./sbom.ts";
 import { buildSelfExtracting } from "./self_extracting.ts";
-import { runProgram } from "./run_program.ts";
+import { runProgram } from "../tools/run_program.ts";
 import { createTarball, extractTarball } from "./tarball.ts";
 
 const LOCK_URL = new URL("../../deno.lock", import.meta.url);

@@ -6,7 +6,7 @@
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { runProgram } from "../release/run_program.ts";
+import { runProgram } from "./run_program.ts";
 import configuration from "./tools.json" with { type: "json" };
 
 /** The name of a package in tools.json. */

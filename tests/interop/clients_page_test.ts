@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
 import { chromium as playwright } from "../support/browser_tools.ts";
-import { runProgram } from "../../scripts/release/run_program.ts";
+import { runProgram } from "../../scripts/tools/run_program.ts";
 import { readCodeBlocks } from "../support/code_blocks.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { runPage } from "../support/transcript.ts";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { renderManPages } from "../../scripts/gen/man_pages.ts";
 import { buildRelease, type Target } from "../../scripts/release/release.ts";
-import { runProgram } from "../../scripts/release/run_program.ts";
+import { runProgram } from "../../scripts/tools/run_program.ts";
 import { testWith } from "../support/requirements.ts";
 import { groff } from "./programs.ts";
 

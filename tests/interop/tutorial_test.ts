@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { chromium as playwright } from "../support/browser_tools.ts";
 import { packClient } from "../../scripts/release/pack.ts";
 import { packProgram } from "../../scripts/release/pack_program.ts";
-import { runProgram } from "../../scripts/release/run_program.ts";
+import { runProgram } from "../../scripts/tools/run_program.ts";
 import { readCodeBlocks } from "../support/code_blocks.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { THREAD_ID } from "../support/thread_id.ts";

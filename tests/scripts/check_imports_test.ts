@@ -269,3 +269,21 @@ Deno.test("checkTree() reports indirect import cycles, including type-only impor
     ],
   );
 });
+
+Deno.test("checkTree() reports sibling folders that import each other", () => {
+  const layered = {
+    "core/log/log.ts": 'import { a } from "./read/a.ts";',
+    "core/log/entry.ts": "",
+    "core/log/read/a.ts": 'import { b } from "../index/deep/b.ts";',
+    "core/log/read/c.ts": "",
+    "core/log/index/deep/b.ts": 'import { e } from "../../entry.ts";',
+  };
+  assert.deepEqual(findViolations(layered), []);
+  assert.deepEqual(
+    findViolations({
+      ...layered,
+      "core/log/index/d.ts": 'import type { C } from "../read/c.ts";',
+    }),
+    ["core/log/index/:1 is in an import cycle with core/log/read/"],
+  );
+});

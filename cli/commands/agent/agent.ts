@@ -31,8 +31,7 @@ import {
   readAgentOptions,
 } from "./agent_options.ts";
 import { resolveAgentAddresses, withStartHint } from "./agent_start.ts";
-import { joinByInvitation } from "./agent_join.ts";
-import { readNodeSettings } from "../invite/node_settings.ts";
+import { joinByInvitation, readNodeSettings } from "./agent_join.ts";
 import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
 import { chooseDataDirectory } from "../../options/data_directory.ts";

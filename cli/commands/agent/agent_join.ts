@@ -1,6 +1,13 @@
-/** `proglog agent --join FILE`: installs an invitation before the agent starts. */
+/**
+ * Applies invitations to an agent: `--join FILE` installs one before the agent starts,
+ * and an invitation saves the settings that the agent was started with.
+ */
 import { join, resolve } from "node:path";
-import { parseEndpoint, requireEndpoint } from "../../../core/address.ts";
+import {
+  formatEndpoint,
+  parseEndpoint,
+  requireEndpoint,
+} from "../../../core/address.ts";
 import {
   configDirectory,
   SECURITY_FILES,
@@ -12,11 +19,13 @@ import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import type { Logger } from "../../../net/telemetry/logger.ts";
 import { optionSource, setOption } from "../../options/commander.ts";
 import { formatCommand } from "../../text/command_line.ts";
-import { type AgentCommand, GOSSIP_PORT_DEFAULT } from "./agent_options.ts";
+import type { AgentCommand } from "./agent_options.ts";
 import { acceptNode, readSavedSeeds } from "../invite/accept_node.ts";
 import { acceptError } from "../invite/certificates.ts";
 import { isInvitationPath, readInvitation } from "../invite/invitation.ts";
-import { readNodeSettings } from "../invite/node_settings.ts";
+import { GOSSIP_PORT_DEFAULT } from "../../../net/settings/connection.ts";
+import { SERVICE_PATHS } from "../invite/service.ts";
+import { NODE_OPTIONS } from "../invite/node_settings.ts";
 
 /**
  * Installs the invitation in --join, if there is one, and replaces it with its seeds.
@@ -128,4 +137,25 @@ function applySavedSettings(command: AgentCommand, configFile: string): void {
     if (!text || optionSource(command, key) !== "default") continue;
     setOption(command, key, { value: requireEndpoint(text), source });
   }
+}
+
+/** Returns the name, data directory and addresses that flags or variables have set. */
+export function readNodeSettings(
+  command: AgentCommand,
+): Record<string, string> {
+  const settings: Record<string, string> = {};
+  for (const [key, option] of Object.entries(NODE_OPTIONS)) {
+    const value = command.opts()[option];
+    const source = optionSource(command, option);
+    if (value === undefined || source === "default" || source === "config") {
+      continue;
+    }
+    const text = typeof value === "object" ? formatEndpoint(value) : `${value}`;
+    settings[key] = key === "data-dir" ? resolve(text) : text;
+  }
+  // The unit sets the directory of the service.
+  if (settings["data-dir"] === SERVICE_PATHS.dataDirectory) {
+    delete settings["data-dir"];
+  }
+  return settings;
 }

@@ -61,13 +61,12 @@ import {
 } from "../../text/units.ts";
 import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
 import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
+import { GOSSIP_PORT_DEFAULT } from "../../../net/settings/connection.ts";
 
 type Environment = (name: string) => string | undefined;
 
 /** The value that disables an option which takes a path or an address. */
 const NONE = "none";
-/** The gossip port of an address that names none. */
-export const GOSSIP_PORT_DEFAULT = 8401;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 /** The options that most people need. The help starts with them and --config-file. */
 const COMMON_OPTIONS =

@@ -26,7 +26,6 @@ import {
   readConfigOrEmpty,
 } from "../../../net/settings/config_writer.ts";
 import { checkCertificateHost } from "../../../net/transport/connector.ts";
-import { GOSSIP_PORT_DEFAULT } from "../agent/agent_options.ts";
 import {
   acceptError,
   checkValidity,
@@ -36,6 +35,7 @@ import {
   readInstalled,
 } from "./certificates.ts";
 import { isInvitationPath, type NodeInvitation } from "./invitation.ts";
+import { GOSSIP_PORT_DEFAULT } from "../../../net/settings/connection.ts";
 
 const { ca, server, aclModel, aclPolicy } = SECURITY_FILES;
 

@@ -3,17 +3,14 @@
  * `proglog agent` restarts it as it was when it sent or accepted an invitation.
  */
 import { dirname, resolve } from "node:path";
-import { formatEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { changeContexts } from "../../../net/settings/config_writer.ts";
-import { optionSource } from "../../options/commander.ts";
-import type { AgentCommand } from "../agent/agent_options.ts";
 import { SERVICE_PATHS } from "./service.ts";
 
 /** The options that identify a node, by config key. */
-const NODE_OPTIONS = {
+export const NODE_OPTIONS = {
   "node-name": "nodeName",
   "data-dir": "dataDir",
   "bind-addr": "bindAddr",
@@ -30,27 +27,6 @@ export interface UnsavedSettings {
   readonly configFile: string;
   /** The values by config key. */
   readonly settings: Readonly<Record<string, string>>;
-}
-
-/** Returns the name, data directory and addresses that flags or variables have set. */
-export function readNodeSettings(
-  command: AgentCommand,
-): Record<string, string> {
-  const settings: Record<string, string> = {};
-  for (const [key, option] of Object.entries(NODE_OPTIONS)) {
-    const value = command.opts()[option];
-    const source = optionSource(command, option);
-    if (value === undefined || source === "default" || source === "config") {
-      continue;
-    }
-    const text = typeof value === "object" ? formatEndpoint(value) : `${value}`;
-    settings[key] = key === "data-dir" ? resolve(text) : text;
-  }
-  // The unit sets the directory of the service.
-  if (settings["data-dir"] === SERVICE_PATHS.dataDirectory) {
-    delete settings["data-dir"];
-  }
-  return settings;
 }
 
 /**

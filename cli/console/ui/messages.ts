@@ -44,18 +44,7 @@ import type {
   TopicInfo,
 } from "../../../net/rpc/gen/proglog/v1/topics_pb.ts";
 import type { OpenTransaction } from "../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
-
-/**
- * The JSON form of a protobuf message, in which 64-bit integers and bytes are
- * strings.
- */
-type Json<T> = T extends bigint | Uint8Array ? string
-  : T extends readonly (infer Item)[] ? readonly Json<Item>[]
-  : T extends object
-    ? { readonly [Name in keyof T as FieldName<Name>]: Json<T[Name]> }
-  : T;
-/** Excludes protobuf's internal fields, whose names start with "$". */
-type FieldName<Name> = Name extends `$${string}` ? never : Name;
+import type { Json } from "../../shared/message_json.ts";
 
 // The JSON forms of the messages that the page uses.
 export type Server = Json<ServerMessage>;

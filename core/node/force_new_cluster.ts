@@ -23,6 +23,7 @@ import { recover } from "../replica/stored/recover.ts";
 import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
 import { groupZeroDirectory, type Survivor } from "./inspect.ts";
 import { appendCommands, appendFenceRequest } from "./restored_transactions.ts";
+import { TimeSlicer } from "../timing/time_slicer.ts";
 
 /** The files that hold the node's identity, peers and state. */
 const METADATA_FILES = [
@@ -147,6 +148,7 @@ export function offlineReplicaOptions(
 ): ReplicaOptions {
   return {
     ...env,
+    timeSlicer: new TimeSlicer(env),
     nodeId,
     directory: groupZeroDirectory(directory),
     group: GROUP_ZERO,

@@ -99,7 +99,6 @@ export interface ReplicaEnvironment {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  readonly timeSlicer: TimeSlicer;
   readonly random: Random;
 }
 
@@ -112,6 +111,7 @@ export interface ScrubOptions {
 
 /** The options for `Replica.open`. */
 export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
+  readonly timeSlicer: TimeSlicer;
   /** The replica's own directory. It is created if it does not exist. */
   readonly directory: string;
   /** The name of the Raft group, which every message carries. */

@@ -101,7 +101,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
           suggest("queues resume", [log], { queue })
         }`
         : `Start a worker, or delete the queue with ${
-          suggest("groups delete", [queue], { topic: log })
+          suggest("groups delete", [queue], { kind: "queue", topic: log })
         }`,
     );
   }

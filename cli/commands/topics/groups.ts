@@ -133,13 +133,10 @@ function resetCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const position = from === undefined ? readResetPosition(cmd) : { from };
       if (!("from" in position)) {
-        const filter = {
-          ...values,
-          createsGroup: !!topic && !("by" in position),
-        };
+        const use = topic && !("by" in position) ? "creation" : undefined;
         const reader = await withClient(
           options,
-          (client) => findCursorReader(client, name, filter),
+          (client) => findCursorReader(client, name, { ...values, use }),
         );
         const target = reader &&
           { ...toTarget(reader), ...partition && { partitions: partition } };
@@ -254,7 +251,10 @@ function deleteCommand(): AnyCommand {
 }
 
 function kindOption() {
-  const option = new Option("--kind <kind>", "only a reader of this kind");
+  const option = new Option(
+    "--kind <kind>",
+    "only a reader of this kind; a script needs it to name a cursor or queue",
+  );
   return commandLineOnly(option.choices(["group", "cursor", "queue"]));
 }
 

@@ -28,6 +28,12 @@ export interface ReaderFilter {
   readonly topic?: string | readonly string[] | undefined;
 }
 
+/** The conditions that select the reader of a name. */
+interface NameFilter extends ReaderFilter {
+  /** Whether the command would create a missing group, or only copies from the reader. */
+  readonly use?: "creation" | "source" | undefined;
+}
+
 /** A cursor with its place, and with the queue that it belongs to. */
 interface PlacedCursor extends CursorInfo {
   readonly topic: string;
@@ -122,23 +128,25 @@ function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
 
 /**
  * Returns the cursor or queue that a name means, or undefined if it means a group. Throws
- * `invalid_argument` if the name is ambiguous, but in a script a group takes precedence,
- * so that a new cursor cannot change what the script does. With `createsGroup`, a
- * missing group counts too.
+ * `invalid_argument` if the name is ambiguous. In a script, a name without a kind means
+ * a group, even a missing one, so that a cursor cannot change what the script does.
  */
 export async function findCursorReader(
   client: ProglogClient,
   name: string,
-  filter: ReaderFilter & { readonly createsGroup?: boolean },
+  filter: NameFilter,
 ): Promise<Reader | undefined> {
-  const { kind, createsGroup } = filter;
+  const { kind, use } = filter;
   const readers = await listCursorReaders(client, filter, name);
   if (readers.length === 0 && (kind ?? "group") === "group") return undefined;
   if (readers.length === 0) {
     const message = `There is no such ${kind}: ${quoteName(name)}`;
     throw new ProglogError("not_found", message);
   }
-  const isGroup = !kind && (createsGroup || await hasGroup(client, name));
+  const isMissingGroupMeant = use === "creation" ||
+    use !== "source" && !TERMINAL_PROMPTER.isInteractive;
+  const isGroup = !kind &&
+    (isMissingGroupMeant || await hasGroup(client, name));
   if (readers.length === 1 && !isGroup) return readers[0];
   const choices = readers.slice(0, 5).map((it) =>
     `--kind ${it.kind} --topic ${it.topics[0]!.topic}`

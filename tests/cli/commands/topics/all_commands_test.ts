@@ -148,7 +148,9 @@ const TABLE: Record<string, readonly Row[]> = {
     },
   ],
   "groups describe": [whole("groups describe c --topic $T", /lag +3 records/)],
-  "groups delete": [whole("groups delete c --topic $T", /(\nc .*){3}/)],
+  "groups delete": [
+    whole("groups delete c --kind cursor --topic $T", /(\nc .*){3}/),
+  ],
   "groups list": [
     whole("groups list --topic $T", /\ngt\d+ +group +t\d+ +Empty +0 +3 /),
   ],

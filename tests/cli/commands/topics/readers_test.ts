@@ -46,17 +46,31 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
       await expect("groups", /^NAME.*\nc +cursor +t\/7 .*\nq +queue .*\n$/, {
         env,
       });
-      await expect("groups describe c", /^cursor +c\n/, { env });
+      await expect("groups describe c --kind cursor", /^cursor +c\n/, { env });
+    });
+
+    await t.step("only a typed command needs no --kind", async () => {
+      for (const line of ["describe q", "reset q --to 3", "delete q"]) {
+        await expect(`groups ${line}`, /--kind queue --topic t\/7/, {
+          code: 1,
+        });
+      }
+      assert.deepEqual(await readOffsets("q --kind queue"), [0]);
+      const undo = replace(TERMINAL_PROMPTER, "isInteractive", true);
+      await expect("groups describe q", /^queue +q\n/).finally(undo);
     });
 
     await t.step("a name on several topics is ambiguous", async () => {
       await expect(
-        "groups delete c",
+        "groups delete c --kind cursor",
         /--topic t or --kind cursor --topic t\/7/,
         { code: 1 },
       );
-      await expect("groups reset c --topic t -p 1 --by 1", /^moved cursor c/);
-      assert.deepEqual(await readOffsets("c --topic t"), [1, 2]);
+      await expect(
+        "groups reset c --kind cursor --topic t -p 1 --by 1",
+        /^moved cursor c/,
+      );
+      assert.deepEqual(await readOffsets("c --kind cursor --topic t"), [1, 2]);
       await expect("groups describe c --kind queue", /no such queue/, {
         code: 1,
       });
@@ -78,9 +92,9 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
         );
         assert.deepEqual(await readOffsets("g2"), [1, 2]);
         await expect("groups reset c2 --from c --topic t", /reset cursor "c2"/);
-        assert.deepEqual(await readOffsets("c2"), [1, 2]);
+        assert.deepEqual(await readOffsets("c2 --kind cursor"), [1, 2]);
         await expect("groups reset c2 --from g", /skips 1 record/);
-        assert.deepEqual(await readOffsets("c2"), [2, 2]);
+        assert.deepEqual(await readOffsets("c2 --kind cursor"), [2, 2]);
         await expect("groups reset x --from nope", /no consumer group "nope"/, {
           code: 1,
         });
@@ -116,8 +130,15 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
       async () => {
         await expect("groups delete --prefix c", /^deleted 1 consumer group/);
         await expect("groups delete --prefix q", /^deleted 0 consumer groups/);
-        await expect("groups reset q --to latest", /^moved/);
-        for (const name of ["c2", "q", "c --topic t/1", "g --topic t"]) {
+        await expect("groups reset q --kind queue --to latest", /^moved/);
+        for (
+          const name of [
+            "c2 --kind cursor",
+            "q --kind queue",
+            "c --kind cursor --topic t/1",
+            "g --topic t",
+          ]
+        ) {
           await expect(`groups delete ${name}`, /^deleted cursor/);
         }
         const left = await Array.fromAsync(

@@ -56,12 +56,13 @@ export function readConfigOrEmpty(path: string): ConfigFile {
 
 /**
  * Applies the changes that `plan` returns for the current contents of a config file,
- * and creates the file if necessary. Either all changes are applied, or none.
+ * and creates the file if necessary. Either all changes are applied, or none. Reports
+ * whether the file has changed.
  */
 export async function changeContexts(
   path: string,
   plan: (file: ConfigFile) => readonly ContextChange[],
-): Promise<void> {
+): Promise<boolean> {
   if (!pathExists(dirname(path))) {
     withWriteErrors(path, () => makePrivateDirectory(dirname(path)));
   }
@@ -74,6 +75,7 @@ export async function changeContexts(
       original,
     );
     if (text !== original) writeAtomically({ path, text, mode: FILE_MODE });
+    return text !== original;
   } finally {
     lock.release();
   }

@@ -50,7 +50,7 @@ testWith(
       );
       assert.doesNotMatch(
         await follow(machines, third),
-        /stop the agent|Two nodes/,
+        /stop the agent|Two nodes|Saved/,
       );
       const voters = [1, 2, 3].map((n) => `log${n} 10.0.0.${n}:8400`);
       await untilVoters(machines, voters);
@@ -78,6 +78,8 @@ testWith(
       );
 
       await follow(machines, client);
+      await follow(machines, await readScript(page, "invite-operator"));
+      await machines.run("log4", "proglog config context use shop");
       await machines.interrupt("log1");
       await assertShownOutput(await machines.run("log4", useClient), {
         page,
@@ -86,6 +88,15 @@ testWith(
       assert.match(
         await machines.run("log4", "! proglog consume 2>&1"),
         /shop/,
+      );
+
+      assert.match(
+        await machines.run("log4", "proglog status --context ops"),
+        /^needs attention: .*\n[^]*2 of 3 voters up/,
+      );
+      assert.match(
+        await machines.run("log4", "! proglog doctor --context ops 2>&1"),
+        /log1.*\n.*Start it again/,
       );
 
       await replaceLostCa(machines);

@@ -36,7 +36,7 @@ testWith(
       assert.match(await run(invite("a")), /No access was granted/);
       assert.match(
         await run(`invite node 127.0.0.2 --out ${workspace.path("node")}`),
-        /no tokens file or --limit/,
+        /with --tokens-file or --limit/,
       );
       assert.match(await run("status"), /feature level 11 .*not pinned/);
       assert.match(

@@ -158,12 +158,12 @@ function chooseSettings(
 }
 
 /** Saves the seeds, the overrides, and the settings that the config file lacks. */
-function saveSettings(
+async function saveSettings(
   { configFile: path, settings: overrides = {} }: NodeTarget,
   { seeds }: NodeInvitation,
   settings: Readonly<Record<string, string>>,
 ): Promise<void> {
-  return changeContexts(path, ({ values }): ContextChange[] => [
+  await changeContexts(path, ({ values }): ContextChange[] => [
     ...Object.entries(settings).filter(([key]) =>
       key in overrides || !values.has(key)
     )

@@ -49,11 +49,12 @@ export async function saveNodeSettings(
     return [`${advice} without its flags.`];
   }
   try {
-    await changeContexts(
+    const hasChanged = await changeContexts(
       path,
       () =>
         entries.map(([key, value]) => ({ kind: "set_top_level", key, value })),
     );
+    if (!hasChanged) return [];
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [`${advice}. ${error.message}.`];

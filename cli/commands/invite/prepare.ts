@@ -239,7 +239,7 @@ function describeCaKey(directory: string): string {
 function listNodeNotes(nodeCount: number): string[] {
   return [
     "The machines must reach each other's ports, by default 8400 (TCP) and 8401 (TCP and UDP).",
-    "The invitation has the policy, but no tokens file or --limit. If the other nodes use them, set them on the new node too.",
+    "If you start the other agents with --tokens-file or --limit, do the same on the new node.",
     ...nodeCount === 2
       ? [
         "Two nodes tolerate no failure: writes stop if either is down. Invite a third.",

@@ -199,7 +199,7 @@ function cursorOptions() {
       commandLineOnly(
         valueOption(
           "-g, --group <name>",
-          "like --cursor, with the offsets of this consumer group, which must have no Kafka members",
+          "resume from the offsets of this consumer group, which must have no Kafka members, and wait for new records, as --cursor does",
           parseText,
         ).conflicts(["cursor", "partition", "since", "until", "key"]),
       ),

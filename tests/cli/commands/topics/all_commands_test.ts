@@ -147,7 +147,9 @@ const TABLE: Record<string, readonly Row[]> = {
       code: 1,
     },
   ],
-  "groups describe": [whole("groups describe c --topic $T", /lag +3 records/)],
+  "groups describe": [
+    whole("groups describe c --kind cursor --topic $T", /lag +3 records/),
+  ],
   "groups delete": [
     whole("groups delete c --kind cursor --topic $T", /(\nc .*){3}/),
   ],

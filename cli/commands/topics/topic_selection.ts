@@ -23,6 +23,7 @@ import {
   throwIfRefused,
 } from "../../shared/plan.ts";
 import { printNotice } from "../../terminal/output.ts";
+import { formatCommand } from "../../text/command_line.ts";
 
 /** Declares a subcommand that changes the topics in its arguments or in --prefix. */
 export function defineChangeCommand(...args: Parameters<typeof defineCommand>) {
@@ -93,4 +94,29 @@ async function selectByPrefix(
   }
   if (names.length === 0) printNotice(`--prefix ${prefix} selects no topic`);
   return names;
+}
+
+/**
+ * Prints a notice if deleting `names` leaves dead-letter logs of those topics. The
+ * deletion has succeeded, so a failure of the search is only reported.
+ */
+export async function reportDeadLetterLogs(
+  { logs }: ProglogClient,
+  names: readonly string[],
+): Promise<void> {
+  const remaining = new Set<string>();
+  try {
+    for (const topic of names) {
+      for await (const { name } of logs.list({ prefix: topic })) {
+        const isOfTopic = /^(\/\d+)?\.dead$/.test(name.slice(topic.length));
+        if (isOfTopic && !names.includes(name)) remaining.add(name);
+      }
+    }
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return printNotice(`cannot look for dead jobs: ${error.message}`);
+  }
+  if (remaining.size === 0) return;
+  const command = formatCommand("topics delete", [...remaining]);
+  printNotice(`dead jobs are kept; to delete them, run \`${command}\``);
 }

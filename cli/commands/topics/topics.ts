@@ -43,7 +43,11 @@ import {
 import { mayCompactMore } from "../logs/compaction_options.ts";
 import { releaseCommand } from "../logs/release.ts";
 import { beforeOption, trimLog, trimTopic } from "../logs/trim.ts";
-import { changeTopics, defineChangeCommand } from "./topic_selection.ts";
+import {
+  changeTopics,
+  defineChangeCommand,
+  reportDeadLetterLogs,
+} from "./topic_selection.ts";
 import {
   definitionToJson,
   formatConfigs,
@@ -313,15 +317,21 @@ function deleteCommand(): AnyCommand {
   return defineChangeCommand("delete", {
     summary: "delete topics with the records and readers of all partitions",
     examples: ["proglog topics delete --prefix test- --dry-run"],
-  }).action((_, { json }, cmd) =>
-    changeTopics(cmd, {
+  }).action(async (names, { json }, cmd) => {
+    await changeTopics(cmd, {
       preview: ({ topics }, name) => topics.delete(name, "dry_run"),
       async run({ topics }, name) {
         const plan = await topics.delete(name, readMode(cmd));
         printPlan(plan, { json, extraFields: { name } });
       },
-    })
-  );
+    });
+    // A prefix selects the dead-letter logs too.
+    if (names.length === 0) return;
+    await withClient(
+      readClientOptions(cmd),
+      (client) => reportDeadLetterLogs(client, names),
+    );
+  });
 }
 
 function partitionsOption(description: string) {

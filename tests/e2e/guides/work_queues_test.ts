@@ -10,12 +10,18 @@ const OPTIONS = {
 
 Deno.test("docs/work_queues.md: the mail service works with the documented grants", () =>
   Transcript.use("docs/work_queues.md", OPTIONS, async (transcript) => {
-    await transcript.runRest();
+    await transcript.runUntil("clean-up");
     await transcript.jobs.at(-1).waitForOutput("sending to sales@example.net");
     // The programs act as their users, although root's certificate is at hand.
     await transcript.type("cp mailer.token shop.token");
     assert.match(
       await transcript.type("! node enqueue.mjs order-4 ben@example.net"),
       /mailer.* not permitted/,
+    );
+    await transcript.type("kill %2");
+    await transcript.runRest();
+    assert.doesNotMatch(
+      await transcript.type("proglog topics"),
+      /mail|receipts/,
     );
   }));

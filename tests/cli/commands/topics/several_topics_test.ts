@@ -192,3 +192,17 @@ Deno.test("proglog consume --header prints the records with all headers", () =>
       env: { PROGLOG_CURSOR: "c" },
     });
   }));
+
+Deno.test("proglog topics delete names the dead-letter logs that remain", () =>
+  withSecureCluster(async ({ root, run }) => {
+    await root.topics.create("mail", { partitionCount: 2 });
+    for (
+      const name of ["mail.dead", "mail/1.dead", "mail/eu.dead", "a", "a.dead"]
+    ) {
+      await root.logs.create(name);
+    }
+    assert.equal((await run("topics delete a a.dead --dry-run")).err, "");
+    const { err, code } = await run("topics delete mail");
+    assert.equal(code, 0);
+    assert.match(err, /`proglog topics delete mail.dead mail\/1.dead`\n$/);
+  }));

@@ -244,7 +244,8 @@ function formatOverview(
       color: snapshot.nodes[n]?.status === undefined ? "red" : undefined,
     })),
     { text: "" },
-    { text: logHeading, color: "dim" },
+    // The default log always exists, so the caller's permissions have hidden it.
+    { text: logs.length > 0 ? logHeading : NO_VISIBLE_LOGS, color: "dim" },
     ...logRows.map((text) => ({ text })),
     ...(logs.length > logsMax
       ? [{ text: "and more: proglog topics list", color: "dim" } as const]
@@ -300,6 +301,7 @@ const OPTIONAL_NODE_COLUMNS = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
 const FIXED_ROWS = 10;
 /** Maximum number of logs shown, so that the overview fits on one screen. */
 const LOGS_MAX = 10;
+const NO_VISIBLE_LOGS = "topics are not shown: you have no permission on any";
 const QUEUES_MAX = 5;
 
 /**

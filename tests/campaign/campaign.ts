@@ -207,8 +207,10 @@ class Campaign {
     const { cluster, names } = this.#stage;
     const { history } = this.#clients;
     for (const name of names) {
+      // A follower may not know yet that the last records are committed. After the
+      // barrier it does, and it still serves the read from its own replica.
       const { lowestOffset, values } = await readRetained(cluster, name, {
-        consistency: "local",
+        consistency: "linearizable",
       });
       const byOffset = new Map(
         values.map((value, n) => [lowestOffset + n, value]),

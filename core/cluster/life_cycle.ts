@@ -56,7 +56,7 @@ export interface ExecutedCommand {
   readonly entry: CommittedEntry;
 }
 
-/** What happens to a section when a restore begins. */
+/** The treatment of a section at the start of a restore. */
 export interface RestoreDecision {
   /** Whether the section of the backup replaces that of the cluster. */
   readonly isReplaced: boolean | ((cluster: SectionSet) => boolean);
@@ -70,7 +70,7 @@ export interface RestoreDecision {
 }
 
 /**
- * What a section does after a damaged entry, which may have held a command (see
+ * The behavior of a section after a damaged entry, which may have held a command (see
  * `Sections.suspend`). Unless it is frozen, its `deletion` hook still runs.
  */
 export type DamageDecision =
@@ -88,7 +88,7 @@ export type DamageExecutor = (
 ) => CommandResult | undefined | void;
 
 /**
- * How a section is corrected when damaged entries are dropped without repair.
+ * The correction of a section when damaged entries are dropped without repair.
  * core/replica/stored/loss_corrector.ts calls the hooks.
  */
 export type LossDecision =

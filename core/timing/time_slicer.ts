@@ -27,7 +27,7 @@ const GRACE_MS = 2;
 /** The grace time after another computation has used up its own, which bounds a burst. */
 const CONTENDED_GRACE_MS = 0.1;
 
-/** How much work of one kind fills the budget of a turn. */
+/** The amount of work of one kind that fills the budget of a turn. */
 interface Quota {
   /** The total cost, in the unit of the kind. */
   readonly cost: number;
@@ -63,7 +63,7 @@ const QUOTAS = {
 /** A kind of work that shares the budget of a turn. */
 export type WorkKind = keyof typeof QUOTAS;
 
-/** What one kind of work has used of the current turn. */
+/** The quota of one kind of work, its use in the current turn, and its waiters. */
 interface Account extends Required<Quota> {
   spent: number;
   /** The time at which a timed kind reached its cost. */

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { axe, type Page } from "../support/browser_tools.ts";
+import { axe } from "../support/browser_tools.ts";
 import {
   createClient,
   isProglogError,
@@ -146,7 +146,7 @@ async function planRemoval({ page, cluster }: ConsoleSession): Promise<void> {
 }
 
 /** Opens the actions menu of a table row and clicks the item `name`. */
-async function act(page: Page, rowName: string, name: string): Promise<void> {
+async function act(page, rowName: string, name: string): Promise<void> {
   await page.getByRole("button", { name: `Actions for ${rowName}` }).click();
   await page.getByRole("button", { name }).click();
 }
@@ -389,7 +389,7 @@ async function resetGroup({ page }: ConsoleSession): Promise<void> {
 }
 
 /** Calls an RPC of the `proglog.v1` package from within the page. */
-async function call(page: Page, name: string, request: object): Promise<void> {
+async function call(page, name: string, request: object): Promise<void> {
   await page.evaluate(([name, body]) =>
     fetch(`/proglog.v1.${name}`, {
       method: "POST",
@@ -398,7 +398,7 @@ async function call(page: Page, name: string, request: object): Promise<void> {
     }).then((response) => response.text()), [name, JSON.stringify(request)]);
 }
 
-async function putCursor(page: Page): Promise<void> {
+async function putCursor(page): Promise<void> {
   const put = { name: "billing", start: "START_EARLIEST" };
   await call(page, "Consumers/PutCursor", put);
   await page.getByRole("row", { name: /^billing default 51 records/ })
@@ -426,7 +426,7 @@ interface DialogChange {
  * Opens a confirmation dialog and checks its preview. Confirms the change, or
  * cancels it if it is expected to be rejected.
  */
-async function applyChange(page: Page, options: DialogChange): Promise<void> {
+async function applyChange(page, options: DialogChange): Promise<void> {
   const { rowName, action: name, fill, expectedText, isRejected = false } =
     options;
   await act(page, rowName, `${name}…`);
@@ -600,7 +600,7 @@ async function createLog(client: ProglogClient, name: string): Promise<void> {
   }
 }
 
-async function printPageStats(page: Page, listMs: number): Promise<void> {
+async function printPageStats(page, listMs: number): Promise<void> {
   const session = await page.context().newCDPSession(page);
   await session.send("HeapProfiler.collectGarbage");
   const { usedSize } = await session.send("Runtime.getHeapUsage");

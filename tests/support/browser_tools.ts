@@ -5,6 +5,3 @@ import { loadTool } from "../../scripts/tools/tools.ts";
 export const { chromium } = await loadTool("playwright-core");
 /** The accessibility checker. */
 export const axe = await loadTool("axe-core");
-/** A page of Playwright. The package is not in deno.json, so it has no types. */
-// deno-lint-ignore no-explicit-any
-export type Page = any;

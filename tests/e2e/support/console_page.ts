@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { axe, chromium, type Page } from "../../support/browser_tools.ts";
+import { axe, chromium } from "../../support/browser_tools.ts";
 import { CHROMIUM } from "../../interop/programs.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { Workspace } from "./process.ts";
@@ -22,7 +22,7 @@ export interface ConsoleSession {
   readonly url: string;
   readonly cluster: Cluster;
   readonly workspace: Workspace;
-  readonly page: Page;
+  readonly page;
 }
 
 /**
@@ -74,7 +74,7 @@ export async function withConsole(
  * scheme, and that it fits the width of a phone.
  */
 export async function checkAccessibility(
-  page: Page,
+  page,
   name: string,
 ): Promise<void> {
   for (const colorScheme of ["light", "dark"] as const) {
@@ -93,7 +93,7 @@ export async function checkAccessibility(
 }
 
 /** Saves a screenshot if `PROGLOG_SHOTS` is set. */
-export async function saveScreenshot(page: Page, name: string): Promise<void> {
+export async function saveScreenshot(page, name: string): Promise<void> {
   const directory = Deno.env.get("PROGLOG_SHOTS");
   if (directory === undefined) return;
   await page.screenshot({ path: join(directory, `${name}.png`) });

@@ -40,8 +40,9 @@ export async function assertShownOutput(
   const blocks = await readCodeBlocks(`docs/${page}`);
   const { code } = blocks.find((block) => block.name === name)!;
   const shown = parseSteps(code).flatMap((step) => step.output);
+  // The commands run as root, and the manual shows every home directory as /home/you.
   assert.ok(
-    matchesOutput(shown, output),
+    matchesOutput(shown, output.replaceAll("/root/", "/home/you/")),
     `${page} shows:\n${code}\nThe output is:\n${output}`,
   );
 }

@@ -16,6 +16,11 @@
  * - A fixed heap limit. Deno would derive it from the cgroup, and V8 would abort
  *   with half of the memory budget unused.
  * - An exposed `gc`, which net/os/memory.ts calls to free buffers early.
+ * - Optimization after a quarter of the usual number of calls. A request calls
+ *   hundreds of functions once each, so they would stay slow for many seconds.
+ *
+ * Deno refuses to start with a flag that its V8 does not know. The executable and
+ * the npm package are not affected, because they fix the version of Deno.
  */
 export const V8_FLAGS =
-  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc";
+  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc,--invocation-count-for-maglev=100,--invocation-count-for-turbofan=800";

@@ -27,6 +27,7 @@ import { AutoCreator } from "./logs/auto_create.ts";
 import { ProducePauses } from "./records/produce_pauses.ts";
 import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
+import { RequestPlan } from "./request_plan.ts";
 import { LeaderTerm } from "./leader_term.ts";
 import { TopicGuard } from "./access/topic_guard.ts";
 import { TransactionCoordinator } from "./kafka/transactions/coordinator.ts";
@@ -77,6 +78,7 @@ export class RaftGroup {
   readonly log: (name: string) => ServedLog | undefined;
   /** The guard of the options, combined with the replicated grants. */
   readonly guard: Guard;
+  readonly plan: RequestPlan = new RequestPlan(this);
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;

@@ -11,8 +11,7 @@ import type { RaftGroup } from "./raft_group.ts";
 
 /**
  * The access of one stream to one log. It is cheap to check before each batch,
- * because the policy is consulted again only after the policy, a token or the
- * name of a log has changed.
+ * because the rules are consulted again only after `RequestPlan.generation` has changed.
  */
 export class ReadAccess {
   readonly #raftGroup: RaftGroup;
@@ -42,7 +41,7 @@ export class ReadAccess {
    * access, and `not_found` if the log was renamed or deleted.
    */
   check(): void {
-    const generation = this.#currentGeneration;
+    const { generation } = this.#raftGroup.plan;
     if (generation === this.#generation) return;
     const { guard, replica } = this.#raftGroup;
     const caller = this.#call.peer;
@@ -61,11 +60,6 @@ export class ReadAccess {
     const { peer } = this.#call;
     const authorize = (): void => guard.authorize(peer, this.#name, "consume");
     return accessWatcher.watch(peer, { authorize, onDenied });
-  }
-
-  get #currentGeneration(): number {
-    const { guard, replica } = this.#raftGroup;
-    return guard.generation + replica.logs.nameChangeCount;
   }
 }
 

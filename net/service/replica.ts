@@ -183,6 +183,8 @@ export interface GroupReplica {
    * may be stale.
    */
   readonly isSkippingCommands: boolean;
+  /** The value of `Sections.catalogGeneration`. */
+  readonly catalogGeneration: number;
   /** The current Raft term of this node. */
   readonly term: number;
   /** The term of the last forced election that this node knows of, or 0. */

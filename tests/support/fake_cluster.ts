@@ -70,6 +70,9 @@ export function fakeGroup(): GroupReplica {
     isLeader: true,
     isFencedLeader: false,
     isSkippingCommands: false,
+    get catalogGeneration() {
+      return sections.catalogGeneration;
+    },
     term: 1,
     forcedElectionTerm: 0,
     hasArchive: false,

@@ -17,6 +17,7 @@ import type { Node } from "../../net/service/node.ts";
 import { Service, type ServiceOptions } from "../../net/service/service.ts";
 import type { Call } from "../../net/service/types.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import "./checked_plan.ts";
 import { fakeCluster, fakeGroup } from "./fake_cluster.ts";
 
 /** The source of time for a test service. */

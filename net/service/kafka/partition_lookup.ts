@@ -1,17 +1,13 @@
 /** Authorizes the partitions of a request, and finds their logs. */
 import type { Action } from "../../../core/actions.ts";
-import type { TopicSettings } from "../../../core/cluster/topics/topic_settings.ts";
-import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
-import { isLogName, quoteName } from "../../../core/names.ts";
+import { quoteName } from "../../../core/names.ts";
 import { logNameBarrier } from "../barriers.ts";
 import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
-import { getTopicEpoch } from "../topics/topic_epochs.ts";
+import type { PlannedLog, PlannedTopic } from "../request_plan.ts";
 import type { Call } from "../types.ts";
-import { findLiveTopic } from "../logs/live_topics.ts";
 
 /** A partition as a request names it. */
 export interface PartitionName {
@@ -22,13 +18,7 @@ export interface PartitionName {
 }
 
 /** A partition that exists and that the caller may access. */
-export interface Partition {
-  readonly logId: LogId;
-  readonly log: ServedLog;
-  readonly settings: TopicSettings;
-  /** The epoch of the topic. */
-  readonly epoch: number;
-}
+export type Partition = PlannedLog;
 
 /** The result for one partition. A request can fail for some and succeed for others. */
 export type Outcome<T> = T | ProglogError;
@@ -40,7 +30,7 @@ export function toFailure(error: unknown): ProglogError {
 }
 
 /**
- * Looks up partitions in the local state. The policy's object is the name of the
+ * Looks up partitions in the node's plan. The policy's object is the name of the
  * topic. It caches the last topic, so it must not be kept across a wait.
  */
 export class PartitionLookup {
@@ -48,7 +38,7 @@ export class PartitionLookup {
   readonly #call: Call;
   readonly #action: Action;
   #name: string | undefined;
-  #topic: Outcome<Topic> | undefined;
+  #topic: Outcome<PlannedTopic> | undefined;
   #notFoundError: ProglogError | undefined;
   #unknownIdError: ProglogError | undefined;
 
@@ -71,24 +61,20 @@ export class PartitionLookup {
     }
     const topic = this.#topic;
     if (topic instanceof ProglogError) return topic;
-    if (topicId !== undefined && topic?.logIds[0] !== topicId) {
+    if (topicId !== undefined && topic?.logId !== topicId) {
       return this.#missId(name);
     }
-    const logId = topic?.logIds[partition];
-    if (topic === undefined || logId === undefined) return this.#miss(name);
-    const log = this.#raftGroup.replica.logById(logId);
-    const epoch = getTopicEpoch(this.#raftGroup.replica, logId);
-    return { logId, log, epoch, settings: topic.settings };
+    return (topic && this.#raftGroup.plan.findPartition(topic, partition)) ??
+      this.#miss(name);
   }
 
-  #findTopic(name: string): Outcome<Topic> | undefined {
-    if (!isLogName(name)) return undefined;
+  #findTopic(name: string): Outcome<PlannedTopic> | undefined {
+    const { plan } = this.#raftGroup;
     try {
-      this.#raftGroup.guard.authorize(this.#call.peer, name, this.#action);
+      return plan.findTopic(this.#call.peer, name, this.#action);
     } catch (error) {
       return toFailure(error);
     }
-    return findLiveTopic(this.#raftGroup, name);
   }
 
   #missId(name: string): ProglogError {

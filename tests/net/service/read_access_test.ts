@@ -14,20 +14,20 @@ import { createTestCall } from "../../support/test_service.ts";
 Deno.test("ReadAccess detects the deletion of a log that this node learned of after the stream opened", () => {
   const ids = new Map<string, number>();
   const logs = {
-    nameChangeCount: 0,
     findId: (name: string) => ids.get(name),
     get: () => undefined,
   };
   const group = {
     guard: createAllowAllGuard(),
+    plan: { generation: 0 },
     replica: { logs },
   } as unknown as RaftGroup;
   const access = new ReadAccess(group, "new", createTestCall());
   ids.set("new", 7);
-  logs.nameChangeCount += 1;
+  group.plan.generation += 1;
   access.check();
   ids.delete("new");
-  logs.nameChangeCount += 1;
+  group.plan.generation += 1;
   assert.throws(() => access.check(), { code: "not_found" });
 });
 
@@ -71,8 +71,9 @@ Deno.test("ReadAccess detects a revocation that was applied during the read barr
     throw new ProglogError("permission_denied", "No");
   };
   const group = {
-    guard: { generation: 2, authorize },
-    replica: { logs: { nameChangeCount: 0, findId: () => 7 } },
+    guard: { authorize },
+    plan: { generation: 2 },
+    replica: { logs: { findId: () => 7 } },
   } as unknown as RaftGroup;
   const access = new ReadAccess(group, "a", createTestCall());
   assert.throws(() => access.check(), { code: "permission_denied" });

@@ -2,6 +2,9 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const SESSION = "net/service/kafka/partitions/fetch_session.ts";
+const PLAN = "net/service/request_plan.ts";
+const PLAN_TEST = "tests/net/service/request_plan_test.ts";
+const SECTIONS = "core/cluster/sections.ts";
 const LOGS = "core/cluster/logs/logs.ts";
 const SESSION_TEST = "tests/net/service/kafka/partitions/fetch_session_test.ts";
 const LOGS_TEST = "tests/core/cluster/logs/logs_test.ts";
@@ -48,28 +51,43 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
   ),
   mutant("keep_a_fetch_session_for_another_subject", SESSION_TEST, {
     file: SESSION,
-    find: "      call.peer.subject,\n",
-    replace: "",
+    find: "subject !== this.#subject",
+    replace: "false",
   }),
   mutant("keep_a_fetch_session_in_another_term", SESSION_TEST, {
     file: SESSION,
-    find: "      leaderTerm.confirmed,\n",
+    find: "confirmed !== this.#term",
+    replace: "false",
+  }),
+  mutant("keep_the_plan_after_a_change_of_the_policy", PLAN_TEST, {
+    file: PLAN,
+    find: "this.host.guard.generation + ",
     replace: "",
   }),
-  mutant("keep_a_fetch_session_at_another_level", SESSION_TEST, {
-    file: SESSION,
-    find: "      replica.features.level,\n",
-    replace: "",
+  mutant("keep_the_plan_after_a_command", PLAN_TEST, {
+    file: SECTIONS,
+    find: "if (mayChangeCatalog(entry.command))",
+    replace: "if (false)",
   }),
-  mutant("keep_a_fetch_session_after_damage", SESSION_TEST, {
-    file: SESSION,
-    find: "      replica.isSkippingCommands,\n",
-    replace: "",
+  mutant("keep_the_plan_after_a_snapshot", PLAN_TEST, {
+    file: SECTIONS,
+    find: "this.#catalogGeneration += 1;\n    const [state",
+    replace: "const [state",
   }),
-  mutant("keep_a_fetch_session_after_a_rename", SESSION_TEST, {
-    file: SESSION,
-    find: "      replica.logs.nameChangeCount,\n",
-    replace: "",
+  mutant("keep_the_plan_after_damage", PLAN_TEST, {
+    file: SECTIONS,
+    find: "true;\n    this.#catalogGeneration += 1;",
+    replace: "true;",
+  }),
+  mutant("keep_the_plan_for_an_ended_credential", PLAN_TEST, {
+    file: PLAN,
+    find: "checkCredential(caller);",
+    replace: "void 0;",
+  }),
+  mutant("keep_the_plan_for_an_expired_log", PLAN_TEST, {
+    file: PLAN,
+    find: "isExpired ? undefined : target",
+    replace: "target",
   }),
   mutant("keep_a_fetch_session_after_a_snapshot", SESSION_TEST, {
     file: SESSION,

@@ -25,8 +25,8 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(SESSION_TEST, "hide_a_revocation_from_a_fetch_session", {
     file: SESSION,
-    find: "guard.generation,",
-    replace: "",
+    find: "generation !== this.#generation",
+    replace: "false",
   }),
   killedBy(SESSION_TEST, "starve_a_partition_of_a_fetch_session", {
     file: SESSION,

@@ -88,7 +88,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     "fetch_the_successor_of_a_topic_id",
     {
       file: "net/service/kafka/partition_lookup.ts",
-      find: "topic?.logIds[0] !== topicId",
+      find: "topic?.logId !== topicId",
       replace: "topic === undefined",
     },
   ),

@@ -52,8 +52,10 @@ export class FetchSession {
   /** The active entries, in the order of service. It only grows during a fetch. */
   #active = new Set<Entry>();
   readonly #idle = new Map<LogId, Entry>();
-  /** The values on which the results of all idle partitions depend. */
-  #dependencies: readonly unknown[] = [];
+  /** The plan's generation, the subject and the term for which partitions became idle. */
+  #generation = 0;
+  #subject: string | undefined;
+  #term: AbortSignal | undefined;
   #refreshAtMs = -Infinity;
   #sizeBytes = 0;
 
@@ -103,21 +105,17 @@ export class FetchSession {
 
   /** Returns the reads that a fetch must examine. During a fetch, the list only grows. */
   listActive(raftGroup: RaftGroup, call: Call): PartitionRead[] {
-    const { replica, guard, leaderTerm, clock } = raftGroup;
-    const dependencies = [
-      call.peer.subject,
-      guard.generation,
-      leaderTerm.confirmed,
-      replica.features.level,
-      replica.isSkippingCommands,
-      replica.logs.nameChangeCount,
-    ];
+    const { plan: { generation }, leaderTerm: { confirmed }, clock } =
+      raftGroup;
+    const { subject } = call.peer;
     const nowMs = clock.monotonicMs();
     if (
-      nowMs >= this.#refreshAtMs ||
-      dependencies.some((value, index) => value !== this.#dependencies[index])
+      nowMs >= this.#refreshAtMs || generation !== this.#generation ||
+      subject !== this.#subject || confirmed !== this.#term
     ) {
-      this.#dependencies = dependencies;
+      this.#generation = generation;
+      this.#subject = subject;
+      this.#term = confirmed;
       this.#refreshAtMs = nowMs + REFRESH_INTERVAL_MS;
       this.#activateAll();
     }

@@ -245,6 +245,7 @@ Deno.test("Produce reports the stored append time although reading it misses the
     cold: new Promise<void>((resolve) => time.after(500, resolve)),
   }];
   const openLog = replica.log.bind(replica);
+  broker.discardPlan();
   replica.log = (id) => {
     const log = openLog(id);
     const read = log.read.bind(log);

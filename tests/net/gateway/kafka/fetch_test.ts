@@ -230,6 +230,7 @@ testBroker("a fetch skips a gap at the end of a log", async (broker) => {
   const { replica } = broker.node;
   const log = replica.log(replica.sections.logs.findId("a")!);
   replica.log = () => Object.assign(log, { read: () => emptyBatch(3) });
+  broker.discardPlan();
   const [{ errorCode, records }] = await broker.fetch({ a: 1 }, LONG_WAIT);
   const view = new DataView(records.buffer, records.byteOffset);
   const isControl = (view.getInt16(21) & 0x20) !== 0;

@@ -140,7 +140,13 @@ function createNode(
     },
   };
   const names = { id: 1, nameChangeCount: 0, findId: () => names.id, get() {} };
-  const replica = { ...fakeGroup(), logs: names as never };
+  const replica = {
+    ...fakeGroup(),
+    logs: names as never,
+    get catalogGeneration() {
+      return names.nameChangeCount;
+    },
+  };
   const node = {
     ...createTestNode("a", {
       ...timers,

@@ -93,10 +93,20 @@ export function valuesOf(bytes: Uint8Array): string[] {
   return [...values, ...valuesOf(bytes.subarray(end))];
 }
 
+/** A set of names that counts its changes, as a guard must. */
+class ForbiddenTopics extends Set<string> {
+  generation = 0;
+
+  override add(name: string): this {
+    this.generation += 1;
+    return super.add(name);
+  }
+}
+
 /** The handlers of one node, and one connection to them. */
 export class TestBroker {
   /** The topics that the caller may not access. */
-  readonly forbidden = new Set<string>();
+  readonly forbidden = new ForbiddenTopics();
   /** Makes the reads of a log cold, or throws. */
   intercept: (log: string) => Promise<void> | undefined = () => undefined;
   /** The replicas of every rack. */
@@ -137,7 +147,7 @@ export class TestBroker {
       log: replica.findLog,
       recordBytesMax: MIB,
       messageBytesMax: 3 * MIB,
-      guard: { generation: 0, authorize },
+      guard: Object.assign(this.forbidden, { authorize }),
     });
     this.group = testNode.raftGroup;
     this.limits = new SubjectLimits({ ...timers, rules: [] });
@@ -212,6 +222,11 @@ export class TestBroker {
       close,
       finish: reconnect,
     };
+  }
+
+  /** Makes requests look up their logs again. Call it after replacing `replica.log`. */
+  discardPlan(): void {
+    this.forbidden.generation += 1;
   }
 
   /** Sets the name of the client library on the connection of `start`. */

@@ -62,9 +62,11 @@ export async function fetchOffset(
 
 /** Delays every proposed batch, as a long queue of entries would. */
 export function delayBatches(
-  { node: { replica }, world }: TestBroker,
+  broker: TestBroker,
   delayMs = 100,
 ): void {
+  const { node: { replica }, world } = broker;
+  broker.discardPlan();
   const getLog = replica.log.bind(replica);
   replica.log = (id) => {
     const log = getLog(id);

@@ -18,14 +18,12 @@ const AT_END = {
 function createIdleSession() {
   const watchers = new CommitWatchers();
   const replica = {
-    features: { level: 12 },
-    isSkippingCommands: false,
     logs: { nameChangeCount: 0, nextId: LOG_ID + 1 },
     watchCommits: watchers.watch.bind(watchers),
   };
   const group = {
     replica,
-    guard: { generation: 0 },
+    plan: { generation: 0 },
     leaderTerm: { confirmed: new AbortController().signal },
     clock: new VirtualTime(),
   };
@@ -46,12 +44,9 @@ const ACTIVATING_EVENTS = {
   "a commit to its log": ({ commit }) => commit([LOG_ID]),
   "a snapshot": ({ commit }) => commit(),
   "a login as another subject": ({ call }) => call.peer.subject = "bo",
-  "a change of access": ({ group }) => group.guard.generation += 1,
+  "a change of the plan": ({ group }) => group.plan.generation += 1,
   "a new term": ({ group }) =>
     group.leaderTerm.confirmed = new AbortController().signal,
-  "a new feature level": ({ replica }) => replica.features.level += 1,
-  "damage to the state": ({ replica }) => replica.isSkippingCommands = true,
-  "a rename": ({ replica }) => replica.logs.nameChangeCount += 1,
 };
 
 for (const [event, cause] of Object.entries(ACTIVATING_EVENTS)) {

@@ -1,0 +1,192 @@
+/**
+ * Caches what the requests for records resolve before they run: the caller's
+ * permission, the logs behind a name, and their limits and settings. All connections
+ * and protocols share one plan, so its size does not depend on their number.
+ *
+ * Invariants:
+ * 1. Every lookup first discards the plan if `generation` has changed. The replicated
+ *    state and the guard raise that counter themselves when they change.
+ * 2. Whatever can change without a command is checked in every lookup: the caller's
+ *    credential, and the expiry of a log. Leadership, fencing and the use of quotas
+ *    are not part of the plan.
+ * 3. Only permitted actions on existing logs are cached, up to `ENTRIES_MAX`.
+ *
+ * A result is valid until the caller next waits.
+ */
+import type { Action } from "../../core/actions.ts";
+import { mayExpire } from "../../core/cluster/logs/log_lifetime.ts";
+import type { TopicSettings } from "../../core/cluster/topics/topic_settings.ts";
+import type { Topic } from "../../core/cluster/topics/topics.ts";
+import type { LogId } from "../../core/ids.ts";
+import { isLogName } from "../../core/names.ts";
+import { checkCredential, type Guard } from "./access/guard.ts";
+import { isLogExpired } from "./logs/live_logs.ts";
+import { requiresKeys } from "./records/admit_append.ts";
+import type { GroupReplica, ServedLog } from "./replica.ts";
+import { getTopicEpoch } from "./topics/topic_epochs.ts";
+import type { Caller } from "./types.ts";
+
+/**
+ * Maximum number of cached names, partitions and permissions, of about 200 bytes each.
+ * Any others are resolved for each request.
+ */
+export const ENTRIES_MAX = 32_768;
+
+/** A log that exists, with the settings that apply to its records. */
+export interface PlannedLog {
+  readonly logId: LogId;
+  readonly name: string;
+  readonly log: ServedLog;
+  /** The settings of the log's topic. */
+  readonly settings: TopicSettings;
+  /** The epoch of the log's topic. */
+  readonly epoch: number;
+  /** Maximum size of a record. See `RaftGroup.getRecordBytesMax`. */
+  readonly recordBytesMax: number;
+  /** Whether the log accepts only records that have a key. */
+  readonly requiresKeys: boolean;
+}
+
+/** A topic that exists. `RequestPlan.findPartition` returns its logs. */
+export interface PlannedTopic {
+  /** The ID of the topic's first log. */
+  readonly logId: LogId;
+}
+
+/** The parts of a `RaftGroup` from which a plan is derived. */
+export interface PlanHost {
+  readonly replica: GroupReplica;
+  readonly guard: Guard;
+  readonly log: (name: string) => ServedLog | undefined;
+  getRecordBytesMax(logId: LogId): number;
+}
+
+/** The log that has a name, and the topic of that name if there is one. */
+interface Target extends PlannedTopic {
+  readonly name: string;
+  readonly topic: Topic | undefined;
+  readonly mayExpire: boolean;
+  /** The actions that each subject is known to be permitted. */
+  readonly permissions: Map<string | undefined, readonly Action[]>;
+  readonly partitions: Map<number, PlannedLog>;
+  log: PlannedLog | undefined;
+}
+
+/** The plan of one Raft group. Its lookups throw like `Guard.authorize`. */
+export class RequestPlan {
+  readonly host: PlanHost;
+  readonly #targets = new Map<string, Target>();
+  #plannedGeneration: number | undefined;
+  #size = 0;
+
+  constructor(host: PlanHost) {
+    this.host = host;
+  }
+
+  /** A counter that increases whenever a permission, a name or a setting may have changed. */
+  get generation(): number {
+    return this.host.guard.generation + this.host.replica.catalogGeneration;
+  }
+
+  /** The number of cached names, partitions and permissions. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /**
+   * Authorizes an action, and returns the log. Returns undefined if the log is missing
+   * or has expired, and without authorizing if the name is invalid.
+   */
+  findLog(
+    caller: Caller,
+    name: string,
+    action: Action,
+  ): PlannedLog | undefined {
+    const target = this.#find(caller, name, action);
+    if (target === undefined) return undefined;
+    return target.log ??= this.#planLog(target.logId, this.host.log(name)!);
+  }
+
+  /** Like `findLog`, for a topic. */
+  findTopic(
+    caller: Caller,
+    name: string,
+    action: Action,
+  ): PlannedTopic | undefined {
+    const target = this.#find(caller, name, action);
+    return target?.topic === undefined ? undefined : target;
+  }
+
+  /** Returns a partition of a result of `findTopic`, or undefined if it has no such index. */
+  findPartition(planned: PlannedTopic, index: number): PlannedLog | undefined {
+    const { topic, partitions } = planned as Target;
+    const cached = partitions.get(index);
+    if (cached !== undefined) return cached;
+    const logId = topic!.logIds[index];
+    if (logId === undefined) return undefined;
+    const partition = this.#planLog(logId, this.host.replica.logById(logId));
+    if (this.#tryGrow()) partitions.set(index, partition);
+    return partition;
+  }
+
+  #find(caller: Caller, name: string, action: Action): Target | undefined {
+    const { generation } = this;
+    if (generation !== this.#plannedGeneration) {
+      this.#plannedGeneration = generation;
+      this.#targets.clear();
+      this.#size = 0;
+    }
+    let target = this.#targets.get(name);
+    const permitted = target?.permissions.get(caller.subject);
+    if (permitted?.includes(action)) checkCredential(caller);
+    else {
+      if (!isLogName(name)) return undefined;
+      this.host.guard.authorize(caller, name, action);
+      target ??= this.#planTarget(name);
+      if (target !== undefined && this.#tryGrow()) {
+        target.permissions.set(caller.subject, [...permitted ?? [], action]);
+      }
+    }
+    const isExpired = target?.mayExpire &&
+      isLogExpired(this.host.replica, target.logId);
+    return isExpired ? undefined : target;
+  }
+
+  #planTarget(name: string): Target | undefined {
+    const { logs, topics } = this.host.replica;
+    const logId = logs.findId(name);
+    if (logId === undefined) return undefined;
+    const target: Target = {
+      logId,
+      // The name of the request may retain the text that it was cut from.
+      name: logs.name(logId)!,
+      topic: topics.find(name),
+      mayExpire: mayExpire(logs.settings(logId)!),
+      permissions: new Map(),
+      partitions: new Map(),
+      log: undefined,
+    };
+    if (this.#tryGrow()) this.#targets.set(target.name, target);
+    return target;
+  }
+
+  #planLog(logId: LogId, log: ServedLog): PlannedLog {
+    const { replica } = this.host;
+    return {
+      logId,
+      name: replica.logs.name(logId)!,
+      log,
+      settings: replica.topics.findByLog(logId)!.topic.settings,
+      epoch: getTopicEpoch(replica, logId),
+      recordBytesMax: this.host.getRecordBytesMax(logId),
+      requiresKeys: requiresKeys(replica, logId),
+    };
+  }
+
+  /** Counts a new entry. Returns false if the plan is full. */
+  #tryGrow(): boolean {
+    if (this.#size === ENTRIES_MAX) return false;
+    this.#size += 1;
+    return true;
+  }
+}

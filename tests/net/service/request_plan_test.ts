@@ -1,0 +1,243 @@
+/** Tests that a `RequestPlan` is reused, is bounded, and notices every change. */
+import assert from "node:assert/strict";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  FETCH,
+  PRODUCE,
+} from "../../../net/protocol/kafka/messages/records.ts";
+import { Log } from "../../../net/rpc/gen/log/v1/log_pb.ts";
+import { Consumers } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { Topics } from "../../../net/rpc/gen/proglog/v1/topics_pb.ts";
+import { executeCommand } from "../../../net/service/replica.ts";
+import { ENTRIES_MAX, RequestPlan } from "../../../net/service/request_plan.ts";
+import { fakeGroup } from "../../support/fake_cluster.ts";
+import { batchOf } from "../gateway/kafka/support/partition_world.ts";
+import {
+  callAs,
+  create,
+  grant,
+  member,
+  put,
+  remove,
+  role,
+  user,
+} from "./access/changes.ts";
+import { type AccessCluster, toPeer } from "./access/cluster.ts";
+import { run, startCluster } from "./access/operation.ts";
+import { createPolicy } from "./access/permissions.ts";
+import { kafka, rpc } from "./access/requests.ts";
+
+const name = "a";
+const VALUE = "x".repeat(100);
+const toTopics = (partition) => [{ name, partitions: [partition] }];
+/** The requests of "alice" for the topic "a". */
+const REQUESTS = [
+  kafka(PRODUCE, { acks: -1, topics: toTopics({ records: batchOf([VALUE]) }) }),
+  kafka(FETCH, { maxBytes: 999, topics: toTopics({ partitionMaxBytes: 999 }) }),
+  rpc(Log.method.produce, { log: name, record: { value: btoa(VALUE) } }),
+];
+const DENIED = [
+  "TOPIC_AUTHORIZATION_FAILED",
+  "TOPIC_AUTHORIZATION_FAILED",
+  "PERMISSION_DENIED",
+];
+const UNKNOWN = [
+  "UNKNOWN_TOPIC_OR_PARTITION",
+  "UNKNOWN_TOPIC_OR_PARTITION",
+  "NOT_FOUND",
+];
+
+/** Runs a test on a cluster whose leader has planned the requests. */
+async function withPlan(test: (cluster: AccessCluster) => unknown) {
+  const cluster = await startCluster();
+  cluster.setPolicy(await createPolicy(["produce", "consume"], [name]));
+  await run(cluster, rpc(Topics.method.create, { name, partitionCount: 1 }));
+  assert.deepEqual(await sendAll(cluster), ["OK", "OK", "OK"]);
+  await test(cluster);
+  await cluster.stop();
+}
+
+async function sendAll(cluster: AccessCluster, node = cluster.leader) {
+  const statuses: string[] = [];
+  for (const { forms: [form] } of REQUESTS) {
+    statuses.push((await cluster.settled(form.send(node, "alice"))).status);
+  }
+  return statuses;
+}
+
+function changeAccess(cluster: AccessCluster, ...changes) {
+  return cluster.settled(
+    cluster.leader.service.access.change(callAs("bob"), { changes }),
+  );
+}
+
+function alter(cluster: AccessCluster, labels: Record<string, string>) {
+  const { replica } = cluster.leader.group;
+  const bytes = encodeLogCommand({
+    kind: "alter",
+    id: replica.logs.findId(name),
+    change: { labels: new Map(Object.entries(labels)) },
+  });
+  return cluster.settled(executeCommand(replica, { section: LOGS, bytes }));
+}
+
+/** Runs `change` between two rounds of requests, so that only it can discard the plan. */
+async function afterPlanning(cluster: AccessCluster, change: () => unknown) {
+  assert.deepEqual(await sendAll(cluster), ["OK", "OK", "OK"]);
+  await change();
+}
+
+/** The events, with the status of each request after them. */
+const EVENTS = {
+  "a reload of the policy": [
+    DENIED,
+    async (cluster) => cluster.setPolicy(await createPolicy([], [])),
+  ],
+  "a denial": [
+    DENIED,
+    (cluster) =>
+      changeAccess(
+        cluster,
+        put(user("alice")),
+        put(grant("deny alice all:a")),
+      ),
+  ],
+  "the loss of a role": [DENIED, async (cluster) => {
+    const membership = member("alice", "shop");
+    await changeAccess(
+      cluster,
+      put(user("alice")),
+      create(role("shop")),
+      put(grant("allow role:shop all:a")),
+      put(membership),
+    );
+    cluster.setPolicy(await createPolicy([], []));
+    await afterPlanning(
+      cluster,
+      () => changeAccess(cluster, remove(membership)),
+    );
+  }],
+  "a user is disabled": [
+    Array(3).fill("UNAUTHENTICATED"),
+    (cluster) => changeAccess(cluster, put(user("alice", "disabled"))),
+  ],
+  "a deletion": [
+    UNKNOWN,
+    (cluster) => run(cluster, rpc(Topics.method.delete, { name })),
+  ],
+  "a rename": [
+    UNKNOWN,
+    (cluster) => run(cluster, rpc(Logs.method.rename, { name, newName: "b" })),
+  ],
+  "the topic is created again": [["OK", "OK", "OK"], async (cluster) => {
+    await run(cluster, rpc(Topics.method.delete, { name }));
+    await run(cluster, rpc(Topics.method.create, { name, partitionCount: 1 }));
+  }],
+  "the topic grows into a denied partition": [DENIED, async (cluster) => {
+    const denial = put(grant("deny alice all:a/1"));
+    await changeAccess(cluster, put(user("alice")), denial);
+    const grow = rpc(Topics.method.grow, { name, partitionCount: 2 });
+    await afterPlanning(cluster, () => run(cluster, grow));
+  }],
+  "the topic expires": [UNKNOWN, async (cluster) => {
+    const { time } = cluster.world;
+    await alter(cluster, {
+      "stream.ends-ms": `${Math.ceil(time.wallMs()) + 1_000}`,
+    });
+    await afterPlanning(cluster, () => time.run(1_000));
+  }],
+  "compaction is enabled": [
+    ["INVALID_RECORD", "OK", "INVALID_ARGUMENT"],
+    (cluster) => {
+      const settings = { compaction: { enabled: true } };
+      return run(cluster, rpc(Logs.method.alter, { name, settings }));
+    },
+  ],
+  "the size limit is lowered": [
+    ["MESSAGE_TOO_LARGE", "OK", "OK"],
+    (cluster) => {
+      const changes = [{ key: "max.message.bytes", value: "100" }];
+      return run(cluster, rpc(Topics.method.configure, { name, changes }));
+    },
+  ],
+};
+
+for (const [event, [statuses, cause]] of Object.entries(EVENTS)) {
+  Deno.test(`RequestPlan serves no stale result after ${event}`, () =>
+    withPlan(async (cluster) => {
+      await cause(cluster);
+      assert.deepEqual(await sendAll(cluster), statuses);
+    }));
+}
+
+Deno.test("RequestPlan does not make a former leader serve Kafka clients", () =>
+  withPlan(async (cluster) => {
+    const former = cluster.leader;
+    await cluster.withDeposedLeader(() => Promise.resolve());
+    const error = "NOT_LEADER_OR_FOLLOWER";
+    assert.deepEqual(await sendAll(cluster, former), [error, error, "OK"]);
+  }));
+
+Deno.test("RequestPlan does not make a fenced node serve records", () =>
+  withPlan(async (cluster) => {
+    cluster.leader.node.fencedError = new ProglogError("unavailable", "Fenced");
+    assert.ok(!(await sendAll(cluster)).includes("OK"));
+  }));
+
+Deno.test("RequestPlan checks the credential of each caller of a subject", () =>
+  withPlan(({ leader: { group: { plan } } }) => {
+    const verify = () => {
+      throw new ProglogError("unauthenticated", "The token has expired");
+    };
+    assert.ok(plan.findTopic(toPeer("alice"), name, "produce"));
+    assert.throws(
+      () => plan.findTopic({ ...toPeer("alice"), verify }, name, "produce"),
+      { code: "unauthenticated" },
+    );
+  }));
+
+Deno.test("RequestPlan keeps subjects and actions apart", () =>
+  withPlan(async (cluster) => {
+    cluster.setPolicy(await createPolicy(["consume"], [name]));
+    const { plan } = cluster.leader.group;
+    assert.ok(plan.findLog(toPeer("bob"), name, "produce"));
+    assert.ok(plan.findLog(toPeer("alice"), name, "consume"));
+    assert.throws(() => plan.findLog(toPeer("alice"), name, "produce"), {
+      code: "permission_denied",
+    });
+  }));
+
+Deno.test("RequestPlan is kept across appends, trims and commits, but not a snapshot or damage", () =>
+  withPlan(async (cluster) => {
+    const { group: { plan }, replica: { sections } } = cluster.leader;
+    const find = () => plan.findLog(toPeer("alice"), name, "produce");
+    const first = find();
+    await sendAll(cluster);
+    await run(cluster, rpc(Consumers.method.putCursor, { log: name, name }));
+    await cluster.settled(first.log.trim(1));
+    assert.equal(find(), first);
+    sections.reset(sections.encode());
+    const second = find();
+    assert.notEqual(second, first);
+    sections.suspend();
+    assert.notEqual(find(), second);
+  }));
+
+Deno.test("RequestPlan authorizes every request beyond its limit", () => {
+  let checkCount = 0;
+  const plan = new RequestPlan({
+    replica: fakeGroup(),
+    guard: { generation: 0, authorize: () => checkCount++ },
+  });
+  for (let round = 0; round < 2; round++) {
+    for (let n = 0; n < ENTRIES_MAX + 9; n++) {
+      assert.ok(plan.findTopic({ subject: `s${n}` }, "default", "consume"));
+    }
+  }
+  assert.equal(plan.size, ENTRIES_MAX);
+  // The topic itself is one of the entries.
+  assert.equal(checkCount, ENTRIES_MAX + 9 + 10);
+});

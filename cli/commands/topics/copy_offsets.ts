@@ -25,10 +25,15 @@ interface CopyRequest extends ReaderFilter {
   readonly partition?: readonly number[];
 }
 
+/** An offset in a partition of a topic. */
+interface TopicOffset extends PartitionOffset {
+  readonly topic: string;
+}
+
 /**
  * Copies offsets one partition at a time, and can be repeated after a failure. A missing
  * target gets the kind of the source. Partitions in which the source has no offset do not
- * move.
+ * move, and naming one is an error.
  */
 export async function copyOffsets(
   client: ProglogClient,
@@ -56,24 +61,27 @@ export async function copyOffsets(
     const message = `Cannot ${change}: the target would be a work queue`;
     throw new ProglogError("invalid_argument", message);
   }
+  const offsets = sourceTopics.flatMap(({ topic, partitions }) =>
+    partitions.flatMap(({ partition, committedOffset, lag }) =>
+      committedOffset === undefined || numbers && !numbers.includes(partition)
+        ? []
+        : { topic, partition, offset: committedOffset + lag.lostRecords }
+    )
+  );
+  const missing = findEmptySelection(request, offsets);
+  if (missing !== undefined) {
+    const message = `Cannot ${change}: it has no offset in ${missing}`;
+    throw new ProglogError("not_found", message);
+  }
   const moves: OffsetMove[] = [];
   const plans: Plan[] = [];
-  for (const { topic, partitions } of sourceTopics) {
-    for (const { partition, committedOffset, lag } of partitions) {
-      if (numbers && !numbers.includes(partition)) continue;
-      if (committedOffset === undefined) continue;
-      const offset = committedOffset + lag.lostRecords;
-      const reset = { topics: [topic], partitions: [partition], offset };
-      const result = kind === "group"
-        ? await client.groups.reset(name, reset, mode)
-        : await setCursor(client, name, { topic, partition, offset }, mode);
-      moves.push(...result.moves);
-      plans.push(result.plan);
-    }
-  }
-  if (moves.length === 0) {
-    const message = `Cannot ${change}: it has no offset in these partitions`;
-    throw new ProglogError("not_found", message);
+  for (const { topic, partition, offset } of offsets) {
+    const reset = { topics: [topic], partitions: [partition], offset };
+    const result = kind === "group"
+      ? await client.groups.reset(name, reset, mode)
+      : await setCursor(client, name, { topic, partition, offset }, mode);
+    moves.push(...result.moves);
+    plans.push(result.plan);
   }
   const sum = (field: "skipped" | "repeated"): number =>
     plans.flatMap((plan) => plan.cursors).reduce((n, it) => n + it[field], 0);
@@ -84,11 +92,28 @@ export async function copyOffsets(
   return { plan, moves, skippedRecords, repeatedRecords };
 }
 
+/** Describes the first requested topic or partition that has none of the offsets. */
+function findEmptySelection(
+  { topic: topics = [], partition: numbers = [] }: CopyRequest,
+  offsets: readonly TopicOffset[],
+): string | undefined {
+  // A cursor can also be selected by the log of one partition.
+  const names = new Set(offsets.flatMap(({ topic, partition }) => [
+    topic,
+    partitionLogName(topic, partition),
+  ]));
+  const topic = [topics].flat().find((name) => !names.has(name));
+  if (topic !== undefined) return `topic ${quoteName(topic)}`;
+  const number = numbers.find((n) => !offsets.some((it) => it.partition === n));
+  if (number !== undefined) return `partition ${number}`;
+  return offsets.length === 0 ? "any partition" : undefined;
+}
+
 /** Moves the cursor of a partition, or creates it. */
 async function setCursor(
   { cursors }: ProglogClient,
   cursor: string,
-  { topic, partition, offset }: PartitionOffset & { readonly topic: string },
+  { topic, partition, offset }: TopicOffset,
   mode: Mode,
 ): Promise<Pick<GroupResetResult, "plan" | "moves">> {
   const position = { log: partitionLogName(topic, partition), cursor, offset };

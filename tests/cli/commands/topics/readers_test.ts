@@ -107,6 +107,19 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
       },
     );
 
+    await t.step("--from copies nothing if a selection is empty", async () => {
+      const cases = [
+        ["--from g -t t -t typo", /has no offset in topic "typo"/],
+        ["--from c -t t -t typo", /has no offset in topic "typo"/],
+        ["--from g -t t -p 0 -p 99", /has no offset in partition 99/],
+        ["--from c -t t -p 0 -p 99", /has no offset in partition 99/],
+      ];
+      for (const [options, message] of cases) {
+        await expect(`groups reset x ${options}`, message, { code: 1 });
+        await expect("groups describe x", /no consumer group/, { code: 1 });
+      }
+    });
+
     await t.step(
       "a group takes precedence in a script, but not on a terminal",
       async () => {

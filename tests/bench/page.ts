@@ -6,12 +6,14 @@
  *
  * Without names, it measures the rows for which the file of `--out` has no valid
  * result, so it can continue a run. `bench:page --from FILE` measures nothing. With
- * `--scale`, `--aged` or `--broker`, it only prints the tables.
+ * `--scale`, `--aged` or `--broker`, it only prints the tables. With `--against`, it
+ * also runs `REGRESSION_ROWS`, and prints the ratio of every row to that commit.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { BASELINE_SUFFIX } from "./compare/catalog.ts";
+import { REGRESSION_ROWS, type RowName } from "./compare/catalog.ts";
 import { parseOptions, runComparison } from "./compare/command.ts";
+import { formatBaseline, selectPublished } from "./page/baseline.ts";
 import { drawChart } from "./page/chart.ts";
 import {
   CHART,
@@ -32,30 +34,41 @@ import { run } from "./rig/processes.ts";
 const ROOT = new URL("../..", import.meta.url).pathname;
 
 if (Deno.args.length === 2 && Deno.args[0] === "--from") {
-  await publish(readResults(Deno.args[1]!));
+  const results = readResults(Deno.args[1]!);
+  print(results);
+  await publish(selectPublished(results));
 } else {
-  const options = parseOptions(PUBLISHED_ROWS);
-  const { names, out, scale, isAged, broker } = options;
+  const all = [...PUBLISHED_ROWS, ...Object.keys(REGRESSION_ROWS) as RowName[]];
+  const options = parseOptions(all);
+  const { names, out, scale, isAged, broker, against } = options;
+  const needsBaseline = against !== undefined;
+  const rows = needsBaseline ? all : PUBLISHED_ROWS;
   const saved = out !== undefined && existsSync(out)
     ? readResults(out)
     : undefined;
-  const missing = saved ? listMissingRows(saved) : PUBLISHED_ROWS;
+  const missing = saved
+    ? listMissingRows(saved, { rows, needsBaseline })
+    : rows;
   const finish = async (results: Results) => {
-    console.log(`\n${formatPage(results)}`);
-    if (scale === 1 && !isAged && broker === undefined) await publish(results);
+    print(results);
+    if (scale !== 1 || isAged || broker !== undefined) return;
+    await publish(selectPublished(results));
   };
   if (saved && names.length === 0 && missing.length === 0) await finish(saved);
   else await runComparison(options, missing, finish);
 }
 
-async function publish(all: Results): Promise<void> {
-  const isCurrent = ({ system }: { readonly system: string }) =>
-    !system.endsWith(BASELINE_SUFFIX);
-  const results = {
-    ...all,
-    figures: all.figures.filter(isCurrent),
-    failures: all.failures?.filter(isCurrent) ?? [],
-  };
+function print(results: Results): void {
+  console.log(`\n${formatPage(selectPublished(results))}`);
+  if (results.baseline !== undefined) {
+    console.log(`\n${formatBaseline(results)}`);
+  }
+  for (const { name, system, error } of results.failures ?? []) {
+    console.log(`\n${name} failed for ${system}: ${error}`);
+  }
+}
+
+async function publish(results: Results): Promise<void> {
   const files: Record<string, string> = {
     [PUBLISHED_RESULTS]: JSON.stringify(results),
     [CHART]: drawChart(selectTables(results, SUMMARY)),

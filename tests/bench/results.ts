@@ -20,12 +20,13 @@ export interface Measurement {
     | "MB"
     | "bytes"
     | "x"
+    | "%"
     | "% of a core"
     | "elections";
   /** The value of each run, in order. */
   readonly runs: readonly number[];
-  /** Whether the system was still warming up, so that no comparison with it is valid. */
-  readonly isWarmingUp?: true;
+  /** The reason why no ratio to this measurement may be published. */
+  readonly caveat?: "still warming up" | "cores saturated";
 }
 
 /** A row that could not be measured for one system. */
@@ -41,6 +42,8 @@ export interface Results {
   readonly machine: string;
   /** The names and versions of the compared systems. */
   versions?: string[];
+  /** The name and version of the earlier commit that ran beside proglog. */
+  baseline?: string;
   figures: Measurement[];
   failures?: Failure[];
 }
@@ -222,10 +225,14 @@ export function ratios(
   return numerator.runs.map((value, n) => value / (denominator.runs[n] ?? NaN));
 }
 
-/** Formats the median and the range of the ratios, unless the peer was warming up. */
+/** Formats the median and the range of the ratios, unless the peer has a caveat. */
 export function formatRatio(ours: Measurement, peer: Measurement): string {
-  if (peer.isWarmingUp) return "none: still warming up";
-  const values = ratios(ours, peer);
+  if (peer.caveat !== undefined) return `none: ${peer.caveat}`;
+  return formatRange(ratios(ours, peer));
+}
+
+/** Formats the median and the range of ratios. */
+export function formatRange(values: readonly number[]): string {
   const [middle, least, most] = [
     median(values),
     Math.min(...values),

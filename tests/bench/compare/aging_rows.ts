@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { until } from "../../e2e/support/process.ts";
+import { SEGMENTS, sumFileSizes } from "../../e2e/support/storage.ts";
 import { forEachConcurrently, MB, MIB } from "../storage/row.ts";
 import { type LoadOptions, LZ4, Topic } from "../versus_kafka/brokers.ts";
 import { startProducer } from "./history.ts";
 import { BROKER } from "./kafka_rows.ts";
-import { meter, readThreadTimes } from "./meter.ts";
+import { countReadBytes, meter, readThreadTimes } from "./meter.ts";
 import type { Row } from "./runner.ts";
 import type { Deployment } from "./systems.ts";
 
@@ -32,9 +33,9 @@ export function sustainedWrites(
   storage: "local" | "archive",
   load: LoadOptions,
 ): Row {
-  const [localMib, seconds] = storage === "archive"
-    ? [1_024, 80]
-    : [4_096, 100];
+  const [localMib, seconds, rounds] = storage === "archive"
+    ? [1_024, 60, 1]
+    : [4_096, 80, 2];
   return {
     setup: {
       ...BROKER,
@@ -45,7 +46,7 @@ export function sustainedWrites(
         ],
     },
     metric: "megabytes_per_s",
-    rounds: 2,
+    rounds,
     startsEachBurstAnew: true,
     burst: async ({ deployment, scale }) => {
       const share = Math.min(1, scale);
@@ -85,6 +86,7 @@ export function liveLatency(): Row {
     metric: "p99_ms",
     rounds: 3,
     isExclusive: true,
+    skipsWarmUpRound: true,
     prepare: async ({ deployment }) => {
       const topic = await Topic.create(deployment.broker, load);
       await topic.run("write", { count: 150_000 });
@@ -120,8 +122,9 @@ export function liveLatency(): Row {
 /** Returns a row in which an idempotent producer appends single records, 64 in flight. */
 export function idempotentAppends(): Row {
   return {
-    setup: { ...BROKER, skipsSyncs: true },
+    setup: { ...BROKER, syncs: "never" },
     metric: "cpu_us_per_record",
+    rounds: 3,
     isExclusive: true,
     burst: async ({ deployment, scale }) => {
       const topic = await Topic.create(deployment.broker, {});
@@ -136,12 +139,57 @@ export function idempotentAppends(): Row {
   };
 }
 
+/**
+ * Returns a row that writes 256 MiB in batches of 16 KiB, and trims them. It reports the
+ * bytes that the agent read meanwhile, as a share of the segments that it deleted.
+ */
+export function segmentDeletion(): Row {
+  const segmentMib = 16;
+  return {
+    setup: {
+      nodes: 1,
+      flags:
+        () => ["--segment-bytes-max", `${segmentMib}MiB`, "--scrub-rate", "0"],
+    },
+    metric: "read_percent",
+    rounds: 3,
+    isExclusive: true,
+    needsUnusedServers: true,
+    skipsWarmUpRound: true,
+    burst: async ({ deployment, round, scale }) => {
+      const { pids, dataDirectory } = deployment;
+      const mib = Math.ceil(Math.max(256 * scale, 4 * segmentMib));
+      const log = `trimmed${round}-`;
+      await deployment.load(
+        `fill -log ${log} -size 1024 -records ${
+          mib * 1_024
+        } -in-flight 4000 -batch 16`,
+      );
+      await deployment.settle();
+      const getStoredBytes = () => sumFileSizes(dataDirectory, SEGMENTS);
+      const [storedBytes, readBytes] = [getStoredBytes(), countReadBytes(pids)];
+      await deployment.runCommand(
+        ...`trim --log ${log}0 --before latest --yes`.split(" "),
+      );
+      await until(
+        "the segments are deleted",
+        () => getStoredBytes() <= 2 * segmentMib * MIB,
+      );
+      await deployment.settle();
+      const deletedBytes = storedBytes - getStoredBytes();
+      return {
+        read_percent: (countReadBytes(pids) - readBytes) / deletedBytes * 100,
+      };
+    },
+  };
+}
+
 /** Returns a row that measures the longest pause during a checkpoint and a drop of segments. */
 export function longestPause(): Row {
   return {
     setup: {
       ...BROKER,
-      skipsSyncs: true,
+      syncs: "never",
       flags: () => ["--segment-bytes-max", "32MiB"],
     },
     metric: "pause_ms",

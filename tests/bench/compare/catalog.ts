@@ -5,10 +5,13 @@ import {
   liveLatency,
   longestPause,
   PACKING_FLAGS,
+  segmentDeletion,
   sustainedWrites,
 } from "./aging_rows.ts";
 import { AGED } from "./history.ts";
 import {
+  BROKER,
+  firstRead,
   javaConsumer,
   javaLatency,
   javaProducer,
@@ -20,13 +23,16 @@ import { withManyUsers } from "./many_users.ts";
 import {
   CLOUD,
   coldReader,
+  idleMemory,
   manyLogs,
   ONE_NODE,
+  produceCommand,
   readBack,
   SLOW_VOLUME,
   THREE_NODES,
   timed,
   WITH_READER,
+  WITHOUT_SYNCS,
 } from "./rows.ts";
 import { type Contender, isPeer, type Row } from "./runner.ts";
 import { NATS, REDIS, type Setup, type System } from "./systems.ts";
@@ -46,19 +52,26 @@ const PEERS = ["NATS", "Redis"] as const;
 const KAFKAS = ["Kafka", "syncing Kafka"] as const;
 const HTTP = "proglog over HTTP";
 const MANY = "write -in-flight 64";
-/** NATS does not run this workload, because its driver sends no batches. */
 const STREAM = "stream -in-flight 4000 -batch 500";
 const LONG_STREAM = "stream -in-flight 32000 -batch 1000";
 const LZ4_16 = { ...LZ4, partitions: 16 };
+const BROKER_WITHOUT_SYNCS: Setup = { ...BROKER, syncs: "periodically" };
+const TLS_BROKER: Setup = { nodes: 1, kafka: "tls" };
+const THREE_BROKERS: Setup = { nodes: 3, kafka: "tls" };
+const JAVA_LATENCY = javaLatency({ partitions: 1, roundTrips: 2_000 });
+const JAVA_PRODUCER = javaProducer({ sizeBytes: 1_024, records: 80_000 });
+const WRITE_16 = kafkaWrites({ partitions: 16 });
+const FIRST_READ = firstRead({ partitions: 16 });
 const MIB = 1024 ** 2;
 
 /** The rows of the Go client that take a few seconds each. */
 export const SHORT_ROWS = {
-  "one": versus(timed(ONE_NODE, "write", 800), ...PEERS),
-  "many": versus(timed(ONE_NODE, MANY, 800), ...PEERS),
+  "one": versus(timed(ONE_NODE, "write", 800), ...PEERS, "floor"),
+  "many": versus(timed(ONE_NODE, MANY, 800), ...PEERS, "floor"),
+  "combined": versus(timed(ONE_NODE, `${MANY} -combine`, 800), ...PEERS),
   "full": versus(timed(ONE_NODE, "write -in-flight 256", 500)),
-  "live": versus(live(ONE_NODE, 1_000), ...PEERS),
-  "stream": versus(timed(ONE_NODE, STREAM, 500), "Redis"),
+  "live": versus(live(ONE_NODE, 1_000), ...PEERS, "floor"),
+  "stream": versus(timed(ONE_NODE, STREAM, 500), ...PEERS),
   "single": versus(timed(ONE_NODE, "stream -in-flight 8000", 500)),
   "read": versus(readBack({ sizeBytes: 128, records: 500_000 })),
   "many-with-users": versus(withManyUsers(timed(ONE_NODE, MANY, 500))),
@@ -74,35 +87,45 @@ export const SHORT_ROWS = {
   "live-of-three": versus(live(THREE_NODES, 1_000)),
   "cloud-many": versus(timed(CLOUD, MANY, 1_500), "NATS", HTTP),
   "cloud-one": versus(timed(CLOUD, "write", 800), "NATS"),
-  "cloud-stream": versus(timed(CLOUD, `${STREAM} -size 1024`, 800)),
+  "cloud-stream": versus(timed(CLOUD, `${STREAM} -size 1024`, 800), "NATS"),
   "cloud-live": versus(live(CLOUD, 500)),
 };
 
 /** The rows that compare with Kafka. Small requests come first, because they warm a JVM up soonest. */
 export const KAFKA_ROWS = {
-  "java-latency": versus(
-    javaLatency({ partitions: 1, roundTrips: 2_000 }),
-    ...KAFKAS,
-  ),
-  "java-produce-1k": versus(
-    javaProducer({ sizeBytes: 1_024, records: 80_000 }),
-    ...KAFKAS,
-  ),
+  "java-latency": versus(JAVA_LATENCY, ...KAFKAS, "floor"),
+  "java-produce-1k": versus(JAVA_PRODUCER, ...KAFKAS, "floor"),
   "java-produce-100": versus(
     javaProducer({ sizeBytes: 100, records: 600_000 }),
     ...KAFKAS,
   ),
   "write-1": versus(kafkaWrites({ partitions: 1 }), ...KAFKAS),
-  "write-16": versus(kafkaWrites({ partitions: 16 }), ...KAFKAS),
+  "write-16": versus(WRITE_16, ...KAFKAS, "floor"),
   "write-100": versus(kafkaWrites({ partitions: 100 }), ...KAFKAS),
   "write-lz4": versus(kafkaWrites(LZ4_16), ...KAFKAS),
+  "first-read": versus(FIRST_READ, "Kafka"),
   "java-latency-1000": versus(
     javaLatency({ partitions: 1_000, roundTrips: 500 }),
+    "Kafka",
+  ),
+  "java-latency-no-sync": versus(
+    { ...JAVA_LATENCY, setup: BROKER_WITHOUT_SYNCS },
+    "Kafka",
+    "floor",
+  ),
+  "java-produce-no-sync": versus(
+    { ...JAVA_PRODUCER, setup: BROKER_WITHOUT_SYNCS },
+    "Kafka",
+    "floor",
+  ),
+  "write-16-no-sync": versus(
+    { ...WRITE_16, setup: BROKER_WITHOUT_SYNCS },
     "Kafka",
   ),
   "java-consume-1k": versus(
     javaConsumer({ sizeBytes: 1_024, records: 500_000 }),
     "Kafka",
+    "floor",
   ),
   "java-consume-100": versus(
     javaConsumer({ sizeBytes: 100, records: 3_000_000 }),
@@ -114,13 +137,31 @@ export const KAFKA_ROWS = {
   "read-lz4-packs": versus(kafkaReads("packs", LZ4_16), "Kafka"),
 };
 
+/** The Kafka rows that only guard against regressions. No figure of theirs is published. */
+export const REGRESSION_ROWS = {
+  "write-16-tls": versus({ ...WRITE_16, setup: TLS_BROKER }),
+  "first-read-tls": versus({ ...FIRST_READ, setup: TLS_BROKER }),
+  "write-16-of-three": versus({ ...WRITE_16, setup: THREE_BROKERS }),
+  "first-read-of-three": versus({ ...FIRST_READ, setup: THREE_BROKERS }),
+};
+
 /** All rows, in an order in which neighbours can share servers. */
 export const ROWS = {
   ...SHORT_ROWS,
+  "one-no-sync": versus(withoutSyncs("write"), ...PEERS),
+  "many-no-sync": versus(withoutSyncs(MANY), ...PEERS),
+  "live-no-sync": versus(
+    { ...live(WITHOUT_SYNCS, 1_000), rounds: 3 },
+    ...PEERS,
+  ),
+  "stream-no-sync": versus(withoutSyncs(STREAM), ...PEERS),
+  "idle": versus(idleMemory(), ...PEERS),
+  "command": versus(produceCommand()),
   "fan-out": versus(
     {
       ...timed(ONE_NODE, "live -readers 1000 -rate 10", 1_500),
       metric: "cpu_us_per_record",
+      rounds: 3,
     },
     ...PEERS,
     HTTP,
@@ -135,13 +176,23 @@ export const ROWS = {
   ),
   "huge": versus({
     ...timed(ONE_NODE, `stream -size ${MIB} -in-flight 16`, 1_000),
+    rounds: 3,
     isExclusive: true,
-  }, "NATS"),
+  }, ...PEERS),
   "volume": versus(timed(SLOW_VOLUME, "write", 1_000), "NATS"),
   "cold": versus(coldReader(), "proglog with a reader"),
   "many-logs": versus(manyLogs(5_000_000)),
   "many-logs-50m": versus(manyLogs(50_000_000)),
   ...KAFKA_ROWS,
+  "small-fetches": versus({
+    ...kafkaReads("segments", {
+      "partitions": 100,
+      "client.max.partition.fetch.bytes": 65_536,
+    }),
+    metric: "read_per_fetched_byte",
+  }),
+  ...REGRESSION_ROWS,
+  "deletion": versus(segmentDeletion()),
   "native-plain": versus(nativeReads("segments", { json: 1 })),
   "native-plain-packs": versus(nativeReads("packs", { json: 1 })),
   "native-lz4": versus(nativeReads("segments", LZ4)),
@@ -193,6 +244,7 @@ export function contendersOf(
 }
 
 function createContenders(proglog: System, kafka: System) {
+  const floor: System = { kind: "floor", program: proglog.program };
   return {
     "proglog": { system: proglog },
     "proglog over HTTP": { system: proglog, flags: "-protocol http" },
@@ -202,6 +254,7 @@ function createContenders(proglog: System, kafka: System) {
     },
     "aged proglog": { system: { ...proglog, history: AGED } },
     "packing proglog": { system: { ...proglog, flags: PACKING_FLAGS } },
+    "floor": { system: floor },
     "NATS": { system: NATS },
     "Redis": { system: REDIS },
     "Kafka": { system: kafka },
@@ -212,6 +265,10 @@ function createContenders(proglog: System, kafka: System) {
 /** Returns a row that proglog and the other contenders run. */
 function versus(row: Row, ...others: ContenderName[]): ComparedRow {
   return { ...row, contenders: ["proglog", ...others] };
+}
+
+function withoutSyncs(load: string): Row {
+  return { ...timed(WITHOUT_SYNCS, load, 600), rounds: 3 };
 }
 
 function live(setup: Setup, perSecond: number): Row {

@@ -109,11 +109,14 @@ export async function runComparison(
     );
     console.log(`|${" --- |".repeat(6)}`);
     for (const name of names) {
+      const startMs = performance.now();
       const contenders = listContenders(ROWS[name]).filter((one) =>
         !(options.skipsPeers && isPeer(one))
       );
       await runner.measure(name, ROWS[name], contenders);
       for (const one of contenders) console.log(formatLine(results, name, one));
+      const seconds = Math.round((performance.now() - startMs) / 1_000);
+      console.error(`${name} took ${seconds} s`);
     }
     await runner.close();
     await finish?.(results);

@@ -8,7 +8,11 @@ import {
   ratios,
   type Results,
 } from "../results.ts";
-import type { ContenderName, RowName } from "./catalog.ts";
+import {
+  BASELINE_SUFFIX,
+  type ContenderName,
+  type RowName,
+} from "./catalog.ts";
 import { measurementName, type Metric } from "./metrics.ts";
 
 /** A bound on a value, or on its ratio to the value of another contender. */
@@ -18,7 +22,7 @@ interface Goal {
   readonly metric: Metric;
   /** Defaults to proglog. */
   readonly subject?: ContenderName;
-  readonly relativeTo?: ContenderName;
+  readonly relativeTo?: ContenderName | typeof RELEASE;
   /** The metric of `relativeTo`, if it differs. */
   readonly relativeMetric?: Metric;
   /** Whether the bound applies to the largest value instead of the median. */
@@ -26,7 +30,98 @@ interface Goal {
   readonly bound: readonly ["at least" | "at most", number];
 }
 
+/** The release to which some goals refer. `--against 2dbed8e4` measures it. */
+const RELEASE = "proglog 0.7.0";
+
 const GOALS: readonly Goal[] = [{
+  row: "write-16",
+  label: "writes to 16 partitions, against Kafka",
+  metric: "records_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 1.1],
+}, {
+  row: "java-consume-1k",
+  label: "ConsumerPerformance, 1 KiB, against Kafka",
+  metric: "megabytes_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 1.05],
+}, {
+  row: "java-latency",
+  label: "EndToEndLatency, against syncing Kafka",
+  metric: "mean_ms",
+  relativeTo: "syncing Kafka",
+  bound: ["at most", 0.8],
+}, {
+  row: "java-latency-no-sync",
+  label: "EndToEndLatency without syncs, against Kafka",
+  metric: "mean_ms",
+  relativeTo: "Kafka",
+  bound: ["at most", 0.85],
+}, {
+  row: "java-produce-1k",
+  label: "ProducerPerformance, 1 KiB, against Kafka",
+  metric: "megabytes_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.6],
+}, {
+  row: "java-produce-no-sync",
+  label: "ProducerPerformance without syncs, against Kafka",
+  metric: "megabytes_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 1],
+}, {
+  row: "sustained",
+  label: "sustained writes, against the start",
+  metric: "megabytes_per_s",
+  relativeTo: "proglog",
+  relativeMetric: "starting_megabytes_per_s",
+  bound: ["at least", 0.95],
+}, {
+  row: "sustained",
+  label: "sustained writes, against 0.7.0",
+  metric: "megabytes_per_s",
+  relativeTo: RELEASE,
+  bound: ["at least", 1.6],
+}, {
+  row: "deletion",
+  label: "bytes read to delete a segment",
+  metric: "read_percent",
+  bound: ["at most", 5],
+}, {
+  row: "small-fetches",
+  label: "bytes read per byte of small fetches",
+  metric: "read_per_fetched_byte",
+  bound: ["at most", 1.2],
+}, {
+  row: "combined",
+  label: "64 writers with a combining client, against Redis",
+  metric: "records_per_s",
+  relativeTo: "Redis",
+  bound: ["at least", 1],
+}, {
+  row: "one",
+  label: "1 writer, against the floor",
+  metric: "records_per_s",
+  relativeTo: "floor",
+  bound: ["at least", 0.75],
+}, {
+  row: "command",
+  label: "`proglog produce` of one record, against 0.7.0",
+  metric: "mean_ms",
+  relativeTo: RELEASE,
+  bound: ["at most", 0.5],
+}, {
+  row: "idle",
+  label: "idle memory",
+  metric: "peak_memory_in_mb",
+  bound: ["at most", 130],
+}, {
+  row: "sustained",
+  label: "sustained writes, peak memory",
+  metric: "peak_memory_in_mb",
+  bound: ["at most", 400],
+  usesWorstBurst: true,
+}, {
   row: "java-latency-1000",
   label: "EndToEndLatency, 1,000 partitions, against Kafka",
   metric: "mean_ms",
@@ -39,23 +134,11 @@ const GOALS: readonly Goal[] = [{
   relativeTo: "Kafka",
   bound: ["at least", 0.8],
 }, {
-  row: "java-consume-1k",
-  label: "ConsumerPerformance, 1 KiB, against Kafka",
-  metric: "megabytes_per_s",
-  relativeTo: "Kafka",
-  bound: ["at least", 0.8],
-}, {
   row: "read-lz4-packs",
   label: "LZ4 replay from packs, against Kafka",
   metric: "records_per_s",
   relativeTo: "Kafka",
   bound: ["at least", 0.9],
-}, {
-  row: "java-produce-1k",
-  label: "ProducerPerformance, 1 KiB, against Kafka",
-  metric: "megabytes_per_s",
-  relativeTo: "Kafka",
-  bound: ["at least", 0.6],
 }, {
   row: "write-1",
   label: "writes to 1 partition, against syncing Kafka",
@@ -98,19 +181,6 @@ const GOALS: readonly Goal[] = [{
   metric: "records_per_s",
   relativeTo: "Kafka",
   bound: ["at least", 0.8],
-}, {
-  row: "sustained",
-  label: "sustained writes, against the start",
-  metric: "megabytes_per_s",
-  relativeTo: "proglog",
-  relativeMetric: "starting_megabytes_per_s",
-  bound: ["at least", 0.85],
-}, {
-  row: "sustained",
-  label: "sustained writes, peak memory",
-  metric: "peak_memory_in_mb",
-  usesWorstBurst: true,
-  bound: ["at most", 400],
 }, {
   row: "sustained-archive",
   label: "sustained LZ4 writes with an archive, against the start",
@@ -165,12 +235,6 @@ const GOALS: readonly Goal[] = [{
   subject: "proglog over HTTP",
   relativeTo: "proglog",
   bound: ["at most", 2],
-}, {
-  row: "one",
-  label: "one write in flight, against NATS",
-  metric: "records_per_s",
-  relativeTo: "NATS",
-  bound: ["at least", 1],
 }, {
   row: "volume",
   label: "one write in flight, slow volume, against NATS",
@@ -243,7 +307,10 @@ function evaluate(goal: Goal, results: Results): string[] | undefined {
       system,
     });
   const ours = find(subject);
-  const theirs = relativeTo && find(relativeTo, goal.relativeMetric);
+  const other = relativeTo === results.baseline
+    ? subject + BASELINE_SUFFIX
+    : relativeTo;
+  const theirs = relativeTo && find(other!, goal.relativeMetric);
   const bound = `${relation} ${limit}`;
   if (ours === undefined || (relativeTo && theirs === undefined)) {
     const hasFailed = results.failures?.some(({ name }) => name === goal.row);
@@ -257,7 +324,7 @@ function evaluate(goal: Goal, results: Results): string[] | undefined {
     return [text, "", bound, verdict(median(runs))];
   }
   const ratio = formatRatio(ours, theirs);
-  if (theirs.isWarmingUp) {
+  if (theirs.caveat !== undefined) {
     return [formatMeasurement(ours), ratio, bound, "unknown"];
   }
   const text = `${formatMeasurement(ours)}, ${formatMeasurement(theirs)}`;

@@ -7,7 +7,7 @@ import {
   type LoadOptions,
   Topic,
 } from "../versus_kafka/brokers.ts";
-import { meter } from "./meter.ts";
+import { countReadBytes, meter } from "./meter.ts";
 import type { Burst, Context, Row } from "./runner.ts";
 import type { Report, Setup } from "./systems.ts";
 
@@ -25,7 +25,8 @@ export const BROKER: Setup = { nodes: 1, kafka: "plaintext" };
 
 const WRITES = { setup: BROKER, rounds: 3 };
 const READS = {
-  setup: { ...BROKER, skipsSyncs: true },
+  setup: { ...BROKER, syncs: "never" },
+  rounds: 3,
   isExclusive: true,
 } as const;
 const BURST_SECONDS = 1.5;
@@ -93,8 +94,12 @@ export function javaLatency(
     metric: "mean_ms",
     prepare: () => Promise.resolve(new Map()),
     burst: async (burst, topics) => {
-      // Each contender keeps its topic, because Kafka creates partitions slowly.
-      const topic = topics.get(burst.name) ??
+      // Each contender keeps its topic, because Kafka creates partitions slowly. The
+      // floor program cannot list offsets, so it needs an empty one.
+      const kept = burst.system.kind === "floor"
+        ? undefined
+        : topics.get(burst.name);
+      const topic = kept ??
         burst.resources.use(await createTopic(burst, { partitions }));
       topics.set(burst.name, topic);
       const records = Math.ceil(roundTrips * burst.scale);
@@ -137,14 +142,38 @@ export function kafkaReads(place: Place, load: LoadOptions): Row<Backlog> {
     prepare: (context) => writeBacklog(context, place, load),
     burst: ({ deployment }, { topic, records, storedBytes }) =>
       meter(deployment.pids, async () => {
+        const readBytes = countReadBytes(deployment.pids);
         const { rate, receivedBytes } = await topic.run("read");
         return {
           records,
           records_per_s: rate,
           stored_bytes_per_record: storedBytes / records,
           fetched_bytes_per_record: receivedBytes / records,
+          read_per_fetched_byte: (countReadBytes(deployment.pids) - readBytes) /
+            receivedBytes,
         };
       }),
+  };
+}
+
+/** Returns a row in which librdkafka reads each backlog once, directly after writing it. */
+export function firstRead(load: LoadOptions): Row {
+  return {
+    ...WRITES,
+    metric: "records_per_s",
+    burst: async (burst) => {
+      const count = Math.ceil(BACKLOG_RECORDS * burst.scale / 2);
+      await using topic = await createTopic(burst, {
+        ...FULL_BATCHES,
+        ...load,
+        count,
+      });
+      await topic.run("write");
+      return await meter(burst.deployment.pids, async () => {
+        const { rate } = await topic.run("read");
+        return { records: count, records_per_s: rate };
+      });
+    },
   };
 }
 
@@ -152,7 +181,6 @@ export function kafkaReads(place: Place, load: LoadOptions): Row<Backlog> {
 export function nativeReads(place: Place, load: LoadOptions): Row<Backlog> {
   return {
     ...READS,
-    rounds: 3,
     metric: "records_per_s",
     prepare: (context) =>
       writeBacklog({ ...context, scale: context.scale / 2 }, place, load),

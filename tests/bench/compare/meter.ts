@@ -9,7 +9,8 @@ const IDLE = { intervalMs: 150, cpuMs: 20, waitMaxMs: 30_000 };
 
 /**
  * Runs a burst, which reports its number of `records`. It adds the CPU time and the
- * peak memory of the servers, and how busy the compiler threads of a JVM were.
+ * peak memory of the servers, and how busy the cores and the compiler threads of a JVM
+ * were.
  */
 export async function meter(
   pids: readonly number[],
@@ -20,14 +21,18 @@ export async function meter(
   for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, "5");
   const compilers = pids.flatMap(listCompilerThreads);
   const [cpuMs, compilerMs] = [readCpuMs(pids), readBusyMs(compilers)];
+  const ticksBefore = readMachineTicks();
   const startMs = performance.now();
   const report = await burst();
   const elapsedMs = performance.now() - startMs;
+  const { busy, total } = readMachineTicks();
   const peaksKib = pids.map((pid) => readProcField(pid, "status", "VmHWM"));
   return {
     ...report,
     cpu_us_per_record: (readCpuMs(pids) - cpuMs) * 1_000 / report["records"]!,
     peak_memory_in_mb: Math.max(...peaksKib) * 1_024 / MB,
+    cores_busy_percent: (busy - ticksBefore.busy) /
+      Math.max(1, total - ticksBefore.total) * 100,
     ...compilers.length > 0 && {
       compiler_percent: (readBusyMs(compilers) - compilerMs) / elapsedMs *
         100,
@@ -50,6 +55,21 @@ export function readThreadTimes(id: number): { cpuMs: number; waitMs: number } {
     " ",
   );
   return { cpuMs: Number(cpuNs) / 1e6, waitMs: Number(waitNs) / 1e6 };
+}
+
+/** Returns the bytes that processes have read from files, including the page cache. */
+export function countReadBytes(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + readProcField(pid, "io", "rchar"), 0);
+}
+
+/** Returns the time for which all cores have been busy, and their total time. */
+function readMachineTicks(): { busy: number; total: number } {
+  const [user, nice, system, idle, ioWait, irq, softIrq] = readFileSync(
+    "/proc/stat",
+    "utf8",
+  ).match(/\d+/g)!.map(Number);
+  const busy = user! + nice! + system! + irq! + softIrq!;
+  return { busy, total: busy + idle! + ioWait! };
 }
 
 /** Returns how long threads were runnable. CPU time would hide their work on a busy machine. */

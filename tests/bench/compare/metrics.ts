@@ -14,9 +14,12 @@ export const UNITS = {
   cpu_us_per_record: "µs",
   cpu_percent: "% of a core",
   compiler_percent: "% of a core",
+  cores_busy_percent: "%",
   peak_memory_in_mb: "MB",
   stored_bytes_per_record: "bytes",
   fetched_bytes_per_record: "bytes",
+  read_per_fetched_byte: "x",
+  read_percent: "%",
   elections: "elections",
 } as const satisfies Record<string, Measurement["unit"]>;
 

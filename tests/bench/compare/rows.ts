@@ -1,9 +1,11 @@
 /** The setups and workloads from which the comparisons build their rows. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { fillManyLogs, fillPageCache } from "./many_logs.ts";
 import type { Row } from "./runner.ts";
 import type { Setup } from "./systems.ts";
 
 export const ONE_NODE: Setup = { nodes: 1 };
+export const WITHOUT_SYNCS: Setup = { nodes: 1, syncs: "periodically" };
 export const THREE_NODES: Setup = { nodes: 3 };
 export const CLOUD: Setup = { nodes: 3, syncMs: 3, roundTripMs: 2 };
 export const SLOW_VOLUME: Setup = { nodes: 1, volumeMs: 1 };
@@ -19,6 +21,8 @@ export function timed(setup: Setup, load: string, durationMs: number): Row {
   return {
     setup,
     metric: "records_per_s",
+    // Simulated delays make the bursts of a row nearly equal.
+    ...(setup.syncMs ?? setup.volumeMs) !== undefined && { rounds: 3 },
     burst: ({ deployment, flags = "", scale }) =>
       deployment.load(
         `${load} -duration ${durationMs * scale}ms ${flags}`.trim(),
@@ -36,13 +40,43 @@ export function readBack(
   const data = (scale: number) =>
     `-size ${sizeBytes} -records ${Math.ceil(records * scale)}`;
   return {
-    setup: { nodes: 1, skipsSyncs: true },
+    setup: { nodes: 1, syncs: "never" },
     metric: "records_per_s",
     isExclusive: true,
     prepare: ({ deployment, scale }) =>
       deployment.load(`fill -log stored ${data(scale)} ${FILL_FLAGS}`),
     burst: ({ deployment, scale }) =>
       deployment.load(`read -log stored0 ${data(scale)}`),
+  };
+}
+
+/** Returns a row that measures the time from the start of `proglog produce` to its exit. */
+export function produceCommand(): Row {
+  return {
+    setup: ONE_NODE,
+    metric: "mean_ms",
+    burst: async ({ deployment }) => {
+      const startMs = performance.now();
+      await deployment.runCommand("produce", "hello");
+      return { mean_ms: performance.now() - startMs };
+    },
+  };
+}
+
+/** Returns a row that measures the memory of a new server that has no clients. */
+export function idleMemory(): Row {
+  return {
+    setup: ONE_NODE,
+    metric: "peak_memory_in_mb",
+    rounds: 3,
+    isExclusive: true,
+    startsEachBurstAnew: true,
+    needsUnusedServers: true,
+    burst: async ({ deployment, system, scale }) => {
+      // Only the runtime of proglog releases memory after its start.
+      if (system.kind === "proglog") await sleep(3_000 * scale);
+      return await deployment.load("idle -duration 100ms");
+    },
   };
 }
 
@@ -59,6 +93,7 @@ export function coldReader(): Row {
   return {
     setup: { nodes: 3, syncMs: 1, roundTripMs: 1, volumeMs: 1 },
     metric: "p99_ms",
+    rounds: 3,
     isExclusive: true,
     prepare: ({ deployment, scale }) =>
       deployment.load(

@@ -4,13 +4,15 @@
  * and receive alternating bursts of the same load, so that other activity on the
  * machine affects all of them.
  */
+import { availableParallelism } from "node:os";
 import { dirname } from "node:path";
-import { Recorder } from "../results.ts";
+import { type Measurement, Recorder } from "../results.ts";
 import type { Rig } from "../rig/rig.ts";
 import { JavaTools } from "../versus_kafka/apache_kafka.ts";
 import type { LoadOptions } from "../versus_kafka/brokers.ts";
 import { addHistory } from "./history.ts";
 import { measurementName, type Metric, UNITS } from "./metrics.ts";
+import { isSaturated } from "./saturation.ts";
 import {
   Deployment,
   describeSystem,
@@ -60,6 +62,10 @@ export interface Row<Data = unknown> {
   readonly isExclusive?: true;
   /** Whether each burst gets new servers. The row then has no warm-up round. */
   readonly startsEachBurstAnew?: true;
+  /** Whether the row omits the warm-up round, because its code is warm after `prepare`. */
+  readonly skipsWarmUpRound?: true;
+  /** Whether the servers get no load before the first burst, not even a warm-up. */
+  readonly needsUnusedServers?: true;
   /** Writes the data that the bursts read. It runs without simulated delays. */
   prepare?(context: Context): Promise<Data>;
   /** Runs one burst. `data` is the result of `prepare`. */
@@ -77,7 +83,7 @@ export interface RunnerOptions {
 
 const ROUNDS_DEFAULT = 5;
 
-/** Reports whether a contender is another product. */
+/** Reports whether a contender is another product, or the floor program. */
 export function isPeer({ system }: Contender): boolean {
   return system.kind !== "proglog";
 }
@@ -114,15 +120,17 @@ export class Runner {
     await this.#destroyUnshared(row, systems);
     this.recorder.forget(name);
     const reports = new Map(contenders.map((one) => [one, [] as Report[]]));
+    const failed = new Set<System>();
     const fail = (contender: Contender, error: unknown) => {
       this.#recordFailure(name, contender, error);
       reports.delete(contender);
+      failed.add(contender.system);
     };
     const resources = new AsyncDisposableStack();
     const prepared = new Map<System, { context: Context; data: unknown }>();
     const prepare = async ({ system }: Contender) => {
       if (prepared.has(system)) return;
-      const deployment = await this.#deploy(system, row.setup);
+      const deployment = await this.#deploy(system, row);
       const { scale } = this.#options;
       const context = {
         rig: this.#rig,
@@ -159,6 +167,8 @@ export class Runner {
     if (!row.startsEachBurstAnew) {
       await forEach(0, prepare);
       this.#rig.setDelays(row.setup);
+    }
+    if (!row.startsEachBurstAnew && !row.skipsWarmUpRound) {
       await forEach(
         0,
         (one) => warmUp(() => burst(one, 0), this.#options.scale),
@@ -176,15 +186,24 @@ export class Runner {
       );
       if (round >= rounds && !reports.keys().some(isCold)) break;
     }
+    const machine = { nodes: row.setup.nodes, cores: availableParallelism() };
+    const hasSaturated = reports.keys().some((one) =>
+      !one.system.isBaseline && isSaturated(getLatest(one), machine)
+    );
     for (const one of reports.keys()) {
       this.#record(name, getLatest(one), {
         system: one.name,
-        ...isCold(one) && { isWarmingUp: true },
+        ...isCold(one) && { caveat: "still warming up" },
+        ...hasSaturated && !one.system.isBaseline &&
+          { caveat: "cores saturated" },
       });
     }
-    await resources.disposeAsync().catch((error) =>
-      fail(contenders[0]!, error)
-    );
+    await resources.disposeAsync().catch((error) => {
+      // A server that has failed cannot delete its topics.
+      if (failed.size === 0) fail(contenders[0]!, error);
+    });
+    // The next row must not reuse a server that may have exited.
+    for (const system of failed) await this.#destroy(system);
   }
 
   /** Stops all servers and deletes their data. */
@@ -209,15 +228,22 @@ export class Runner {
   }
 
   async #destroy(system: System): Promise<void> {
-    await this.#deployments.get(system)!.destroy();
+    const deployment = this.#deployments.get(system);
     this.#deployments.delete(system);
+    await deployment?.destroy().catch((error) => {
+      console.error(`Cannot remove the servers of ${system.kind}: ${error}`);
+      Deno.exitCode = 1;
+    });
   }
 
   /** Returns the servers of a system, which it starts and warms up if necessary. */
-  async #deploy(system: System, setup: Setup): Promise<Deployment> {
+  async #deploy(system: System, row: Row): Promise<Deployment> {
+    const { setup } = row;
     const running = this.#deployments.get(system);
     if (running !== undefined) return running;
-    if (!system.isBaseline) {
+    if (system.isBaseline) {
+      this.recorder.results.baseline = await describeSystem(system);
+    } else if (system.kind !== "floor") {
       this.recorder.addVersion(await describeSystem(system));
     }
     const { scale } = this.#options;
@@ -232,7 +258,7 @@ export class Runner {
       if (system.history) {
         await addHistory(deployment, system.history, Math.min(1, scale));
       }
-      await deployment.warmUp(Math.min(1, scale));
+      if (!row.needsUnusedServers) await deployment.warmUp(Math.min(1, scale));
     } catch (error) {
       await deployment.destroy();
       throw error;
@@ -244,7 +270,7 @@ export class Runner {
   #record(
     row: string,
     reports: readonly Report[],
-    source: { readonly system: string; readonly isWarmingUp?: true },
+    source: Pick<Measurement, "system" | "caveat">,
   ): void {
     for (const [metric, unit] of Object.entries(UNITS)) {
       const runs = reports.flatMap((report) => report[metric] ?? []);
@@ -257,7 +283,6 @@ export class Runner {
   #recordFailure(row: string, { name }: Contender, error: unknown): void {
     console.error(`${row} failed for ${name}: ${error}`);
     this.recorder.addFailure({ name: row, system: name, error: `${error}` });
-    this.#sharedSetup = undefined;
     Deno.exitCode = 1;
   }
 }

@@ -29,8 +29,8 @@ import { waitUntilIdle } from "./meter.ts";
 
 /** A system to measure. */
 export interface System {
-  readonly kind: "proglog" | "NATS" | "Redis" | "Kafka";
-  /** The executable of its server. */
+  readonly kind: "proglog" | "NATS" | "Redis" | "Kafka" | "floor";
+  /** The executable of its server. For the floor, it is proglog, which answers the other Kafka requests. */
   readonly program: string;
   /** Whether it is the earlier commit of a comparison. */
   readonly isBaseline?: boolean;
@@ -47,8 +47,11 @@ export const REDIS: System = { kind: "Redis", program: "redis-server" };
 
 /** The environment and the durability of the servers. */
 export interface Setup extends Conditions {
-  /** Whether the servers skip syncs, so that data to read is written quickly. */
-  readonly skipsSyncs?: true;
+  /**
+   * When the servers sync, if not before each acknowledgement. "never" is for rows that
+   * only read. Kafka ignores this setting, because its topics have their own.
+   */
+  readonly syncs?: "periodically" | "never";
   /** The security of all listeners, if the row uses the Kafka protocol. Three nodes need TLS. */
   readonly kafka?: "plaintext" | "tls";
   /** Returns additional flags of proglog's agents. */
@@ -69,9 +72,16 @@ interface Node extends Host {
 
 const PROTOCOLS: Partial<Record<System["kind"], string>> = {
   proglog: "grpc",
+  floor: "floor",
   NATS: "nats",
   Redis: "redis",
 };
+/** The values of proglog's `--fsync` and of Redis's `appendfsync`. */
+const SYNC_MODES = {
+  proglog: { always: "always", periodically: "interval:1000", never: "never" },
+  Redis: { always: "always", periodically: "everysec", never: "no" },
+};
+const FLOOR_PROGRAM = join(import.meta.dirname!, "../floor/main.ts");
 const READY_TIMEOUT_MS = 40_000;
 
 /** Returns the name and version of a system, such as "NATS 2.15.1". */
@@ -94,6 +104,8 @@ export class Deployment {
   readonly #certificates: string;
   #servers: Daemon[] = [];
   #kafka: ApacheKafka | undefined;
+  /** The agent to which the floor program forwards Kafka requests. */
+  #floorAgent: Deployment | undefined;
 
   /** Allocates the hosts and ports. It does not start the servers. */
   static async create(
@@ -102,7 +114,8 @@ export class Deployment {
     setup: Setup,
   ): Promise<Deployment> {
     const certificates = join(rig.directory, "certificates");
-    if (system.kind === "proglog" && !existsSync(certificates)) {
+    const isOurs = system.kind === "proglog" || system.kind === "floor";
+    if (isOurs && !existsSync(certificates)) {
       const hosts = ["127.0.0.1", ...DISTANT_ADDRESSES]
         .flatMap((address) => ["--host", address]);
       await run([system.program, "certs", "init", ...hosts], {
@@ -119,7 +132,16 @@ export class Deployment {
         kafkaPort: await freePort(),
       });
     }
-    return new Deployment(system, setup, nodes, certificates);
+    const deployment = new Deployment(system, setup, nodes, certificates);
+    if (system.kind === "floor" && setup.kafka !== undefined) {
+      const flags = ["--advertise-kafka-addr", kafkaAddress(nodes[0]!)];
+      deployment.#floorAgent = await Deployment.create(
+        rig,
+        { kind: "proglog", program: system.program, flags },
+        { ...setup, syncs: "never" },
+      );
+    }
+    return deployment;
   }
 
   private constructor(
@@ -168,13 +190,10 @@ export class Deployment {
       });
       return;
     }
+    await this.#floorAgent?.start();
     this.#servers = this.#nodes.map((node) =>
       new Daemon(
-        [
-          ...node.launcher,
-          this.#system.program,
-          ...this.#arguments(kind, node),
-        ],
+        [...node.launcher, ...this.#command(kind, node)],
         {
           logPath: join(node.directory, "server.log"),
           env: {
@@ -187,7 +206,8 @@ export class Deployment {
     let probeError: unknown;
     const isReady = async () => {
       for (const server of this.#servers) server.assertRunning();
-      if (this.#system.kind === "proglog" && !await this.#hasAllVoters()) {
+      if (kind === "floor") return await canConnect(this.#floorPort);
+      if (kind === "proglog" && !await this.#hasAllVoters()) {
         return false;
       }
       probeError = await this.load("probe").then(() => undefined, (e) => e);
@@ -215,6 +235,7 @@ export class Deployment {
           "-certs",
           this.#tlsFiles ? this.#certificates : "",
         ],
+        ...["-nats-batch", this.#setup.syncs === undefined ? "atomic" : "fast"],
         ...["-pids", this.pids.join()],
         ...["-workload", ...load.split(" ")],
       ]),
@@ -270,7 +291,7 @@ export class Deployment {
 
   /** Packs all records of proglog, and waits for the merges that follow. */
   async pack(): Promise<void> {
-    await this.#runStorage("pack");
+    await this.runCommand("storage", "pack");
     await waitUntilIdle(this.pids);
   }
 
@@ -278,8 +299,18 @@ export class Deployment {
   async enableArchive(): Promise<void> {
     const path = join(this.#nodes[0]!.directory, "archive");
     await Deno.mkdir(path);
-    await this.#runStorage("enable", "--archive", `file://${path}`);
-    await this.#runStorage("set", "--archive-keep", "30s");
+    await this.runCommand("storage", "enable", "--archive", `file://${path}`);
+    await this.runCommand("storage", "set", "--archive-keep", "30s");
+  }
+
+  /** Runs a command of proglog's executable against the first node. */
+  async runCommand(...args: string[]): Promise<void> {
+    const { address, port } = this.#nodes[0]!;
+    await run([
+      ...[this.#system.program, ...args],
+      ...["--addr", `${address}:${port}`, "--timeout", "200s"],
+      ...this.#tlsFiles ? [] : ["--insecure"],
+    ], { env: { CONFIG_DIR: this.#certificates } });
   }
 
   /** Returns the response of each node's monitoring port. The nodes must be on loopback. */
@@ -317,6 +348,7 @@ export class Deployment {
   /** Kills the servers and deletes their data. */
   async destroy(): Promise<void> {
     await this.#kafka?.[Symbol.asyncDispose]();
+    await this.#floorAgent?.destroy();
     await Promise.all(this.#servers.map((server) => server.stop()));
     for (const { directory } of this.#nodes) {
       await Deno.remove(directory, { recursive: true });
@@ -333,13 +365,9 @@ export class Deployment {
     };
   }
 
-  async #runStorage(...args: string[]): Promise<void> {
-    const { address, port } = this.#nodes[0]!;
-    await run([
-      ...[this.#system.program, "storage", ...args],
-      ...["--addr", `${address}:${port}`, "--timeout", "200s"],
-      ...this.#tlsFiles ? [] : ["--insecure"],
-    ], { env: { CONFIG_DIR: this.#certificates } });
+  get #floorPort(): number {
+    const { port, kafkaPort } = this.#nodes[0]!;
+    return this.#floorAgent === undefined ? port : kafkaPort;
   }
 
   async #findLeader(): Promise<Node> {
@@ -366,20 +394,34 @@ export class Deployment {
     );
   }
 
-  #arguments(kind: Exclude<System["kind"], "Kafka">, node: Node): string[] {
+  #command(kind: Exclude<System["kind"], "Kafka">, node: Node): string[] {
+    if (kind === "floor") return this.#floorCommand(node);
     const build = {
       proglog: proglogArguments,
       NATS: natsArguments,
       Redis: redisArguments,
     }[kind];
-    return build(node, this.#nodes, this.#setup, this.#system);
+    const system = this.#system;
+    return [system.program, ...build(node, this.#nodes, this.#setup, system)];
+  }
+
+  #floorCommand({ directory }: Node): string[] {
+    const agent = this.#floorAgent;
+    return [
+      ...[Deno.execPath(), "run", "-A", "--no-check", FLOOR_PROGRAM],
+      ...["--port", `${this.#floorPort}`, "--file", join(directory, "log")],
+      ...this.#setup.syncs === undefined ? [] : ["--skip-syncs"],
+      ...agent === undefined
+        ? ["--certificates", this.#certificates]
+        : ["--broker-port", `${agent.#nodes[0]!.kafkaPort}`],
+    ];
   }
 }
 
 function proglogArguments(
   node: Node,
   nodes: readonly Node[],
-  { skipsSyncs, kafka }: Setup,
+  { syncs, kafka }: Setup,
   { flags = [], history }: System,
 ): string[] {
   const seeds = nodes.filter((other) => other !== node)
@@ -392,7 +434,7 @@ function proglogArguments(
     ...kafka || history ? ["--kafka-addr", kafkaAddress(node)] : [],
     ...kafka === "plaintext" ? ["--insecure"] : [],
     ...flags,
-    ...["--fsync", skipsSyncs ? "never" : "always"],
+    ...["--fsync", SYNC_MODES.proglog[syncs ?? "always"]],
     ...nodes.length === 1
       ? ["--bootstrap"]
       : ["--bootstrap-expect", `${nodes.length}`, ...seeds],
@@ -403,7 +445,7 @@ function proglogArguments(
 function natsArguments(
   node: Node,
   nodes: readonly Node[],
-  { skipsSyncs }: Setup,
+  { syncs }: Setup,
 ): string[] {
   const address = `${node.address}:${node.port}`;
   const cluster = {
@@ -418,7 +460,7 @@ function natsArguments(
     max_payload: 2 * 1024 ** 2,
     jetstream: {
       store_dir: join(node.directory, "data"),
-      ...!skipsSyncs && { sync_interval: "always" },
+      ...syncs === undefined && { sync_interval: "always" },
     },
     ...nodes.length > 1 && { cluster },
   };
@@ -430,13 +472,13 @@ function natsArguments(
 function redisArguments(
   node: Node,
   nodes: readonly Node[],
-  { skipsSyncs }: Setup,
+  { syncs }: Setup,
 ): string[] {
   if (nodes.length > 1) throw new Error("Cannot run Redis on several nodes");
   return [
     ...["--port", `${node.port}`, "--bind", node.address],
     ...["--dir", node.directory, "--save", "", "--appendonly", "yes"],
-    ...["--appendfsync", skipsSyncs ? "no" : "always"],
+    ...["--appendfsync", SYNC_MODES.Redis[syncs ?? "always"]],
     ...["--auto-aof-rewrite-percentage", "0"],
   ];
 }

@@ -3,6 +3,7 @@ import { renderTable } from "../../../scripts/gen/markdown_table.ts";
 import { formatGoals } from "../compare/goals.ts";
 import {
   formatMeasurement,
+  formatRatio,
   isRate,
   type Measurement,
   type Results,
@@ -23,6 +24,8 @@ const BEGIN = "<!-- figures: written by `deno task bench:page` -->";
 const END = "<!-- end of figures -->";
 const RATIO_NOTE =
   "The two systems take turns, and each round gives one ratio. The table shows the median and the range of those ratios. That median is not the quotient of the two results, which can come from different rounds.";
+const FLOOR_NOTE =
+  "The [floor program](benchmarks.md#the-floor) only parses, checksums, writes, syncs and replies. It shows what the runtime and the client allow on this machine.";
 const NO_FIGURES = "No figures are published for this version.";
 
 /** The documents that hold figures, each with the function that formats them. */
@@ -36,6 +39,7 @@ export const DOCUMENTS = {
 const HEADLINES: Readonly<Record<string, string>> = {
   "many: records_per_s": "With 64 writers and syncs, one node appends",
   "java-produce-1k: megabytes_per_s": "Kafka's ProducerPerformance writes",
+  "write-16: records_per_s": "On 16 partitions, librdkafka writes",
   "java-produce-1k: peak_memory_in_mb": "The node's memory then peaks at",
 };
 
@@ -76,6 +80,7 @@ export function formatPage(results: Results): string {
   return [
     describeRun(results, tables),
     ...tables.map(formatTable),
+    ...formatFloors(tables),
     ...goals === "" ? [] : ["## Goals", RATIO_NOTE, goals],
   ].join("\n\n");
 }
@@ -101,14 +106,34 @@ function formatTable({ title, lines }: Table): string {
   return `## ${title}\n\n${renderTable(rows).trimEnd()}`;
 }
 
+/** Formats the section that compares proglog with the floor program, if that has figures. */
+function formatFloors(tables: readonly Table[]): string[] {
+  const rows = tables.flatMap(({ title, lines }) =>
+    lines.flatMap(({ label, ours, floor }) =>
+      floor === undefined || ours.unit === "MB" ? [] : [[
+        title,
+        label,
+        formatMeasurement(ours),
+        floor.caveat ?? formatMeasurement(floor),
+        formatRatio(ours, floor),
+      ]]
+    )
+  );
+  if (rows.length === 0) return [];
+  const header = ["table", "work", "proglog", "floor", "ratio (range)"];
+  const table = renderTable([header, ...rows]).trimEnd();
+  return ["## Distance from the floor", FLOOR_NOTE, table];
+}
+
 function formatCells(
-  { label, ours, peers, coldPeers }: Line,
+  { label, ours, peers, withheld }: Line,
   columns: readonly string[],
 ): string[] {
   const best = peers.reduce((a, b) => advantage(a, b) < 1 ? b : a, ours);
-  const hasWinner = peers.length > 0 && coldPeers.length === 0;
+  const hasWinner = peers.length > 0 && withheld.length === 0;
   const cells = [ours.system, ...columns].map((name) => {
-    if (coldPeers.includes(name)) return "still warming up";
+    const caveat = withheld.find(({ system }) => system === name)?.caveat;
+    if (caveat !== undefined) return caveat;
     const measurement = [ours, ...peers].find(({ system }) => system === name);
     if (measurement === undefined) return "";
     const text = formatMeasurement(measurement);
@@ -159,8 +184,7 @@ function describeLead(
 }
 
 function peerNames(lines: readonly Line[]): string[] {
-  const names = lines.flatMap((
-    { peers, coldPeers },
-  ) => [...peers.map(({ system }) => system), ...coldPeers]);
+  const names = lines.flatMap(({ peers, withheld }) => [...peers, ...withheld])
+    .map(({ system }) => system);
   return [...new Set(names)];
 }

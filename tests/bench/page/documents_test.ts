@@ -1,13 +1,15 @@
 /** Tests that the README and docs/performance.md publish the same figures. */
 import assert from "node:assert/strict";
-import { type RowName, ROWS } from "../compare/catalog.ts";
+import { BASELINE_SUFFIX, type RowName, ROWS } from "../compare/catalog.ts";
 import { type Measurement, readResults, type Results } from "../results.ts";
+import { formatBaseline, selectPublished } from "./baseline.ts";
 import { drawChart } from "./chart.ts";
 import {
   CHART,
   DOCUMENTS,
   formatHeadline,
   formatPage,
+  formatSummary,
   PUBLISHED_RESULTS,
   replaceFigures,
 } from "./documents.ts";
@@ -63,7 +65,9 @@ Deno.test("the README, the performance page and its chart show the published res
 Deno.test("the published results have a figure only for the contenders of its row", () => {
   const { figures } = readResults(ROOT + PUBLISHED_RESULTS);
   const others = figures.filter(({ name, system }) =>
-    !ROWS[name.split(":")[0] as RowName].contenders.includes(system)
+    !ROWS[name.split(":")[0] as RowName].contenders.includes(
+      system.replace(BASELINE_SUFFIX, ""),
+    )
   );
   assert.deepEqual(others, []);
 });
@@ -120,6 +124,7 @@ const KAFKA_RESULTS: Results = {
     "proglog": [30],
     "Kafka": [60],
     "syncing Kafka": [10],
+    "floor": [90],
   }),
 };
 
@@ -137,7 +142,9 @@ Deno.test("the documents show both configurations of Kafka, and a missed goal", 
 
 Deno.test("the documents show no figure or ratio of a peer that was warming up", () => {
   const figures = KAFKA_RESULTS.figures.map((figure): Measurement =>
-    figure.system === "Kafka" ? { ...figure, isWarmingUp: true } : figure
+    figure.system === "Kafka"
+      ? { ...figure, caveat: "still warming up" }
+      : figure
   );
   const results = { ...KAFKA_RESULTS, figures };
   const page = formatPage(results);
@@ -145,4 +152,76 @@ Deno.test("the documents show no figure or ratio of a peer that was warming up",
   const all = page + formatHeadline(results) + drawChart(selectTables(results));
   assert.doesNotMatch(all, /60 MB|0\.50|2\.0(×| times)|\*\*/);
   assert.ok(listMissingRows(results).includes("java-produce-1k"));
+});
+
+Deno.test("the documents show no figure or ratio of a peer from saturated cores", () => {
+  const figures = measure("cloud-many: records_per_s", "/s", {
+    "proglog": [900],
+    "proglog over HTTP": [600],
+    "NATS": [300],
+  }).map((figure): Measurement => ({ ...figure, caveat: "cores saturated" }));
+  const results = { ...RESULTS, figures };
+  const page = formatPage(results);
+  assert.match(page, /\| 64 writers \| 900\/s \| cores saturated \|/);
+  assert.match(page, /cores saturated \| at least 1\.5 \| unknown \|$/);
+  assert.doesNotMatch(
+    page + drawChart(selectTables(results)),
+    /300\/s|3\.0|\*\*/,
+  );
+  // Another run on the same machine would saturate its cores again.
+  assert.ok(!listMissingRows(results).includes("cloud-many"));
+});
+
+Deno.test("only the measurements show the floor, which is no peer", () => {
+  const figures = measure("one: records_per_s", "/s", {
+    proglog: [80],
+    floor: [100],
+  });
+  const results = { ...RESULTS, figures };
+  const page = formatPage(results);
+  assert.match(page, /\| 1 writer \| 80\/s \| 100\/s \| 0\.80 /);
+  assert.match(page, /against the floor .* at least 0\.75 \| yes \|$/);
+  assert.doesNotMatch(formatSummary(results), /floor|100\/s/);
+});
+
+const BASELINE_RESULTS: Results = {
+  ...RESULTS,
+  baseline: "proglog 0.7.0",
+  figures: [
+    ...measure("command: mean_ms", "ms", {
+      "proglog": [100, 110, 120],
+      "proglog (baseline)": [300, 300, 300],
+    }),
+    ...measure("write-16-tls: records_per_s", "/s", {
+      "proglog": [70, 80, 90],
+      "proglog (baseline)": [100, 100, 100],
+    }),
+    ...measure("live: p99_ms", "ms", {
+      "proglog": [3, 3, 1],
+      "proglog (baseline)": [2, 2, 2],
+    }),
+  ],
+};
+
+Deno.test("a goal that refers to a release is published only if that release was the baseline", () => {
+  const published = selectPublished(BASELINE_RESULTS);
+  assert.match(formatPage(published), /0\.37 .* at most 0\.5 \| yes \|$/);
+  assert.doesNotMatch(JSON.stringify(published), /write-16-tls/);
+  const other = { ...published, baseline: "proglog 0.6.0" };
+  assert.doesNotMatch(formatPage(other), /against 0\.7\.0/);
+});
+
+Deno.test("formatBaseline() marks the rates and the times that are worse", () => {
+  const verdicts = formatBaseline(BASELINE_RESULTS).split("\n").slice(2)
+    .map((line) => line.split("|").at(-2)!.trim());
+  assert.deepEqual(verdicts, ["no", "YES", "in some rounds"]);
+});
+
+Deno.test("listMissingRows() lists a row whose baseline is needed and has no result", () => {
+  const rows: RowName[] = ["command"];
+  const list = (results: Results) =>
+    listMissingRows(results, { rows, needsBaseline: true });
+  assert.deepEqual(list(BASELINE_RESULTS), []);
+  const figures = BASELINE_RESULTS.figures.slice(0, 1);
+  assert.deepEqual(list({ ...BASELINE_RESULTS, figures }), rows);
 });

@@ -1,5 +1,10 @@
 /** Selects the published figures from the results of a run. */
-import { type ContenderName, type RowName, ROWS } from "../compare/catalog.ts";
+import {
+  BASELINE_SUFFIX,
+  type ContenderName,
+  type RowName,
+  ROWS,
+} from "../compare/catalog.ts";
 import { GOAL_ROWS } from "../compare/goals.ts";
 import { measurementName, type Metric } from "../compare/metrics.ts";
 import {
@@ -25,10 +30,12 @@ interface LineSource {
 /** One measured line of a table. */
 export interface Line extends LineSource {
   readonly ours: Measurement;
-  /** The measurements of the warm peers that ran this row. */
+  /** The measurements of the peers to which a ratio may be published. */
   readonly peers: readonly Measurement[];
-  /** The names of the peers that were still warming up. */
-  readonly coldPeers: readonly string[];
+  /** The measurements of the other peers, each of which has a caveat. */
+  readonly withheld: readonly Measurement[];
+  /** The measurement of the floor program, if it ran this row. */
+  readonly floor: Measurement | undefined;
 }
 
 /** One table of published figures. */
@@ -47,11 +54,27 @@ const HTTP = "proglog over HTTP";
 /** The lines of each table, by its title. */
 type Sources = Readonly<Record<string, readonly LineSource[]>>;
 
+/** The tables in which no system syncs before it acknowledges a write. */
+const WITHOUT_SYNCS: Sources = {
+  "One node without syncs": [
+    line("1 writer", "one-no-sync", RATE),
+    line("64 writers", "many-no-sync", RATE),
+    line("p50 to a live reader", "live-no-sync", "p50_ms"),
+    line("stream of 128 B records", "stream-no-sync", RATE),
+  ],
+  "Kafka clients without syncs": [
+    line("ProducerPerformance", "java-produce-no-sync", BYTE_RATE),
+    line("EndToEndLatency, mean", "java-latency-no-sync", "mean_ms"),
+    line("librdkafka writes to 16 partitions", "write-16-no-sync", RATE),
+  ],
+};
+
 /** The tables of docs/performance.md. Each line is also in `SOURCES`. */
 export const SUMMARY: Sources = {
   "One node": [
     line("1 writer", "one", RATE),
     line("64 writers", "many", RATE),
+    line("64 combined writers", "combined", RATE),
     line("p99 to a live reader", "live", "p99_ms"),
     line("stream of 128 B records", "stream", RATE),
     line("stream of 1 MiB records", "huge", BYTE_RATE),
@@ -69,9 +92,9 @@ export const SUMMARY: Sources = {
     line("ConsumerPerformance", "java-consume-1k", BYTE_RATE),
     line("EndToEndLatency, mean", "java-latency", "mean_ms"),
     line("librdkafka writes to 16 partitions", "write-16", RATE),
-    line("librdkafka writes to 100 partitions", "write-100", RATE),
     line("librdkafka reads 16 partitions", "read-16", RATE),
   ],
+  ...WITHOUT_SYNCS,
 };
 
 /** The tables of docs/contributing/measurements.md. */
@@ -79,6 +102,7 @@ const SOURCES: Sources = {
   "Loopback": [
     line("1 writer", "one", RATE),
     line("64 writers", "many", RATE),
+    line("64 combined writers", "combined", RATE),
     line("p50 to a live reader", "live", "p50_ms"),
     line("p99 to a live reader", "live", "p99_ms"),
     line("stream of 128 B records", "stream", RATE),
@@ -90,6 +114,8 @@ const SOURCES: Sources = {
     line("the same with SSE", "fan-out", "cpu_us_per_record", HTTP),
     line("CPU to read one of 10,000 logs", "many-logs", "cpu_ms"),
     line("memory for 10,000 logs", "many-logs", MEMORY),
+    line("idle memory", "idle", MEMORY),
+    line("`proglog produce` of one record", "command", "mean_ms"),
   ],
   "Cloud conditions": [
     line("1 writer", "cloud-one", RATE),
@@ -121,6 +147,8 @@ const SOURCES: Sources = {
     line("LZ4 writes to 16 partitions", "write-lz4", RATE),
     line("reading 1 partition", "read-1", RATE),
     line("reading 16 partitions", "read-16", RATE),
+    line("the same, directly after writing", "first-read", RATE),
+    line("fetches of 64 KiB from 100 partitions", "small-fetches", RATE),
     line("reading LZ4 from segments", "read-lz4", RATE),
     line("reading LZ4 from packs", "read-lz4-packs", RATE),
     line("an LZ4 record in a segment", "read-lz4", STORED),
@@ -131,6 +159,7 @@ const SOURCES: Sources = {
       "fetched_bytes_per_record",
     ),
   ],
+  ...WITHOUT_SYNCS,
   "Native reads of Kafka records": [
     line("uncompressed, from segments", "native-plain", RATE),
     line("uncompressed, from packs", "native-plain-packs", RATE),
@@ -139,21 +168,33 @@ const SOURCES: Sources = {
   ],
 };
 
+/** The sources of all published lines. */
+export const LINE_SOURCES: readonly LineSource[] = Object.values(SOURCES)
+  .flat();
+
 /** The rows that the tables and the goals need. */
 export const PUBLISHED_ROWS: readonly RowName[] = [
   ...new Set([
-    ...Object.values(SOURCES).flat().map(({ row }) => row),
+    ...LINE_SOURCES.map(({ row }) => row),
     ...GOAL_ROWS,
   ]),
 ];
 
-/** Returns the published rows in which a contender has no result or was warming up. */
-export function listMissingRows(results: Results): RowName[] {
-  return PUBLISHED_ROWS.filter((row) =>
-    ROWS[row].contenders.some((system) => {
+/**
+ * Returns the rows in which a contender has no result or was warming up. With
+ * `needsBaseline`, the earlier commit counts as a contender.
+ */
+export function listMissingRows(
+  results: Results,
+  { rows = PUBLISHED_ROWS, needsBaseline = false } = {},
+): RowName[] {
+  const baseline = needsBaseline ? [`proglog${BASELINE_SUFFIX}`] : [];
+  return rows.filter((row) =>
+    [...ROWS[row].contenders, ...baseline].some((system) => {
       const name = measurementName(row, ROWS[row].metric);
       const measurement = findMeasurement(results, { name, system });
-      return measurement === undefined || measurement.isWarmingUp;
+      return measurement === undefined ||
+        measurement.caveat === "still warming up";
     })
   );
 }
@@ -168,11 +209,15 @@ function line(
 }
 
 /**
- * Returns the tables that have figures. It omits a row that failed for any
- * contender, so that a failure cannot hide a peer that is ahead.
+ * Returns the tables that have figures. It omits a row that failed for proglog
+ * or a peer, so that a failure cannot hide a peer that is ahead.
  */
 export function selectTables(results: Results, tables = SOURCES): Table[] {
-  const failed = new Set(results.failures?.map(({ name }) => name));
+  const failed = new Set(
+    results.failures?.flatMap(({ name, system }) =>
+      system === "floor" ? [] : [name]
+    ),
+  );
   return Object.entries(tables).map(([title, sources]) => ({
     title,
     lines: sources.filter(({ row }) => !failed.has(row)).flatMap((source) => {
@@ -180,12 +225,11 @@ export function selectTables(results: Results, tables = SOURCES): Table[] {
       const find = (system: string) =>
         findMeasurement(results, { name, system }) ?? [];
       const all = source.variant === undefined ? PEERS.flatMap(find) : [];
-      const peers = all.filter((peer) => !peer.isWarmingUp);
-      const coldPeers = all.flatMap((peer) =>
-        peer.isWarmingUp ? [peer.system] : []
-      );
+      const peers = all.filter(({ caveat }) => caveat === undefined);
+      const withheld = all.filter(({ caveat }) => caveat !== undefined);
+      const floor = findMeasurement(results, { name, system: "floor" });
       return [source.variant ?? "proglog"].flatMap(find)
-        .map((ours) => ({ ...source, ours, peers, coldPeers }));
+        .map((ours) => ({ ...source, ours, peers, withheld, floor }));
     }),
   })).filter(({ lines }) => lines.length > 0);
 }

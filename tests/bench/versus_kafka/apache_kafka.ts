@@ -22,7 +22,7 @@ const SETTINGS = {
   "log.initial.task.delay.ms": 1_000,
   "log.segment.delete.delay.ms": 100,
 };
-const TOOL_TIMEOUT_MS = 300_000;
+const TOOL_TIMEOUT_MS = 120_000;
 
 /** A broker of Apache Kafka. */
 export interface ApacheKafka extends AsyncDisposable {

@@ -29,6 +29,11 @@ export const INDEX_INTERVAL_BYTES = 16 * 1024;
  * entries of different named logs are interleaved.
  */
 export const SEGMENT_SAMPLES_MAX = 250_000;
+/**
+ * Maximum size of the entry summaries of one segment. It bounds their memory while
+ * the segment is active. Entries beyond it are replayed from the segment.
+ */
+export const SEGMENT_SUMMARY_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum number of index files kept open. */
 export const INDEX_FILES_OPEN_MAX = 16;
 /**

@@ -116,6 +116,11 @@ export interface EntryHeader {
   readonly expansionBytes?: number;
 }
 
+/** An entry without its records. */
+export interface EntrySummary extends EntryHeader {
+  readonly meta: Uint8Array;
+}
+
 /** A decoded entry. `meta` and `records` are views into the source buffer. */
 export interface Entry extends EntryHeader {
   readonly meta: Uint8Array<ArrayBuffer>;

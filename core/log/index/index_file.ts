@@ -7,6 +7,13 @@ import type { DiskFile } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import {
+  BLOCK_BYTES_MAX,
+  BLOCK_ROW_BYTES,
+  computeSummaryChecksum,
+  getBlockRowPosition,
+  type SealIdentity,
+} from "./entry_summaries.ts";
+import {
   BLOCK_BYTES,
   computeBlockChecksum,
   computeLayout,
@@ -172,6 +179,28 @@ export class IndexFile implements IndexTables, RunTables {
       get: (run, column) =>
         this.#readColumn(start + run * RUN_ROW_BYTES, column),
     };
+  }
+
+  /** Reads a block of entry summaries. Returns undefined if it is omitted. */
+  readSummaries(
+    blockNumber: number,
+    identity: SealIdentity,
+  ): Uint8Array | undefined {
+    const { summariesAt } = this.#layout;
+    const file = this.#source.getFile();
+    const sectionBytes = file.size() - FOOTER_BYTES - summariesAt;
+    if (sectionBytes === 0) return undefined;
+    const { bytes: row, view } = allocateWindow(BLOCK_ROW_BYTES);
+    readIndexBytes(file, row, summariesAt + getBlockRowPosition(blockNumber));
+    const [position, length] = [view.getUint32(0), view.getUint32(4)];
+    if (length === 0) return undefined;
+    if (length <= Math.min(BLOCK_BYTES_MAX, sectionBytes - position)) {
+      const block = new Uint8Array(length);
+      readIndexBytes(file, block, summariesAt + position);
+      const checksum = computeSummaryChecksum(block, blockNumber, identity);
+      if (checksum === view.getUint32(8)) return block;
+    }
+    throw new IndexDamageError(`Summary block ${blockNumber} is invalid`);
   }
 
   #findLogRow(logId: LogId): number | undefined {

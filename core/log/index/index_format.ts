@@ -24,6 +24,8 @@
  *          for each log, the number of its first run u32
  *          for each 4,096 bytes of everything above, a checksum u32; see
  *            `computeBlockChecksum`
+ *          the entry summaries, if any; see entry_summaries.ts. Releases before
+ *            0.8.0 write none, and skip them
  *          footer:
  *    0  4  magic "plx", version 1
  *    4  4  crc: CRC-32 of footer bytes 8..48
@@ -90,7 +92,7 @@ export interface Layout {
   readonly runsAt: number;
   readonly firstRunsAt: number;
   readonly checksumsAt: number;
-  readonly footerAt: number;
+  readonly summariesAt: number;
 }
 
 /** A body whose checksum has been verified. */
@@ -108,8 +110,8 @@ export function computeLayout(
   const runsAt = logsAt + counts.logCount * LOG_ROW_BYTES;
   const firstRunsAt = runsAt + counts.runCount * RUN_ROW_BYTES;
   const checksumsAt = firstRunsAt + counts.logCount * 4;
-  const footerAt = checksumsAt + Math.ceil(checksumsAt / BLOCK_BYTES) * 4;
-  return { logsAt, runsAt, firstRunsAt, checksumsAt, footerAt };
+  const summariesAt = checksumsAt + Math.ceil(checksumsAt / BLOCK_BYTES) * 4;
+  return { logsAt, runsAt, firstRunsAt, checksumsAt, summariesAt };
 }
 
 /** Stores the checksum of a complete body in its header. */
@@ -156,9 +158,13 @@ export function verifyBody(
  */
 export function encodeTrailer(
   body: IndexBody,
+  summaries: Uint8Array,
 ): { readonly trailer: Uint8Array; readonly crc: Uint8Array } {
   const footer = buildFooter(body);
-  const { logsAt, firstRunsAt, checksumsAt, footerAt } = computeLayout(footer);
+  const { logsAt, firstRunsAt, checksumsAt, summariesAt } = computeLayout(
+    footer,
+  );
+  const footerAt = summariesAt + summaries.length;
   const { bytes, view } = allocateWindow(footerAt + FOOTER_BYTES - firstRunsAt);
   for (let log = 0, firstRun = 0; log < footer.logCount; log++) {
     view.setUint32(log * 4, firstRun);
@@ -176,6 +182,7 @@ export function encodeTrailer(
     }
     view.setUint32(firstRuns.length + block * 4, checksum);
   }
+  bytes.set(summaries, summariesAt - firstRunsAt);
   bytes.set(encodeFooter(footer, body), footerAt - firstRunsAt);
   const crc = allocateWindow(4);
   crc.view.setUint32(0, extendCrc(footer.digest, bytes));

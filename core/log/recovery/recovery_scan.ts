@@ -164,7 +164,7 @@ export class RecoveryScan {
         };
         return;
       }
-      active.trackEntry(step.header);
+      active.trackEntry(step.header, step.window.bytes, step.at);
       this.#markDurable(provenDurableIndex(step.window, step.at));
       const { position, header: { index } } = step;
       this.#unprovenEntries.push({

@@ -9,6 +9,7 @@ import type { ScanStart, SegmentStep } from "./damage_scan.ts";
 import type { LogFile, NonBlockingDisk } from "../non_blocking_disk.ts";
 import type { SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
+import { SummaryBuilder } from "../index/entry_summaries.ts";
 import { SegmentIndex } from "../index/segment_index.ts";
 
 /** The part of `SegmentSet` that a builder uses. */
@@ -22,6 +23,7 @@ export interface SegmentSource {
 export class IndexBuilder {
   readonly segment: SegmentInfo;
   readonly index: SegmentIndex = new SegmentIndex();
+  readonly summaries: SummaryBuilder;
   readonly #segments: SegmentSource;
   #position: number = SEGMENT_HEADER_BYTES;
   #after: LogPoint;
@@ -33,6 +35,7 @@ export class IndexBuilder {
     this.#segments = segments;
     this.segment = segment;
     this.#after = segment.header.start;
+    this.summaries = new SummaryBuilder(segment.header.start);
   }
 
   /** Whether the scan has found no damage. */
@@ -86,6 +89,7 @@ export class IndexBuilder {
     }
     const { header, position } = step;
     this.index.addEntry(header, position, this.#timeMaxMs);
+    this.summaries.addEntry(header, step.window.bytes, step.at);
     this.#timeMaxMs = Math.max(this.#timeMaxMs, header.appendTimeMs);
     this.#position = position + header.lengthBytes;
     this.#after = header;

@@ -3,12 +3,14 @@
  * bounds the number of open files and the memory that they use. `SegmentSet`
  * rebuilds an index from its segment.
  */
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Disk, DiskFile } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogIndex } from "../../ids.ts";
 import { INDEX_FILES_OPEN_MAX } from "../../limits.ts";
 import { NodeBudget } from "../../node_budget.ts";
 import { logFilePath } from "../file_names.ts";
+import type { SealIdentity } from "../index/entry_summaries.ts";
 import {
   IndexBlockCache,
   IndexDamageError,
@@ -88,6 +90,25 @@ export class IndexStore {
     }
   }
 
+  /**
+   * Reads a block of a segment's entry summaries. Returns undefined if it is
+   * missing, damaged or stale.
+   */
+  tryReadSummaries(
+    segment: SegmentInfo,
+    blockNumber: number,
+    identity: SealIdentity,
+  ): Uint8Array | undefined {
+    try {
+      const indexFile = this.#indexFiles.get(getFirstIndex(segment)) ??
+        this.#open(segment);
+      return indexFile?.readSummaries(blockNumber, identity);
+    } catch (error) {
+      if (!(error instanceof IndexDamageError)) throw error;
+      return undefined;
+    }
+  }
+
   /** Uses `index` instead of the segment's file, until it is evicted. */
   keepInMemory(segment: SegmentInfo, index: SegmentIndex): void {
     this.#inMemory.set(getFirstIndex(segment), index);
@@ -97,11 +118,15 @@ export class IndexStore {
    * Writes a segment's index file without syncing it. Returns false after a
    * disk error, which is harmless because an unusable file is rebuilt.
    */
-  save(segment: SegmentInfo, index: SegmentIndex): boolean {
+  save(
+    segment: SegmentInfo,
+    index: SegmentIndex,
+    summaries: Uint8Array = EMPTY_BYTES,
+  ): boolean {
     const body = index.encode(toSegmentIdentity(segment));
     return this.#write(segment, (file) => {
       file.writeAt(body.bytes, 0);
-      appendTrailer(file, body);
+      appendTrailer(file, body, summaries);
     });
   }
 
@@ -136,7 +161,7 @@ export class IndexStore {
     const body = verifyBody(bytes, toSegmentIdentity(segment));
     if (body === undefined) throw new IndexDamageError("The body is invalid");
     const isWritten = body.hasSizes
-      ? this.#write(segment, (file) => appendTrailer(file, body))
+      ? this.#write(segment, (file) => appendTrailer(file, body, EMPTY_BYTES))
       : this.save(segment, SegmentIndex.decode(body));
     const indexFile = isWritten ? this.#open(segment) : undefined;
     if (indexFile !== undefined) return indexFile;
@@ -186,8 +211,12 @@ export class IndexStore {
 }
 
 /** Completes a file that holds `body`. The body stays valid if a write fails. */
-function appendTrailer(file: DiskFile, body: IndexBody): void {
-  const { trailer, crc } = encodeTrailer(body);
+function appendTrailer(
+  file: DiskFile,
+  body: IndexBody,
+  summaries: Uint8Array,
+): void {
+  const { trailer, crc } = encodeTrailer(body, summaries);
   file.writeAt(trailer, body.bytes.length);
   file.truncate(body.bytes.length + trailer.length);
   file.writeAt(crc, CRC_AT);

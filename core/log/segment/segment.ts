@@ -11,6 +11,7 @@ import { type EntryHeader, pointBefore } from "../entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
 import type { FileRange } from "../block_cache.ts";
 import type { LogFile } from "../non_blocking_disk.ts";
+import { SummaryBuilder } from "../index/entry_summaries.ts";
 import type { IndexSample } from "../index/index_search.ts";
 import { SegmentIndex } from "../index/segment_index.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
@@ -43,6 +44,7 @@ export class ActiveSegment {
   readonly info: SegmentInfo;
   readonly file: TailCachedFile;
   readonly index: SegmentIndex = new SegmentIndex();
+  readonly summaries: SummaryBuilder;
   #point: LogPoint;
   #endPosition: number = SEGMENT_HEADER_BYTES;
   #expansionBytes = 0;
@@ -54,6 +56,7 @@ export class ActiveSegment {
   constructor(info: SegmentInfo, file: DiskFile) {
     this.info = info;
     this.file = new TailCachedFile(file);
+    this.summaries = new SummaryBuilder(info.header.start);
     this.#point = info.header.start;
   }
 
@@ -93,10 +96,14 @@ export class ActiveSegment {
     return this.#firstTimeMs;
   }
 
-  /** Updates the state and the index for an entry written at `endPosition`. */
-  trackEntry(header: EntryHeader): void {
+  /**
+   * Updates the state and the index for an entry written at `endPosition`. The
+   * entry is encoded in `bytes` at `at`.
+   */
+  trackEntry(header: EntryHeader, bytes: Uint8Array, at: number): void {
     const position = this.#endPosition;
     this.index.addEntry(header, position, this.#timeMaxMs);
+    this.summaries.addEntry(header, bytes, at);
     if (this.#termStarts.at(-1)?.term !== header.term) {
       this.#termStarts.push({ index: header.index, term: header.term });
     }
@@ -133,6 +140,7 @@ export class ActiveSegment {
     const end = this.#endPosition;
     const sample = this.index.search.floorByIndex(index - 1 as LogIndex);
     this.index.truncateFrom(sample?.index ?? 0 as LogIndex);
+    this.summaries.truncateFrom(sample?.index ?? getFirstIndex(this.info));
     this.#termStarts = this.#termStarts.filter((start) =>
       sample !== undefined && start.index <= sample.index
     );
@@ -160,7 +168,7 @@ export class ActiveSegment {
     while (this.#point.index < lastIndex) {
       const step = scanner.next();
       if (step.kind !== "entry") throw corruptEntryError(this.info.path, step);
-      this.trackEntry(step.header);
+      this.trackEntry(step.header, step.window.bytes, step.at);
     }
   }
 }

@@ -223,8 +223,9 @@ export function reopenSegment(
     const source = { file, segment, endPosition: segment.sizeBytes, lastEntry };
     for (const step of scanSegment(source)) {
       if (active.point.index + 1 >= limitIndex) break;
-      if (step.kind === "entry") active.trackEntry(step.header);
-      else if (step.range.lastIndex >= limitIndex) {
+      if (step.kind === "entry") {
+        active.trackEntry(step.header, step.window.bytes, step.at);
+      } else if (step.range.lastIndex >= limitIndex) {
         throw damagedRangeError(step.range);
       } else active.skipDamage(step.range);
     }

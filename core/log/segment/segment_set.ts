@@ -18,8 +18,13 @@ import {
   skipDamagedRange,
 } from "./damage_scan.ts";
 import { type DamagedRange, DamageTracker } from "../damage.ts";
-import type { EntryFault } from "../entry.ts";
+import type { EntryFault, EntrySummary } from "../entry.ts";
 import type { EntryScanner } from "./entry_scanner.ts";
+import {
+  decodeBlock,
+  locateBlock,
+  type SealIdentity,
+} from "../index/entry_summaries.ts";
 import {
   type IndexRange,
   IndexSearch,
@@ -270,6 +275,30 @@ export class SegmentSet {
     });
   }
 
+  /** Implements `Log.summariesFrom`. */
+  summariesFrom(from: LogIndex, countMax: number): EntrySummary[] {
+    const segment = this.findByIndex(from);
+    const count = Math.min(countMax, this.damage.firstFrom(from) - from);
+    const isInLog = from >= getFirstIndex(segment) &&
+      from <= this.#active.point.index;
+    if (!isInLog || count <= 0) return [];
+    const location = locateBlock(segment.header.start, from);
+    const block = segment === this.#active.info
+      ? this.#active.summaries.getBlock(location.blockNumber)?.slice()
+      : this.#indexes.tryReadSummaries(
+        segment,
+        location.blockNumber,
+        this.#getSealIdentity(segment),
+      );
+    if (block === undefined) return [];
+    const skipCount = from - location.firstIndex;
+    return decodeBlock(block, location).slice(skipCount, skipCount + count);
+  }
+
+  #getSealIdentity(segment: SegmentInfo): SealIdentity {
+    return { salt: segment.header.salt, next: this.getNext(segment)!.header };
+  }
+
   /** Yields a segment's entries and damaged ranges, and records the damage. */
   *scan(
     segment: SegmentInfo,
@@ -377,7 +406,7 @@ export class SegmentSet {
    * Caches and saves a rebuilt index. `endOffsets` are those of the old index.
    */
   #installIndex(
-    { segment, index, isIntact }: IndexBuilder,
+    { segment, index, summaries, isIntact }: IndexBuilder,
     endOffsets: ReadonlyMap<LogId, number> | undefined,
   ): SegmentIndex {
     if (!isIntact) index.runs.inheritEndOffsets(endOffsets);
@@ -385,18 +414,18 @@ export class SegmentSet {
     // The index stays in memory, so that a file that is damaged again as soon
     // as it is written does not cause a rebuild for every search.
     this.#indexes.keepInMemory(segment, index);
-    this.#saveIndex(segment, index);
+    this.#saveIndex(segment, { index, summaries });
     return index;
   }
 
   /** Seals the active segment and makes `next` the active one. */
   roll(next: ActiveSegment): void {
-    const { info, endPosition, index } = this.#active;
+    const { info, endPosition, index, summaries } = this.#active;
     const segment = { ...info, sizeBytes: endPosition };
     this.#sealed.push(segment);
     this.#expansions.set(segment, this.#active.expansionBytes);
     this.#active = next;
-    if (!this.#saveIndex(segment, index)) {
+    if (!this.#saveIndex(segment, { index, summaries })) {
       this.#indexes.keepInMemory(segment, index);
     }
   }
@@ -484,9 +513,13 @@ export class SegmentSet {
    * is written for a damaged segment: after a restart, readers would silently
    * skip the unindexed entries as if they belonged to other logs.
    */
-  #saveIndex(segment: SegmentInfo, index: SegmentIndex): boolean {
+  #saveIndex(
+    segment: SegmentInfo,
+    { index, summaries }: Pick<IndexBuilder, "index" | "summaries">,
+  ): boolean {
     const damagedFrom = this.damage.firstFrom(getFirstIndex(segment));
     if (damagedFrom <= this.getEndPoint(segment).index) return false;
-    return this.#indexes.save(segment, index);
+    const section = summaries.encode(this.#getSealIdentity(segment));
+    return this.#indexes.save(segment, index, section);
   }
 }

@@ -26,6 +26,7 @@ import {
   decodeEntries,
   type Entry,
   ENTRY_HEADER_BYTES,
+  type EntrySummary,
   type NewEntry,
 } from "../../log/entry.ts";
 import type { Configuration } from "../../raft/configuration.ts";
@@ -139,7 +140,7 @@ export interface EntryWaiter {
 }
 
 /** Converts a log entry to its in-memory form, decoding its metadata. */
-export function toPendingEntry(entry: Entry): PendingEntry {
+export function toPendingEntry(entry: EntrySummary): PendingEntry {
   const { index, term, kind, meta } = entry;
   const skipCount = kind === "data" ? decodeGapMarker(meta) : 0;
   const hasMarks = kind === "data" && meta.length > 0 && skipCount === 0;

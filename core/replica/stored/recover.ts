@@ -295,7 +295,9 @@ function replayLog(
   const commitTo = (index: LogIndex) => {
     if (index <= commitHint) pendingEntries.commitTo(index);
   };
-  readEntries(log, { from }, {
+  // This node may hold the only copy of an uncommitted entry, so it must know
+  // of damaged records there before it campaigns.
+  readEntries(log, { from, verifyFrom: logIndex(commitHint + 1) }, {
     onEntry: (entry) => {
       pendingEntries.append(toPendingEntry(entry));
       commitTo(entry.index);

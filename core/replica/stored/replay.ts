@@ -1,6 +1,10 @@
 /**
  * Scans the log in order, reporting damaged ranges, and rebuilds the replicated
  * state by replaying entries on top of an earlier state.
+ *
+ * The state depends on no records, so a scan reads the summaries of entries, and
+ * whole entries only where the log has none. It therefore reports known damage,
+ * but may not detect other damage. Whatever relies on records must read them.
  */
 import { assert } from "../../assert.ts";
 import { RELEASABLE_BUFFERS } from "../../bytes/buffer_pool.ts";
@@ -12,7 +16,7 @@ import type { Sections } from "../../cluster/sections.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
-import { type Entry, peekHeader, toEntry } from "../../log/entry.ts";
+import { type EntrySummary, peekHeader, toEntry } from "../../log/entry.ts";
 import type { EntriesRequest, EntryRange } from "../../log/read/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
@@ -32,10 +36,16 @@ interface LogSource {
   readonly slicer: TimeSlicer;
 }
 
+/** The result of one read of a scan. */
+type Batch =
+  | { readonly summaries: EntrySummary[]; readonly lastIndex: LogIndex }
+  | EntryRange
+  | DamagedRange;
+
 /** The callbacks of `readEntries`. */
 export interface EntryVisitor {
   /** Called for each intact entry. */
-  onEntry(entry: Entry): void;
+  onEntry(entry: EntrySummary): void;
   /**
    * Called for each damaged range, which may start before the scanned range.
    */
@@ -44,18 +54,27 @@ export interface EntryVisitor {
 
 /**
  * Visits the entries from `range.from` to `range.to`, or to the end of the log.
+ * From `range.verifyFrom` on, it also verifies their records.
  */
 export function readEntries(
   log: Log,
-  range: { readonly from: LogIndex; readonly to?: LogIndex },
+  range: {
+    readonly from: LogIndex;
+    readonly to?: LogIndex;
+    readonly verifyFrom?: LogIndex;
+  },
   visitor: EntryVisitor,
 ): void {
   const endIndex = Math.min(range.to ?? Infinity, log.lastIndex);
+  const { verifyFrom = Infinity } = range;
   for (let next = range.from; next <= endIndex;) {
-    const result = readEntriesOrDamage(log, {
-      from: next,
-      countMax: endIndex - next + 1,
-    });
+    const countMax = endIndex - next + 1;
+    const result = next < verifyFrom
+      ? readBatch(log, {
+        from: next,
+        countMax: Math.min(countMax, verifyFrom - next),
+      })
+      : readEntriesOrDamage(log, { from: next, countMax });
     finishSteps(visit(result, visitor));
     next = logIndex(result.lastIndex + 1);
   }
@@ -70,7 +89,7 @@ export async function scanEntries(
   for (let { from } = range; from <= range.to;) {
     const countMax = Math.min(ENTRIES_PER_YIELD, range.to - from + 1);
     const result = log.withoutBlocking(() =>
-      readEntriesOrDamage(log, { from, countMax })
+      readBatch(log, { from, countMax })
     );
     if (isCold(result)) {
       await result.cold;
@@ -82,10 +101,23 @@ export async function scanEntries(
   }
 }
 
-function* visit(
-  result: EntryRange | DamagedRange,
-  visitor: EntryVisitor,
-): Steps {
+/** Reads the summaries of consecutive entries or, if there are none, the entries. */
+function readBatch(log: Log, request: Omit<EntriesRequest, "bytesMax">): Batch {
+  const summaries = log.summariesFrom(request);
+  const last = summaries.at(-1);
+  return last === undefined
+    ? readEntriesOrDamage(log, request)
+    : { summaries, lastIndex: last.index };
+}
+
+function* visit(result: Batch, visitor: EntryVisitor): Steps {
+  if ("summaries" in result) {
+    for (const summary of result.summaries) {
+      visitor.onEntry(summary);
+      yield;
+    }
+    return;
+  }
   if (!("bytes" in result)) return visitor.onDamage(result);
   // The log has verified the checksums.
   const window = byteWindow(result.bytes);
@@ -203,7 +235,7 @@ export class Replay {
   *advanceOneBatch(log: Log, to: LogIndex): Steps<Cold | undefined> {
     const from = logIndex(this.#lastReplayed.index + 1);
     const result = log.withoutBlocking(() =>
-      readEntriesOrDamage(log, {
+      readBatch(log, {
         from,
         countMax: to - from + 1,
         buffers: RELEASABLE_BUFFERS,
@@ -232,7 +264,7 @@ export class Replay {
     }
   }
 
-  #applyEntry(entry: Entry): void {
+  #applyEntry(entry: EntrySummary): void {
     if (this.#hasStoppedAtDamage) return;
     const pendingEntry = toPendingEntry(entry);
     const { index, term, configuration } = pendingEntry;

@@ -9,6 +9,7 @@
  * A node that fails to start because of a corrupt file is replaced.
  */
 import { isProglogError } from "../../../core/errors.ts";
+import { damageSummaries } from "../../support/index_summaries.ts";
 import { fail } from "../world/fail.ts";
 import type { SeededRandom } from "../world/random.ts";
 import { damageTail, findEntries } from "../world/tail_damage.ts";
@@ -81,6 +82,7 @@ class BitRot {
    */
   readonly #repairableFiles = new Set<string>();
   #tailFaultEndMs = 0;
+  #segmentFaultCount = 0;
 
   constructor(cluster: ReplicaCluster) {
     this.#cluster = cluster;
@@ -231,7 +233,13 @@ class BitRot {
   #breakSector({ id, disk }: ReplicaNode, { path, ranges }: Target): void {
     disk.breakSector(path, ranges[0]?.from ?? 0);
     this.#repairableFiles.add(path);
+    this.#damageSummaries(disk, path);
     this.#cluster.recordEvent("unreadable", `${path} on ${id}`);
+  }
+
+  /** Extends two of three faults of a segment to its summaries, so that replays meet them. */
+  #damageSummaries(disk: ReplicaNode["disk"], segmentPath: string): void {
+    if (++this.#segmentFaultCount % 3 !== 0) damageSummaries(disk, segmentPath);
   }
 
   /** Reports whether `error` was caused by injected corruption. */
@@ -264,6 +272,7 @@ class BitRot {
       content[at] = (content[at] ?? 0) ^ (1 << this.#random.below(8));
     }
     disk.put(path, content);
+    if (kind === "segment") this.#damageSummaries(disk, path);
     if (kind === "segment" || kind === "manifest") {
       this.#repairableFiles.add(path);
     } else if (kind !== "index" && kind !== "pack") {

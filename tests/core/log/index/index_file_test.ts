@@ -6,6 +6,7 @@ import { IndexSearch } from "../../../../core/log/index/index_search.ts";
 import { IndexStore } from "../../../../core/log/segment/index_store.ts";
 import { SegmentIndex } from "../../../../core/log/index/segment_index.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
+import { locateSummaries } from "../../../support/index_summaries.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { REPLAY_HINT, SEED } from "../../../support/seed.ts";
 import {
@@ -122,6 +123,25 @@ function removeTrailer(file) {
   return body;
 }
 
+/** Returns an index file as 0.7.0 writes it, without entry summaries. */
+function removeSummaries(file) {
+  const { from, to } = locateSummaries(file);
+  const older = file.filter((_, at) => at < from || at >= to);
+  new DataView(older.buffer).setUint32(4, crc32(older.subarray(8)));
+  return older;
+}
+
+Deno.test("Log searches an index file of 0.7.0, which has no summaries", async () => {
+  const disk = await createInterleavedDisk();
+  const older = removeSummaries(disk.contentOf(FIRST_INDEX_FILE));
+  disk.put(FIRST_INDEX_FILE, older);
+  const { log } = await openLog(disk);
+  assert.deepEqual(log.summariesFrom({ from: 1 as never, countMax: 1 }), []);
+  assertComplete(log);
+  assert.deepEqual(disk.contentOf(FIRST_INDEX_FILE), older);
+  await log.close();
+});
+
 Deno.test("searches of an index file agree with a list of the entries", () => {
   const random = new SeededRandom(SEED);
   for (let round = 0; round < 30; round++) {
@@ -231,7 +251,7 @@ Deno.test("the first search of an index file reads a few blocks, whatever its si
 Deno.test("Log rebuilds an index when a search meets a damaged or unreadable block", async () => {
   const original = await createInterleavedDisk();
   const file = original.contentOf(FIRST_INDEX_FILE);
-  for (let at = 100; at < file.length; at += 4_096) {
+  for (let at = 100; at < locateSummaries(file).from; at += 4_096) {
     for (const isUnreadable of [false, true]) {
       const disk = original.clone();
       if (isUnreadable) disk.breakSector(FIRST_INDEX_FILE, at);
@@ -262,7 +282,7 @@ Deno.test("Log converts an index file of 0.2.0 without reading its segment", asy
       disk.capacityBytes = Infinity;
       await log.close();
     }
-    assert.deepEqual(disk.contentOf(FIRST_INDEX_FILE), file);
+    assert.deepEqual(disk.contentOf(FIRST_INDEX_FILE), removeSummaries(file));
   }
 });
 
@@ -338,6 +358,6 @@ Deno.test("Log converts an index file of version 4, which lacks sizes", async ()
   assert.equal(log.records.firstOffset({ logId: 3 as never }), 0);
   assert.ok(disk.bytesRead < 2 * file.length, `${disk.bytesRead} bytes`);
   // Every entry has records, so the estimated sizes are exact.
-  assert.deepEqual(disk.contentOf(FIRST_INDEX_FILE), file);
+  assert.deepEqual(disk.contentOf(FIRST_INDEX_FILE), removeSummaries(file));
   await log.close();
 });

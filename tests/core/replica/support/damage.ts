@@ -7,6 +7,7 @@ import { offset } from "../../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES } from "../../../../core/log/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment/segment_header.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
+import { damageSummaries } from "../../../support/index_summaries.ts";
 import type { MemoryDisk } from "../../../support/memory_disk.ts";
 
 /** The log directory of a test replica. */
@@ -42,11 +43,15 @@ export function locateEntries(disk: MemoryDisk): EntryLocation[] {
   return locations;
 }
 
-/** Flips one bit in the last byte or in the header of an entry. */
+/**
+ * Flips one bit in the last byte or in the header of an entry. If its segment is
+ * sealed, it also damages the entry's summary, unless `summary` is "kept".
+ */
 export function flipEntry(
   disk: MemoryDisk,
   index: number,
   part: "records" | "header" = "records",
+  summary: "damaged" | "kept" = "damaged",
 ): void {
   const location = locateEntries(disk).find((candidate) =>
     candidate.index === index
@@ -59,6 +64,7 @@ export function flipEntry(
   const position = location.position + positionInEntry;
   content[position] = (content[position] ?? 0) ^ 1;
   disk.put(location.path, content);
+  if (summary === "damaged") damageSummaries(disk, location.path);
 }
 
 /**

@@ -10,6 +10,13 @@ import type { Steps } from "../../../core/timing/steps.ts";
 import { MessageReader, type MessageVersion } from "./message_reader.ts";
 import { MessageWriter } from "./message_writer.ts";
 import { API_VERSIONS } from "./messages/connection.ts";
+import { FETCH, PRODUCE } from "./messages/records.ts";
+import {
+  readFetchRequest,
+  readProduceRequest,
+  writeFetchResponse,
+  writeProduceResponse,
+} from "./record_codecs.ts";
 import type { Api } from "./schema.ts";
 import { SteppedWriter } from "./stepped_writer.ts";
 
@@ -53,7 +60,9 @@ export function decodeRequestBody(
   header: RequestHeader,
   message: Uint8Array,
 ): unknown {
-  return api.request.read(openBody(api, header, message));
+  const reader = openBody(api, header, message);
+  if (api === PRODUCE) return readProduceRequest(reader);
+  return api === FETCH ? readFetchRequest(reader) : api.request.read(reader);
 }
 
 /** Like `decodeRequestBody`, in steps. It takes more time in total. */
@@ -111,7 +120,9 @@ function writeResponse(
 ): void {
   writer.int32(correlationId);
   if (api.key !== API_VERSIONS.key) writer.endStruct();
-  api.response.write(writer, response as never);
+  if (api === PRODUCE) writeProduceResponse(writer, response as never);
+  else if (api === FETCH) writeFetchResponse(writer, response as never);
+  else api.response.write(writer, response as never);
 }
 
 /** Returns the encoding of one version of an API. */

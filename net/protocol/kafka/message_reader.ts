@@ -29,7 +29,6 @@ export class MessageReader implements MessageVersion {
   readonly version: number;
   readonly isFlexible: boolean;
   readonly #bytes: Uint8Array;
-  readonly #view: DataView;
   #position = 0;
   #elementCount = 0;
 
@@ -37,7 +36,6 @@ export class MessageReader implements MessageVersion {
     this.version = version;
     this.isFlexible = isFlexible;
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   /** The number of bytes that have been read. */
@@ -46,32 +44,36 @@ export class MessageReader implements MessageVersion {
   }
 
   int8(): number {
-    return this.#view.getInt8(this.#advance(1));
+    return this.#bytes[this.#advance(1)]! << 24 >> 24;
   }
 
   int16(): number {
-    return this.#view.getInt16(this.#advance(2));
+    const at = this.#advance(2);
+    return (this.#bytes[at]! << 24 >> 16) | this.#bytes[at + 1]!;
   }
 
   int32(): number {
-    return this.#view.getInt32(this.#advance(4));
+    // Creating a `DataView` costs more than reading all fields of a small request.
+    const bytes = this.#bytes;
+    const at = this.#advance(4);
+    return bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 |
+      bytes[at + 3]!;
   }
 
   /** Reads a 64-bit integer. A magnitude above 2^53 is rounded. */
   int64(): number {
-    const at = this.#advance(8);
-    return this.#view.getInt32(at) * 2 ** 32 + this.#view.getUint32(at + 4);
+    return this.int32() * 2 ** 32 + (this.int32() >>> 0);
   }
 
   bigInt64(): bigint {
-    return this.#view.getBigInt64(this.#advance(8));
+    return BigInt(this.int32()) << 32n | BigInt(this.int32() >>> 0);
   }
 
   /** Reads an unsigned varint of up to five bytes. */
   varint(): number {
     let value = 0;
     for (let scale = 1; scale <= 2 ** 28; scale *= 128) {
-      const byte = this.#view.getUint8(this.#advance(1));
+      const byte = this.#bytes[this.#advance(1)]!;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
     }

@@ -9,6 +9,8 @@ import {
 import {
   decodeRequestBody,
   decodeRequestHeader,
+  encodeResponse,
+  toMessageVersion,
 } from "../../../../net/protocol/kafka/header.ts";
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
@@ -21,6 +23,7 @@ import * as records from "../../../../net/protocol/kafka/messages/records.ts";
 import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
 import * as transactions from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { MessageReader } from "../../../../net/protocol/kafka/message_reader.ts";
+import { MessageWriter } from "../../../../net/protocol/kafka/message_writer.ts";
 import type { Api } from "../../../../net/protocol/kafka/schema.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { encodeRequest } from "../../../support/kafka_client.ts";
@@ -102,6 +105,41 @@ function checkSample(api: Api, version: number, random: SeededRandom): void {
     }
   }
 }
+
+/** Returns a copy of a message that omits some of its fields. */
+function omitFields(value, random: SeededRandom) {
+  if (Array.isArray(value)) return value.map((it) => omitFields(it, random));
+  if (value?.constructor !== Object) return value;
+  return Object.fromEntries(
+    Object.entries(value)
+      .filter(([name]) => name !== "currentLeader" && random.nextU32() % 4 > 0)
+      .map(([name, field]) => [name, omitFields(field, random)]),
+  );
+}
+
+Deno.test("the responses of Produce and Fetch are encoded as their tables define", () => {
+  const random = new SeededRandom(SEED);
+  for (const api of [records.PRODUCE, records.FETCH]) {
+    for (let version = api.versionMin; version <= api.versionMax; version++) {
+      for (let n = 0; n < 50; n++) {
+        const { nodeEndpoints: _, ...response } = omitFields(
+          api.response.read(new InventingReader(version, random)),
+          random,
+        );
+        const expected = new MessageWriter(toMessageVersion(api, version));
+        expected.int32(7);
+        expected.endStruct();
+        api.response.write(expected, response);
+        const header = { apiVersion: version, correlationId: 7 };
+        assert.deepEqual(
+          concatBytes(encodeResponse(api, header, response)),
+          concatBytes(expected.finish()),
+          `${api.name} version ${version}. ${REPLAY_HINT}`,
+        );
+      }
+    }
+  }
+});
 
 Deno.test("every request survives a round trip, and a damaged one fails only as corrupt", () => {
   const random = new SeededRandom(SEED);

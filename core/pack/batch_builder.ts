@@ -87,7 +87,7 @@ export class BatchBuilder {
 
   /**
    * Adds a run that holds a batch if all its records are requested and fit, and reports
-   * whether it did. A first batch that the request keeps may exceed its size.
+   * whether it did. A first batch that the request keeps or takes whole may exceed its size.
    */
   addBatch(run: Run): boolean {
     const { offset, endOffset, bytesMax, keepsBatch } = this.request;
@@ -96,7 +96,9 @@ export class BatchBuilder {
     if (!isRequested || !this.#mayFollow(run)) return false;
     const isKept = keepsBatch?.(run.records.subarray(BATCH_PREFIX_BYTES));
     const sizeBytes = isKept ? run.records.length : getRecordBytes(run);
-    if (this.#sizeBytes + sizeBytes > bytesMax && !(isKept && this.isEmpty)) {
+    const mayExceed = this.isEmpty &&
+      (isKept || sizeBytes <= (this.request.wholeBytesMax ?? 0));
+    if (this.#sizeBytes + sizeBytes > bytesMax && !mayExceed) {
       this.#isFull = true;
       return false;
     }

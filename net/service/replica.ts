@@ -58,6 +58,8 @@ export interface ServedLog {
   readonly packedOffset: Offset;
   /** The offset below which records may have superseded others. */
   readonly compactedOffset: Offset;
+  /** Identifies the stored content. See `ReplicaReader.contentVersion`. */
+  readonly contentVersion?: string | undefined;
   /**
    * Returns the number of records at or after an offset, without reading any. In
    * a log with gaps it is an upper bound.

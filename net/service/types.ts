@@ -88,6 +88,11 @@ export interface Call {
   ) => Promise<{ readonly bytes: number; readonly release: () => void }>;
   /** Admits the reads whose results become responses. */
   readonly readAdmission?: ReadAdmission | undefined;
+  /** The memory that responses do not need now. See `MemoryBudget.setCachedBytes`. */
+  readonly spareMemory?: {
+    readonly spareBytes: number;
+    setCachedBytes(clear: () => void, bytes: number): void;
+  } | undefined;
   /** The initial HTTP/2 stream window of a gRPC caller. */
   readonly peerWindowBytes?: number | undefined;
   /** A pool for the buffers of large stream responses. */

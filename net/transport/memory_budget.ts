@@ -14,6 +14,10 @@ const GUARANTEED_BYTES = { min: 64 * 1024, max: 1024 * 1024 };
 export class MemoryBudget {
   readonly maxBytes: number;
   readonly #shares = new Set<MemoryShare>();
+  /** The size of each cache, by the function that empties it. */
+  readonly #caches = new Map<() => void, number>();
+  /** The total size of the caches. `heldBytes` does not include it. */
+  cachedBytes = 0;
   #heldBytes = 0;
 
   constructor(maxBytes: number) {
@@ -31,6 +35,18 @@ export class MemoryBudget {
    */
   get isUnderPressure(): boolean {
     return this.#heldBytes > this.maxBytes / 2;
+  }
+
+  /** The size by which the caches may grow. They share half of the budget. */
+  get spareBytes(): number {
+    return this.isUnderPressure ? 0 : this.maxBytes / 2 - this.cachedBytes;
+  }
+
+  /** Sets the size of a cache. `clear` is called when the budget comes under pressure. */
+  setCachedBytes(clear: () => void, bytes: number): void {
+    this.cachedBytes += bytes - (this.#caches.get(clear) ?? 0);
+    if (bytes === 0) this.#caches.delete(clear);
+    else this.#caches.set(clear, bytes);
   }
 
   /** The budget divided equally among the connections. */
@@ -56,6 +72,7 @@ export class MemoryBudget {
   charge(share: MemoryShare, bytes: number): void {
     this.#heldBytes += bytes;
     if (bytes <= 0) return;
+    if (this.isUnderPressure) this.#caches.forEach((_bytes, clear) => clear());
     this.evictTo(this.maxBytes);
     if (share.heldBytes > share.maxBytes) share.evict();
   }

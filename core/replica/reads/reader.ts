@@ -183,6 +183,17 @@ export class ReplicaReader {
   }
 
   /**
+   * A value that changes whenever a read of live, stable records may have another result,
+   * as after a compaction or a restore. Undefined while no result may be reused.
+   */
+  get contentVersion(): string | undefined {
+    const { sections: { isSuspended, storage }, log: { records } } =
+      this.#parts;
+    if (this.#closeError || this.isResetting || isSuspended) return undefined;
+    return `${this.#manifest.name} ${storage.resetIndex} ${records.generation}`;
+  }
+
+  /**
    * Returns committed records starting at `request.offset`, undefined if the
    * offset is outside the log, or `Cold`. Throws `unavailable` if this node
    * lacks the record, and `corrupt` if it is damaged or lost.

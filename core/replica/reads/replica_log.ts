@@ -67,6 +67,11 @@ export class ReplicaLog {
     return this.#reader.compactedOffset(this.#id);
   }
 
+  /** Identifies the stored content. See `ReplicaReader.contentVersion`. */
+  get contentVersion(): string | undefined {
+    return this.#reader.contentVersion;
+  }
+
   /** Counts the aborted offsets in a range. See `ReplicaReader.countAborted`. */
   countAborted(range: Range): number {
     return this.#reader.countAborted(this.#id, range);

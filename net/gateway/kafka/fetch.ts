@@ -281,6 +281,7 @@ function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {
     softwareName: connection.softwareName,
   };
   return {
+    name: `${apiVersion} ${connection.softwareName}`,
     encodeBatch,
     encodeGap,
     encodeCompressed,

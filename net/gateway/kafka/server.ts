@@ -74,6 +74,7 @@ export class KafkaServer {
     this.#responseBudget = new MemoryBudget(nodeBudget.limits.kafka_responses);
     nodeBudget.track("kafka_requests", () => large.heldBytes + small.heldBytes);
     nodeBudget.track("kafka_responses", () => this.#responseBudget.heldBytes);
+    nodeBudget.track("kafka_responses", () => this.#responseBudget.cachedBytes);
     this.#admissionQueue = new AdmissionQueue(
       this.#responseBudget,
       options.scheduler,
@@ -83,6 +84,7 @@ export class KafkaServer {
       ...options,
       routes: new Map(options.routes.map((route) => [route.api.key, route])),
       reserveResponse: (bytes) => responseMemory.reserve(bytes),
+      spareMemory: this.#responseBudget,
     };
   }
 

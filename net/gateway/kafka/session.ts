@@ -96,6 +96,7 @@ export interface SessionHost {
   readonly sessionLifetimeMs?: number | undefined;
   readonly reserveResponse: NonNullable<Call["reserveResponse"]>;
   readonly readAdmission?: Call["readAdmission"];
+  readonly spareMemory?: Call["spareMemory"];
   /** Returns the name of the gRPC status of an error, for traces. */
   readonly getStatusName: (error: ProglogError) => string;
   /** Reports the error because of which a connection closes. */
@@ -442,6 +443,7 @@ class SessionCall implements KafkaCall, IncomingCall {
   readonly signal: AbortSignal;
   readonly reserveResponse: SessionHost["reserveResponse"];
   readonly readAdmission: Call["readAdmission"];
+  readonly spareMemory: Call["spareMemory"];
   peer: Caller;
   readonly #host: SessionHost;
   readonly #options: CallOptions;
@@ -459,6 +461,7 @@ class SessionCall implements KafkaCall, IncomingCall {
     this.signal = options.signal;
     this.reserveResponse = host.reserveResponse;
     this.readAdmission = host.readAdmission;
+    this.spareMemory = host.spareMemory;
     this.peer = options.peer;
     this.#host = host;
     this.#options = options;

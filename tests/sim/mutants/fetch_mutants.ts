@@ -6,8 +6,27 @@ const REPLICAS = "net/service/kafka/partitions/read_replicas.ts";
 const SESSION = "net/service/kafka/partitions/fetch_session.ts";
 const SESSION_TEST = "tests/net/gateway/kafka/fetch_sessions_test.ts";
 const FOLLOWER_TEST = "tests/net/gateway/kafka/follower_fetch_test.ts";
+const READ_AHEAD = "net/service/kafka/partitions/read_ahead.ts";
+const READ_AHEAD_TEST = "tests/net/gateway/kafka/read_ahead_test.ts";
+
+/** The checks of held records, each with the text that remains without it. */
+const READ_AHEAD_CHECKS = {
+  offset: ["queue.chunks[0]!.offset === position.offset", "true"],
+  stable_offset: ["added.at(-1)!.endOffset > stableOffset", "false"],
+  content_version: ["[partition.log.contentVersion, ", "["],
+  settings: ["partition.settings, ", ""],
+  partition_limit: ["bytesMax, profile]", "profile]"],
+  profile: [", profile]", "]"],
+} as const;
 
 export const FETCH_MUTANTS: readonly Mutant[] = [
+  ...Object.entries(READ_AHEAD_CHECKS).map(([name, [find, replace]]) =>
+    killedBy(READ_AHEAD_TEST, `read_ahead_without_${name}`, {
+      file: READ_AHEAD,
+      find,
+      replace,
+    })
+  ),
   killedBy(SESSION_TEST, "miss_a_commit_to_an_idle_partition", {
     file: SESSION,
     find: "else this.#activate(this.#idle.get(logId)!);",

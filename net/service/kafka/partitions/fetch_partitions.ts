@@ -213,6 +213,8 @@ export class PartitionFetch {
   #open(reads: readonly PartitionRead[], responseBytesMax: number): Opened {
     const { raftGroup, call, request, history } = this.#task;
     const lookup = new PartitionLookup(raftGroup, call, "consume");
+    const profile =
+      `${request.encoder.name} ${request.bytesMax} ${request.firstBatchBytesMax}`;
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
     let epochError: ProglogError | undefined;
@@ -240,6 +242,7 @@ export class PartitionFetch {
         partition,
         offset,
         bytesMax,
+        profile,
         includesOpen: request.includesOpen ?? false,
         // A batch that exceeds a limit is decoded, so that it can be split.
         keepsBatch: (
@@ -353,7 +356,10 @@ export class PartitionFetch {
       isEmpty || pass.isLimited ||
       (bytes >= bytesMin && !awaitsStorage) || this.#nowMs >= untilMs ||
       cursors.some(({ error }) => error !== undefined);
-    if (isComplete) return outcomes.map(toFetched);
+    if (isComplete) {
+      pass.finish(cursors);
+      return outcomes.map(toFetched);
+    }
     if (bytes > 0) { for (const { parts } of cursors) parts.length = 0; }
     return bytes === 0 || loads.length > 0
       ? this.#wait({ cursors, loads, untilMs })

@@ -1,6 +1,6 @@
 /** The reads of a fetch, and their results. */
 import type { LogId } from "../../../../core/ids.ts";
-import type { Outcome, PartitionName } from "../partition_lookup.ts";
+import type { Outcome, Partition, PartitionName } from "../partition_lookup.ts";
 
 /** The position and the limit of a read of one partition. */
 export interface PartitionRead extends PartitionName {
@@ -10,6 +10,25 @@ export interface PartitionRead extends PartitionName {
   readonly epoch?: number;
   readonly offset: number;
   readonly bytesMax: number;
+}
+
+/** An offset of a partition, and the terms on which a consumer reads from it. */
+export interface ReadPosition {
+  readonly partition: Partition;
+  /** The next offset to read. */
+  offset: number;
+  /** Maximum size of the partition's records in a response. */
+  readonly bytesMax: number;
+  /** Identifies the encoding and the limits of the whole response. */
+  readonly profile: string;
+}
+
+/** The encoded records of one partition for one response. */
+export interface Chunk {
+  readonly offset: number;
+  readonly endOffset: number;
+  readonly parts: readonly Uint8Array[];
+  readonly sizeBytes: number;
 }
 
 /** The records and the bounds of one partition. */

@@ -1,7 +1,8 @@
-/** Separates the compressed batches in the result of a read from its other records. */
+/** Splits the result of a read at its compressed batches, or at any record. */
 import { binarySearch } from "../../../../core/collections/binary_search.ts";
 import { sliceOffsets } from "../../../../core/log/record/batch_offsets.ts";
 import { BATCH_PREFIX_BYTES } from "../../../../core/log/entry.ts";
+import { skipRecords } from "../../../../core/log/record/record_walk.ts";
 import type { RecordBatch } from "../../types.ts";
 
 /** A Kafka batch as core/log/compressed_batch.ts stores it, with its entry's fields. */
@@ -43,6 +44,18 @@ export function splitKeptBatches(
   const to = { number: read.count, position: records.length };
   if (to.number > from.number) parts.push(sliceRecords(read, { from, to }));
   return parts;
+}
+
+/** Returns stored records without the first `number`, or undefined if none remains. */
+export function dropRecords(
+  read: RecordBatch,
+  number: number,
+): RecordBatch | undefined {
+  if (number === read.count) return undefined;
+  const records = read.buffer.subarray(read.recordsStart);
+  const from = { number, position: skipRecords(records, 0, number) };
+  const to = { number: read.count, position: records.length };
+  return sliceRecords(read, { from, to });
 }
 
 function sliceRecords(

@@ -31,6 +31,7 @@ import {
   trimLog,
   trimPartitions,
 } from "./partition_offsets.ts";
+import { ReadAhead } from "./read_ahead.ts";
 import { FetchHistory } from "./read_pass.ts";
 import { ScratchBuffer } from "../../records/scratch_buffer.ts";
 import { WriteLane } from "./write_lane.ts";
@@ -160,7 +161,8 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
     { ...READ_SPEC, responseBytes: fetchedBytes },
     (call, request) => {
       const { raftGroup } = dispatcher.node;
-      const history = histories.get(request.connection) ?? new FetchHistory();
+      const history = histories.get(request.connection) ??
+        new FetchHistory(new ReadAhead(raftGroup, call));
       histories.set(request.connection, history);
       const task = { raftGroup, call, request, history, buffers };
       return new PartitionFetch(task).run();

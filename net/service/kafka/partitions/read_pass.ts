@@ -1,6 +1,7 @@
 /**
  * Reads the available records of several partitions into one response. A pass is
- * synchronous, so a fetch holds no records while it waits.
+ * synchronous, so a fetch holds no records while it waits. For a consumer that is
+ * behind, a second pass prepares the next response, which read_ahead.ts holds.
  */
 import type { BufferSource } from "../../../../core/bytes/buffer_pool.ts";
 import type { TopicSettings } from "../../../../core/cluster/topics/topic_settings.ts";
@@ -17,12 +18,14 @@ import { LARGE_ENTRY_BYTES } from "../../../../core/log/read/large_entry.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { limitChunk } from "../../records/gaps.ts";
 import type { RecordBatch } from "../../types.ts";
-import { type CompressedBatch, splitKeptBatches } from "./kept_batches.ts";
 import {
-  type Outcome,
-  type Partition,
-  toFailure,
-} from "../partition_lookup.ts";
+  type CompressedBatch,
+  dropRecords,
+  splitKeptBatches,
+} from "./kept_batches.ts";
+import type { Chunk, ReadPosition } from "./fetch_types.ts";
+import { type Outcome, toFailure } from "../partition_lookup.ts";
+import type { ReadAhead } from "./read_ahead.ts";
 import { Redirects } from "./read_replicas.ts";
 import { StaleOffsets } from "./stale_offsets.ts";
 import { TopicNames } from "./topic_names.ts";
@@ -41,9 +44,15 @@ const DISCARDED_READS_MAX = 8;
 const READ_FRACTION = 63 / 64;
 /** The part of a limit that is kept of records whose encoding has exceeded it. */
 const SHRINK_FRACTION = 7 / 8;
+/** Maximum size of a response that is prepared before its request. */
+const PREPARED_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum number of responses over which an entry is spread in advance. */
+const CHUNKS_PER_ENTRY_MAX = 32;
 
 /** Converts stored records to the encoding of a protocol. */
 export interface RecordEncoder {
+  /** Identifies the encoding. Encoders of the same name have the same results. */
+  readonly name: string;
   encodeBatch(batch: RecordBatch, settings: TopicSettings): Uint8Array;
   /** Reports whether the reader can be sent a compressed batch as it is stored. */
   canSendCompressed(batch: Uint8Array, settings: TopicSettings): boolean;
@@ -54,16 +63,11 @@ export interface RecordEncoder {
 }
 
 /** The progress of a fetch in one partition. */
-export interface PartitionCursor {
-  readonly partition: Partition;
-  /** Maximum size of `parts`. */
-  readonly bytesMax: number;
+export interface PartitionCursor extends ReadPosition {
   /** Selects the compressed batches that are sent without being decoded, given a size limit. */
   readonly keepsBatch: (batch: Uint8Array, bytesMax?: number) => boolean;
   /** Whether the fetch reads past the stable offset. */
   readonly includesOpen: boolean;
-  /** The next offset to read. */
-  offset: number;
   /** The encoded records. */
   readonly parts: Uint8Array[];
   error: ProglogError | undefined;
@@ -84,6 +88,11 @@ export class FetchHistory {
   readonly redirects = new Redirects();
   readonly staleOffsets = new StaleOffsets();
   readonly topicNames = new TopicNames();
+  readonly readAhead: ReadAhead;
+
+  constructor(readAhead: ReadAhead) {
+    this.readAhead = readAhead;
+  }
 }
 
 /** The dependencies and the limit of a `ReadPass`. */
@@ -113,6 +122,8 @@ export class ReadPass {
   readonly #coldSinceMs = new Map<LogId, number>();
   #starvedLogId: LogId | undefined;
   #discardedCount = 0;
+  /** The size of the largest entry that has exceeded the limit of its partition. */
+  #oversizedBytes = 0;
   #isFull = false;
   /** Whether a read must wait for the next turn's decoding budget, or for memory. */
   #isDeferred = false;
@@ -124,21 +135,67 @@ export class ReadPass {
   /** Reads the partitions, starting with the one that was last left out. */
   run(cursors: readonly PartitionCursor[]): void {
     const { history } = this.#options;
-    const { starvedLogId } = history;
+    history.readAhead.beginFetch();
+    this.#forEachUnread(cursors, (cursor) => this.#visit(cursor));
+    history.starvedLogId = this.#starvedLogId;
+    history.coldSinceMs = this.#coldSinceMs;
+  }
+
+  /** Records that the pass has become a response, and schedules the reads of the next. */
+  finish(cursors: readonly PartitionCursor[]): void {
+    const { history: { readAhead }, raftGroup } = this.#options;
+    if (!this.isLimited) return readAhead.endFetch();
+    const bytesMax = Math.min(this.#options.bytesMax, PREPARED_BYTES_MAX);
+    // The next pass uses only spare memory, so it needs no admission.
+    const options = { ...this.#options, bytesMax, admission: undefined };
+    const unread = cursors.filter(hasRecords)
+      .map((cursor) => ({ ...cursor, includesOpen: false, parts: [] }));
+    readAhead.endFetch(() => {
+      if (raftGroup.timeSlicer.isSpent("transcode")) return undefined;
+      const next = new ReadPass(options);
+      next.#oversizedBytes = this.#oversizedBytes;
+      next.#forEachUnread(unread, (cursor) => next.#prepare(cursor));
+      return next.loads[0];
+    });
+  }
+
+  /** Reads a partition for the next response. That fetch reports any error. */
+  #prepare(previous: PartitionCursor): void {
+    const { history: { readAhead }, firstBatchBytesMax } = this.#options;
+    const held = readAhead.peek(previous);
+    this.bytes += held?.sizeBytes ?? 0;
+    if (held || readAhead.freeBytes < firstBatchBytesMax) return;
+    const cursor = { ...previous, parts: [] };
+    const { bytes: start } = this;
+    this.#visit(cursor);
+    const chunk = {
+      offset: previous.offset,
+      endOffset: cursor.offset,
+      parts: cursor.parts,
+      sizeBytes: this.bytes - start,
+    };
+    if (chunk.sizeBytes > 0) readAhead.unshift(previous, [chunk]);
+  }
+
+  #forEachUnread(
+    cursors: readonly PartitionCursor[],
+    visit: (cursor: PartitionCursor) => void,
+  ): void {
+    const { starvedLogId } = this.#options.history;
     const first = starvedLogId === undefined ? 0 : Math.max(
       0,
       cursors.findIndex(({ partition }) => partition.logId === starvedLogId),
     );
     for (let step = 0; step < cursors.length; step++) {
       const cursor = cursors[(first + step) % cursors.length]!;
-      if (hasRecords(cursor)) this.#visit(cursor);
+      if (hasRecords(cursor)) visit(cursor);
     }
-    history.starvedLogId = this.#starvedLogId;
-    history.coldSinceMs = this.#coldSinceMs;
   }
 
   #visit(cursor: PartitionCursor): void {
     const { log, logId } = cursor.partition;
+    const held = this.#options.history.readAhead.peek(cursor);
+    if (held !== undefined) return this.#addHeld(cursor, held);
     this.#isFull ||= this.#isNearlyFull(cursor);
     if (this.#isFull) return this.#leaveOut(logId);
     if (
@@ -173,6 +230,23 @@ export class ReadPass {
       room < Math.min(cursor.bytesMax, CONSUME_BATCH_BYTES_MAX, this.bytes);
   }
 
+  /** Adds a held chunk. Only the first in a response may exceed the limits. */
+  #addHeld(cursor: PartitionCursor, chunk: Chunk): void {
+    const { history: { readAhead }, admission, bytesMax } = this.#options;
+    const { logId } = cursor.partition;
+    const room = Math.min(cursor.bytesMax, bytesMax - this.bytes);
+    if (!this.#addChunk(cursor, chunk, room)) return this.#leaveOut(logId);
+    readAhead.shift(logId);
+    admission?.charge(chunk.sizeBytes);
+    this.#recordOversized(cursor, chunk.sizeBytes);
+    this.isLimited ||= hasRecords(cursor);
+  }
+
+  #recordOversized({ bytesMax }: PartitionCursor, sizeBytes: number): void {
+    if (sizeBytes <= bytesMax || sizeBytes < LARGE_ENTRY_BYTES) return;
+    this.#oversizedBytes = Math.max(this.#oversizedBytes, sizeBytes);
+  }
+
   #readPartition(cursor: PartitionCursor): void {
     const { buffers, admission, bytesMax, firstBatchBytesMax, history } =
       this.#options;
@@ -181,25 +255,38 @@ export class ReadPass {
     if (wait !== undefined) return this.#markCold(cursor, wait);
     const responseRoom = bytesMax - this.bytes;
     const limit = Math.min(cursor.bytesMax, responseRoom);
+    const holdBytesMax = Math.min(
+      history.readAhead.freeBytes,
+      limit * CHUNKS_PER_ENTRY_MAX,
+    );
+    // An entry that is split and not held would be read again. In a later response,
+    // the partition comes first and takes the entry whole.
+    if (this.bytes > 0 && holdBytesMax < this.#oversizedBytes) {
+      return this.#leaveOut(cursor.partition.logId);
+    }
     const start = this.bytes;
     do {
       const room = limit - (this.bytes - start);
       const readBytes = room * READ_FRACTION / history.expansion;
       // An entry consists of whole batches.
       const takesEntry = this.bytes === 0 && limit < firstBatchBytesMax;
-      const batch = takesEntry
-        ? readRecords(cursor, 1, {
-          buffers,
-          admission,
-          wholeBytesMax: firstBatchBytesMax,
-        })
-        : readRecords(cursor, readBytes, { buffers, admission });
+      const keptBytesMax = takesEntry ? firstBatchBytesMax : undefined;
+      const batch = readRecords(cursor, takesEntry ? 1 : readBytes, {
+        buffers,
+        admission,
+        keptBytesMax,
+        wholeBytesMax: Math.max(keptBytesMax ?? 0, holdBytesMax),
+      });
       if (isCold(batch)) return this.#markCold(cursor, batch);
+      const storedBytes = getStoredBytes(batch);
+      this.#recordOversized(cursor, storedBytes);
+      const isExempt = takesEntry &&
+        (storedBytes <= firstBatchBytesMax || batch.keptBatches !== undefined);
       const isWhole = splitKeptBatches(batch).every((part) => {
-        const partRoom = takesEntry ? Infinity : limit - (this.bytes - start);
+        const partRoom = isExempt ? Infinity : limit - (this.bytes - start);
         return Array.isArray(part)
           ? this.#addCompressed(cursor, part, partRoom)
-          : this.#add(cursor, part, partRoom);
+          : this.#add(cursor, part, { room: partRoom, holdBytesMax });
       });
       buffers.giveBack(batch.buffer.buffer);
       if (!isWhole) break;
@@ -216,29 +303,63 @@ export class ReadPass {
     this.#isFull ||= this.#discardedCount >= DISCARDED_READS_MAX;
   }
 
-  /** Adds as much of a batch as fits. Returns whether all of it did. */
-  #add(cursor: PartitionCursor, batch: RecordBatch, room: number): boolean {
+  /** Adds as much of a batch as fits, and may hold the rest. Returns whether all fit. */
+  #add(
+    cursor: PartitionCursor,
+    batch: RecordBatch,
+    { room, holdBytesMax }: { room: number; holdBytesMax: number },
+  ): boolean {
+    const { history, raftGroup, bytesMax } = this.#options;
+    let [chunk, rest] = this.#encode(cursor, batch, room);
+    if (!this.#addChunk(cursor, chunk, room)) rest = batch;
+    if (rest === undefined) return true;
+    const sizeBytes = getStoredBytes(batch);
+    if (sizeBytes < LARGE_ENTRY_BYTES || sizeBytes > holdBytesMax) return false;
+    chargePartition(raftGroup.timeSlicer, getStoredBytes(rest));
+    const limit = Math.min(cursor.bytesMax, bytesMax);
+    const chunks: Chunk[] = [];
+    for (let { offset } = cursor; rest; offset = chunk.endOffset) {
+      [chunk, rest] = this.#encode({ ...cursor, offset }, rest, limit);
+      chunks.push(chunk);
+    }
+    history.readAhead.unshift(cursor, chunks);
+    return false;
+  }
+
+  #addChunk(cursor: PartitionCursor, chunk: Chunk, room: number): boolean {
+    if (chunk.sizeBytes > room && this.bytes > 0) return false;
+    cursor.parts.push(...chunk.parts);
+    cursor.offset = chunk.endOffset;
+    this.bytes += chunk.sizeBytes;
+    return true;
+  }
+
+  /** Encodes the records that fit in `room`, but at least one. Also returns the rest. */
+  #encode(
+    { partition: { settings }, offset }: ReadPosition,
+    batch: RecordBatch,
+    room: number,
+  ): [Chunk, RecordBatch | undefined] {
     const { encoder, history } = this.#options;
-    const { settings } = cursor.partition;
-    const gap = { fromOffset: cursor.offset, endOffset: batch.baseOffset };
-    let kept = batch;
+    const shrink = (from: RecordBatch, fraction: number): RecordBatch =>
+      limitChunk(from, Math.max(1, Math.floor(from.count * fraction)));
+    const fraction = room / getStoredBytes(batch);
+    let kept = fraction < 1
+      ? shrink(batch, fraction * READ_FRACTION / history.expansion)
+      : batch;
     let encoded = batch.count === 0
-      ? encoder.encodeGap(gap)
-      : encoder.encodeBatch(batch, settings);
-    const storedBytes = batch.buffer.length - batch.recordsStart;
-    if (storedBytes >= LARGE_ENTRY_BYTES) {
-      history.expansion = Math.max(1, encoded.length / storedBytes);
+      ? encoder.encodeGap({ fromOffset: offset, endOffset: batch.baseOffset })
+      : encoder.encodeBatch(kept, settings);
+    if (getStoredBytes(kept) >= LARGE_ENTRY_BYTES) {
+      history.expansion = Math.max(1, encoded.length / getStoredBytes(kept));
     }
     while (encoded.length > room && kept.count > 1) {
-      const count = kept.count * SHRINK_FRACTION * room / encoded.length;
-      kept = limitChunk(kept, Math.max(1, Math.floor(count)));
+      kept = shrink(kept, SHRINK_FRACTION * room / encoded.length);
       encoded = encoder.encodeBatch(kept, settings);
     }
-    if (encoded.length > room && this.bytes > 0) return false;
-    cursor.parts.push(encoded);
-    cursor.offset = offsetAfter(kept);
-    this.bytes += encoded.length;
-    return kept === batch;
+    const [endOffset, sizeBytes] = [offsetAfter(kept), encoded.length];
+    const rest = dropRecords(batch, kept.count);
+    return [{ offset, endOffset, parts: [encoded], sizeBytes }, rest];
   }
 
   /** Adds as many compressed batches as fit. Returns whether all did. */
@@ -301,6 +422,10 @@ export function hasRecords(cursor: PartitionCursor): boolean {
   return cursor.offset < getReadableEnd(cursor);
 }
 
+function getStoredBytes({ buffer, recordsStart }: RecordBatch): number {
+  return buffer.length - recordsStart;
+}
+
 /** Returns the offset at which the reads of a partition stop. */
 function getReadableEnd(
   { partition: { log }, includesOpen }: PartitionCursor,
@@ -315,10 +440,11 @@ function getReadableEnd(
 function readRecords(
   cursor: PartitionCursor,
   bytesMax: number,
-  { buffers, admission, wholeBytesMax }: {
+  { buffers, admission, wholeBytesMax, keptBytesMax }: {
     readonly admission?: ReadAdmission | undefined;
     readonly buffers?: BufferSource;
     readonly wholeBytesMax?: number;
+    readonly keptBytesMax?: number | undefined;
   } = {},
 ): RecordBatch | Cold {
   const { partition: { log }, offset: from, keepsBatch, includesOpen } = cursor;
@@ -334,7 +460,7 @@ function readRecords(
     buffers,
     admission,
     wholeBytesMax,
-    keepsBatch: (batch) => keepsBatch(batch, wholeBytesMax),
+    keepsBatch: (batch) => keepsBatch(batch, keptBytesMax),
     appendTimes: "all",
     gaps: log.mayHaveGaps ? "span" : "stop",
   });

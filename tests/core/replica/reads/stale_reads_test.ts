@@ -1,5 +1,6 @@
-/** Tests that a leader does not send entries that it cached in an earlier term and lost. */
+/** Tests that a node does not use what it cached before it lost entries. */
 import assert from "node:assert/strict";
+import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import {
   encodeValues,
   readValues,
@@ -35,4 +36,25 @@ Deno.test("a leader that returns after a truncation sends the entries that repla
   await world.converge();
   assert.deepEqual(readValues(third.replica), ["kept", "new"]);
   await world.stopAll();
+});
+
+Deno.test("contentVersion changes with a truncation but not with an append, and ends with the replica", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
+  const first = await world.leader();
+  const log = first.replica.log(DEFAULT_LOG_ID);
+  const version = log.contentVersion;
+  await world.produce(first, ["kept"]);
+  assert.equal(log.contentVersion, version);
+  world.isolate(first.id);
+  first.replica.propose({ records: encodeValues(["lost"]), count: 1 })
+    .catch(() => undefined);
+  const second = await world.leader(
+    world.getFollowers(first).map(({ id }) => id),
+  );
+  await world.produce(second, ["new"]);
+  world.heal();
+  await world.converge();
+  assert.ok(![version, undefined].includes(log.contentVersion));
+  await world.stopAll();
+  assert.equal(log.contentVersion, undefined);
 });

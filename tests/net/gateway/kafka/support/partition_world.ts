@@ -30,6 +30,7 @@ import { decodeBatches } from "../../../../../net/protocol/kafka/records/decode_
 import { encodeBatch } from "../../../../../net/protocol/kafka/records/encode_batch.ts";
 import { getStatusName } from "../../../../../net/rpc/error_status.ts";
 import { SubjectLimits } from "../../../../../net/service/limits/subject_limits.ts";
+import { MemoryBudget } from "../../../../../net/transport/memory_budget.ts";
 import {
   ReplicaWorld,
   type WorldNode,
@@ -114,6 +115,10 @@ export class TestBroker {
     mayServeAsFollower: () => true,
     chooseFollower: (): number | undefined => 7,
   };
+  /** The memory for responses, in which the connection of `start` reads ahead. */
+  readonly memory = new MemoryBudget(48 * MIB);
+  /** Aborts the calls of `start`, as the end of their connection does. */
+  readonly disconnected = new AbortController();
   readonly closeReasons: string[] = [];
   readonly warnings: string[] = [];
   readonly audited: unknown[] = [];
@@ -252,6 +257,8 @@ export class TestBroker {
     const call = {
       ...createTestCall(),
       isPrepaid: true,
+      spareMemory: this.memory,
+      signal: this.disconnected.signal,
       apiVersion,
       clientId: "test",
       connection: this.#connection,

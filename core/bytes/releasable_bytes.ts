@@ -6,6 +6,10 @@
  * Releasing an array detaches its buffer, and the memory moves to a new buffer in a
  * pool. A stale view is therefore empty, and never sees the data of the next user.
  * Like any allocator, the pool is shared by the whole thread.
+ *
+ * An array has one owner, which may share parts of it. Its buffer is freed when the
+ * owner and every shared part have been released. If one of them never is, the buffer
+ * is garbage collected.
  */
 
 /** The size below which an array is left to the garbage collector. */
@@ -17,8 +21,17 @@ const SIZE_CLASS_BYTES = 32 * 1024;
 /** Maximum ratio of the size of a reused buffer to the length of its array. */
 const OVERSIZE_MAX = 1.5;
 
-/** The buffers in use, each with the length of its array. */
-const allocatedLengths = new WeakMap<ArrayBufferLike, number>();
+/** The state of a buffer in use. */
+interface Allocation {
+  /** The length of its array. */
+  readonly length: number;
+  /** Whether the owner has yet to release it. */
+  isOwned: boolean;
+  /** The views from `shareBytes` that have not been released. */
+  shared: Set<Uint8Array> | undefined;
+}
+
+const allocations = new WeakMap<ArrayBufferLike, Allocation>();
 /** The free buffers, least recently released first. */
 const pool = { buffers: [] as ArrayBuffer[], sizeBytes: 0, capacityBytes: 0 };
 
@@ -31,7 +44,7 @@ export function allocateReleasable(length: number): Uint8Array<ArrayBuffer> {
   const buffer = pool.capacityBytes > 0
     ? takeFromPool(length)
     : new ArrayBuffer(length);
-  allocatedLengths.set(buffer, length);
+  allocations.set(buffer, { length, isOwned: true, shared: undefined });
   return new Uint8Array(buffer, 0, length);
 }
 
@@ -54,17 +67,31 @@ function removeFromPool(index: number): ArrayBuffer {
 
 /** Reports whether `bytes` is all of an array that `releaseBytes` can free. */
 export function isWholeReleasable({ buffer, length }: Uint8Array): boolean {
-  return allocatedLengths.get(buffer) === length;
+  return allocations.get(buffer)?.length === length;
 }
 
 /**
- * Frees the buffer behind `bytes` if it came from `allocateReleasable`, and
- * otherwise does nothing. Every view of a freed buffer becomes empty, so the
- * caller must be its last user. In particular, no I/O on it may be in flight,
- * because the runtime accesses the memory directly.
+ * Keeps the buffer behind `view` allocated until this same object is passed to
+ * `releaseBytes`, even if the owner releases the buffer first.
  */
-export function releaseBytes({ buffer }: Uint8Array): void {
-  if (!allocatedLengths.delete(buffer)) return;
+export function shareBytes(view: Uint8Array): void {
+  const allocation = allocations.get(view.buffer);
+  if (allocation !== undefined) (allocation.shared ??= new Set()).add(view);
+}
+
+/**
+ * Releases the buffer behind `bytes` if it came from `allocateReleasable`, and
+ * otherwise does nothing. Every view of a freed buffer becomes empty, so the
+ * caller must be its last user, apart from shared views. In particular, no I/O on it
+ * may be in flight, because the runtime accesses the memory directly.
+ */
+export function releaseBytes(bytes: Uint8Array): void {
+  const { buffer } = bytes;
+  const allocation = allocations.get(buffer);
+  if (allocation === undefined) return;
+  if (!allocation.shared?.delete(bytes)) allocation.isOwned = false;
+  if (allocation.isOwned || allocation.shared?.size) return;
+  allocations.delete(buffer);
   if (!(buffer instanceof ArrayBuffer) || buffer.detached) return;
   // Node 20, on which the client runs, can only leave it to the garbage collector.
   if (typeof buffer.transfer !== "function") return;

@@ -13,7 +13,7 @@
  * decode without timestamps.
  */
 import { byteWindow } from "../bytes/bytes.ts";
-import { allocateReleasable } from "../bytes/releasable_bytes.ts";
+import { allocateReleasable, shareBytes } from "../bytes/releasable_bytes.ts";
 import { ProglogError } from "../errors.ts";
 import { BATCH_MAGIC, BATCH_PREFIX_BYTES, type Entry } from "./entry.ts";
 import {
@@ -28,17 +28,29 @@ import { decompress, releaseDecompressed } from "./kafka/decompress.ts";
 import { transcodeRecords } from "./kafka/record_decoder.ts";
 import { ENTRY_BYTES_MAX } from "../limits.ts";
 
-/** Returns the records of an entry that holds a copy of a valid batch. */
+/**
+ * Returns the records of an entry that holds a valid batch, for `releaseBytes` to
+ * free. `headroomBytes` is the number of bytes before the batch that may be
+ * overwritten. If the prefix fits there, the result shares the memory of the batch.
+ * Otherwise it is a copy.
+ */
 export function encodeCompressedBatch(
   batch: Uint8Array,
   decodedBytes: number,
+  { headroomBytes = 0 }: { readonly headroomBytes?: number } = {},
 ): Uint8Array<ArrayBuffer> {
+  const length = BATCH_PREFIX_BYTES + batch.length;
+  const isInPlace = headroomBytes >= BATCH_PREFIX_BYTES;
+  const start = batch.byteOffset - BATCH_PREFIX_BYTES;
   const { bytes, view } = byteWindow(
-    allocateReleasable(BATCH_PREFIX_BYTES + batch.length),
+    isInPlace
+      ? new Uint8Array(batch.buffer, start, length)
+      : allocateReleasable(length),
   );
   view.setUint32(0, BATCH_MAGIC);
   view.setUint32(4, decodedBytes);
-  bytes.set(batch, BATCH_PREFIX_BYTES);
+  if (isInPlace) shareBytes(bytes);
+  else bytes.set(batch, BATCH_PREFIX_BYTES);
   return bytes;
 }
 

@@ -257,6 +257,11 @@ function assertEncodable(
     "Cannot encode an entry whose records or meta are not a Uint8Array",
   );
   assert(
+    !hasRecords || records.length > 0 ||
+      !(records.buffer as ArrayBuffer).detached,
+    "Cannot encode an entry whose records have been released",
+  );
+  assert(
     Number.isInteger(logId),
     "Cannot encode an entry whose logId is not an integer",
   );

@@ -178,11 +178,18 @@ function checkRequest(
   return undefined;
 }
 
-/** Returns the function that validates a batch and converts it to stored records. */
+/**
+ * Returns the function that validates the batches of one request, in order, and converts
+ * them to stored records. It overwrites the request, so it can decode a batch only once.
+ */
 function createDecoder({ onBytes }: KafkaContext): WriteRequest["decode"] {
+  let previousEnd = 0;
   return (encoded, rules, budget) => {
     const { remainingBytes } = budget;
-    const decoded = decodeBatches(encoded, { ...rules, budget });
+    // The fields between two batches have been decoded, so their bytes are free.
+    const headroomBytes = encoded.byteOffset - previousEnd;
+    previousEnd = encoded.byteOffset + encoded.length;
+    const decoded = decodeBatches(encoded, { ...rules, budget, headroomBytes });
     // Socket traffic does not reflect the garbage that decompression leaves.
     onBytes?.(remainingBytes - budget.remainingBytes);
     if (!decoded.ok) return rejection(decoded.errorCode, decoded.message);

@@ -4,6 +4,7 @@ import {
   allocateReleasable,
   releaseBytes,
   setPoolCapacity,
+  shareBytes,
 } from "../../../core/bytes/releasable_bytes.ts";
 
 const LENGTH = 256 * 1024;
@@ -54,3 +55,19 @@ testPool("setPoolCapacity() bounds the released memory", () => {
   setPoolCapacity(LENGTH);
   assert.equal(allocateReleasable(LENGTH)[0], 0);
 });
+
+testPool(
+  "shareBytes() defers the release until the owner and all views have ended",
+  () => {
+    for (const order of [[0, 0, 1, 2], [1, 2, 0], [2, 0, 1]]) {
+      const owned = allocateReleasable(LENGTH);
+      const holders = [owned, owned.subarray(0, 10), owned.subarray(10)];
+      holders.slice(1).forEach(shareBytes);
+      for (const index of order) {
+        assert.equal(owned.length, LENGTH);
+        releaseBytes(holders[index]!);
+      }
+      assert.equal(owned.length, 0);
+    }
+  },
+);

@@ -19,6 +19,10 @@ const TAIL_BYTES = 4 * TAIL_WORDS;
 const STEP_WORDS = 4096;
 /** The size below which the table is faster than folding. */
 const FOLDED_BYTES_MIN = 3072;
+/** The Castagnoli polynomial without its leading term. The highest bit is x^0. */
+const POLYNOMIAL = 0x82f63b78;
+/** The polynomial x^8. A byte that is appended to a message multiplies it by this. */
+const BYTE_SHIFT = 1 << 23;
 
 /** An instance of crc32c_fold.wat, with two views of its memory. */
 interface Folder {
@@ -37,6 +41,40 @@ export function crc32c(bytes: Uint8Array): number {
   if (folder === null) return castagnoli.buf(bytes);
   // The seed cancels the initial value, which the folded message includes.
   return castagnoli.buf(foldMessage(folder, bytes), -1);
+}
+
+/**
+ * Returns the CRC of a message after its prefix has been replaced by another of the
+ * same length, without reading the rest. A CRC is linear, so it changes by the
+ * difference between the CRCs of the prefixes, times x^(8 * suffixBytes).
+ */
+export function replaceCrcPrefix(
+  crc: number,
+  { oldPrefixCrc, newPrefixCrc, suffixBytes }: {
+    readonly oldPrefixCrc: number;
+    readonly newPrefixCrc: number;
+    readonly suffixBytes: number;
+  },
+): number {
+  let difference = oldPrefixCrc ^ newPrefixCrc;
+  let factor = BYTE_SHIFT;
+  for (let exponent = suffixBytes; exponent > 0; exponent >>>= 1) {
+    if (exponent & 1) difference = multiply(factor, difference);
+    factor = multiply(factor, factor);
+  }
+  return crc ^ difference;
+}
+
+/** Multiplies two polynomials modulo the Castagnoli polynomial. */
+function multiply(left: number, right: number): number {
+  let product = 0;
+  let term = right;
+  for (let bits = left; bits !== 0; bits <<= 1) {
+    // The masks avoid branches that the processor cannot predict.
+    product ^= term & bits >> 31;
+    term = term >>> 1 ^ POLYNOMIAL & -(term & 1);
+  }
+  return product;
 }
 
 /**

@@ -40,7 +40,7 @@ import {
   transcodeRecords,
 } from "../../../../core/log/kafka/record_decoder.ts";
 import { KAFKA_ERROR, type KafkaErrorCode } from "../error_codes.ts";
-import { crc32c } from "./crc32c.ts";
+import { crc32c, replaceCrcPrefix } from "./crc32c.ts";
 
 /**
  * The number of bytes that compression must save for a batch to stay compressed. Such
@@ -60,6 +60,11 @@ export interface DecodeOptions extends TranscodeOptions {
   ) => boolean;
   /** Whether a suitable uncompressed batch is kept. By default, it is transcoded. */
   readonly keepsUncompressed?: boolean;
+  /**
+   * The number of bytes before the batch that may be overwritten. With enough of them,
+   * a batch that is kept is rewritten in place. By default, it is copied.
+   */
+  readonly headroomBytes?: number;
 }
 
 /** The idempotent producer of a batch. No field is negative. */
@@ -72,7 +77,7 @@ export interface BatchProducer {
 /** A valid batch. */
 export interface DecodedBatch {
   readonly ok: true;
-  /** The records in their stored encoding, in a buffer of their own. */
+  /** The records in their stored encoding. `releaseBytes` frees them. */
   readonly records: Uint8Array<ArrayBuffer>;
   /** Set if `records` is a Kafka batch. See `EntryHeader.expansionBytes`. */
   readonly expansionBytes?: number;
@@ -159,8 +164,10 @@ function keepBatch(
   const isSuitable = getCodec(batch) === 0 ||
     (expansionBytes >= SAVED_BYTES_MIN && options.mayStayCompressed?.(summary));
   if (!isSuitable) return undefined;
-  const records = encodeCompressedBatch(batch, sizeBytes);
+  const records = encodeCompressedBatch(batch, sizeBytes, options);
   const { bytes, view } = byteWindow(records.subarray(BATCH_PREFIX_BYTES));
+  const header = bytes.subarray(ATTRIBUTES_AT, BATCH_HEADER_BYTES);
+  const oldPrefixCrc = crc32c(header);
   const timestampType = options.keepsTimestamps ? 0 : LOG_APPEND_TIME_BIT;
   view.setBigInt64(BASE_OFFSET_AT, 0n);
   view.setInt32(LEADER_EPOCH_AT, -1);
@@ -168,7 +175,13 @@ function keepBatch(
   // Some producers leave this field at -1.
   view.setBigInt64(MAX_TIMESTAMP_AT, BigInt(timeMaxMs));
   bytes.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
-  view.setInt32(CRC_AT, crc32c(bytes.subarray(ATTRIBUTES_AT)));
+  // The records are not read again, so the producer's CRC keeps protecting them.
+  const crc = replaceCrcPrefix(view.getInt32(CRC_AT), {
+    oldPrefixCrc,
+    newPrefixCrc: crc32c(header),
+    suffixBytes: bytes.length - BATCH_HEADER_BYTES,
+  });
+  view.setInt32(CRC_AT, crc);
   return { records, longestBytes, expansionBytes };
 }
 

@@ -146,7 +146,7 @@ function writeOperation(
     } finally {
       lane.unlock();
     }
-    // The batches have been copied, so the request need not wait for the commit.
+    // Each batch has been copied, or keeps the request allocated until its commit.
     for (const { encoded } of request.writes) releaseBytes(encoded);
     const written = await outcomes;
     lane.blocks.endRequest(arrival, request.connection);

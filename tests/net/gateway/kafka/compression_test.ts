@@ -30,6 +30,7 @@ import {
 import {
   buildBatch,
   parseBatches,
+  seal,
 } from "../../protocol/kafka/records/reference.ts";
 import { Fixture as QueueFixture } from "../../service/queues/queue_fixture.ts";
 import { batchOf, valuesOf } from "./support/partition_world.ts";
@@ -710,4 +711,20 @@ Deno.test("read() asks for the admission of a record before it decodes the batch
       storage,
     );
   }
+});
+
+Deno.test("Produce keeps the adjacent batches of a request intact, with valid CRCs", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  const { broker } = cluster;
+  // Only 7 bytes precede a batch of less than 16 KiB in a flexible version.
+  const values = [5_000, 6_000, 20_000, 200_000, 7_000]
+    .map((length, n) => `${n}`.repeat(length));
+  const partitions = values.map((value) => ({ records: batchOf([value]) }));
+  for (const version of [8, 9]) {
+    const request = { acks: -1, topics: [{ name: TOPIC, partitions }] };
+    await broker.settled(broker.connect().request(PRODUCE, request, version));
+  }
+  const fetched = await fetch(cluster);
+  assert.deepEqual(fetched.values, [...values, ...values]);
+  for (const batch of fetched.batches) assert.deepEqual(batch, seal(batch));
 });

@@ -1,7 +1,10 @@
 /** Tests the CRC-32C against a reference implementation. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { crc32c } from "../../../../../net/protocol/kafka/records/crc32c.ts";
+import {
+  crc32c,
+  replaceCrcPrefix,
+} from "../../../../../net/protocol/kafka/records/crc32c.ts";
 import { FOLD_MODULE_BASE64 } from "../../../../../net/protocol/kafka/records/gen/crc32c_fold.ts";
 import { assembleFoldModule } from "../../../../../scripts/gen/wasm.ts";
 import { SEED } from "../../../../support/seed.ts";
@@ -24,6 +27,23 @@ Deno.test("crc32c() matches the reference at every alignment and around the end 
         `${message.length} bytes`,
       );
     }
+  }
+});
+
+Deno.test("replaceCrcPrefix() returns the CRC of the changed message", () => {
+  const random = createHash("shake128", { outputLength: 300_000 })
+    .update(`${SEED}`).digest();
+  const [before, after] = [random.subarray(0, 40), random.subarray(40, 80)];
+  for (const suffixBytes of [0, 1, 2, 255, 4_096, 262_143]) {
+    const suffix = random.subarray(80, 80 + suffixBytes);
+    const crcWith = (prefix: Uint8Array) =>
+      referenceCrc32c(new Uint8Array([...prefix, ...suffix]));
+    const crc = replaceCrcPrefix(crcWith(before), {
+      oldPrefixCrc: referenceCrc32c(before),
+      newPrefixCrc: referenceCrc32c(after),
+      suffixBytes,
+    });
+    assert.equal(crc >>> 0, crcWith(after), `${suffixBytes} bytes`);
   }
 });
 

@@ -1,10 +1,10 @@
 /**
  * Keeps the resident memory of an agent close to the size of its live data.
  *
- * Socket traffic leaves garbage buffers that V8 would collect only after 64 MB
+ * Some socket traffic leaves garbage buffers that V8 would collect only after 64 MB
  * of them have accumulated. Collecting them earlier lets new buffers reuse the
- * same pages. When the agent becomes idle, free pages are returned to the
- * operating system.
+ * same pages. Traffic through reused buffers leaves none, and causes no collection.
+ * When the agent becomes idle, free pages are returned to the operating system.
  *
  * An idle agent never forces a full collection: with no request objects alive,
  * V8 would discard the code that it optimized for them.
@@ -14,8 +14,12 @@ import type { Scheduler } from "../../core/env.ts";
 import type { ProcessMemory } from "../os/memory.ts";
 import type { Part } from "./parts.ts";
 
-/** The amount of socket traffic that triggers a young-generation collection. */
+/** The growth of all buffers that triggers a young-generation collection. */
 export const COLLECTION_THRESHOLD_BYTES = 8 * 1024 * 1024;
+/** The amount of socket traffic after which the buffers are measured again. */
+export const MEASUREMENT_INTERVAL_BYTES = 512 * 1024;
+/** The amount of socket traffic after which the agent counts as busy. */
+export const BUSY_THRESHOLD_BYTES = 8 * 1024 * 1024;
 /** Minimum amount of socket traffic that counts as activity. */
 const ACTIVITY_THRESHOLD_BYTES = 64 * 1024;
 /** The agent is idle if it transfers less than `ACTIVITY_THRESHOLD_BYTES` in this period. */
@@ -28,8 +32,8 @@ const FREE_DELAY_MS = 250;
 const POOL_CAPACITY_BYTES = 24 * 1024 * 1024;
 
 /**
- * Triggers garbage collection based on socket traffic, and releases memory when
- * the agent is idle.
+ * Triggers garbage collection when socket traffic has left garbage, and releases
+ * memory when the agent is idle.
  */
 export class MemoryManager implements Part {
   readonly name = "memory";
@@ -37,7 +41,10 @@ export class MemoryManager implements Part {
   readonly #scheduler: Scheduler;
   readonly #growthMonitor: GrowthMonitor;
   readonly #stopped = new AbortController();
-  #bytesSinceCollection = 0;
+  /** The lowest size of all buffers since the last collection. */
+  #lowestBufferBytes = Infinity;
+  #bytesSinceMeasurement = 0;
+  #bytesSinceIdle = 0;
   #bytesSinceMonitorWake = 0;
   #bytesSinceIdleCheck = 0;
   /**
@@ -83,7 +90,7 @@ export class MemoryManager implements Part {
     this.#bytesSinceMonitorWake += bytes;
     if (this.#bytesSinceMonitorWake < ACTIVITY_THRESHOLD_BYTES) return;
     this.#bytesSinceMonitorWake = 0;
-    this.#growthMonitor.wake();
+    if (!this.signal.aborted) this.#growthMonitor.wake();
   };
 
   /** Records bytes sent or received on a socket. */
@@ -98,14 +105,28 @@ export class MemoryManager implements Part {
    * idle agent also allocates buffers for gossip.
    */
   readonly recordBuffer = (bytes: number): void => {
-    this.#bytesSinceCollection += bytes;
-    if (this.#bytesSinceCollection < COLLECTION_THRESHOLD_BYTES) return;
-    this.#bytesSinceCollection = 0;
-    this.#memory.collectYoung();
-    if (this.#cancelTimer !== undefined) return;
+    this.#bytesSinceMeasurement += bytes;
+    if (this.#bytesSinceMeasurement < MEASUREMENT_INTERVAL_BYTES) return;
+    this.#bytesSinceIdle += this.#bytesSinceMeasurement;
+    this.#bytesSinceMeasurement = 0;
+    this.#collectIfGrown();
+    if (this.#cancelTimer !== undefined || this.signal.aborted) return;
+    if (this.#bytesSinceIdle < BUSY_THRESHOLD_BYTES) return;
     setPoolCapacity(POOL_CAPACITY_BYTES);
     this.#waitForIdle();
   };
+
+  /**
+   * Collects the young generation if the buffers have grown. V8 frees them in the
+   * background, so the baseline falls only in the measurements that follow.
+   */
+  #collectIfGrown(): void {
+    const bytes = this.#memory.bufferBytes();
+    this.#lowestBufferBytes = Math.min(this.#lowestBufferBytes, bytes);
+    if (bytes - this.#lowestBufferBytes < COLLECTION_THRESHOLD_BYTES) return;
+    this.#memory.collectYoung();
+    this.#lowestBufferBytes = this.#memory.bufferBytes();
+  }
 
   /**
    * Waits for a period without significant traffic, then releases free pages.
@@ -120,6 +141,7 @@ export class MemoryManager implements Part {
       this.#memory.collectYoung();
       this.#cancelTimer = this.#scheduler.after(FREE_DELAY_MS, () => {
         this.#cancelTimer = undefined;
+        this.#bytesSinceIdle = 0;
         this.#memory.releaseFreePages();
       });
     });

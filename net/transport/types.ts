@@ -34,6 +34,17 @@ export interface WireProtocol {
   readonly session: OutputState;
   /** Processes bytes from the peer. Never throws on invalid input. */
   receive(chunk: Uint8Array, nowMs: number): void;
+  /**
+   * True if the protocol keeps no view of a chunk after `receive` has returned, so
+   * that its memory can be reused. Otherwise the protocol owns each chunk.
+   */
+  readonly borrowsInput?: boolean;
+  /**
+   * Returns the memory in which the next input belongs, if the protocol borrows its
+   * input and has allocated some. The next chunk may be a view of its start. It must
+   * not be empty, and must not be released before the next call of `receive`.
+   */
+  getReadBuffer?(): Uint8Array | undefined;
   /** Removes and returns the next buffers to write. The result may be empty. */
   takeOutput(): readonly Uint8Array[];
   /** Reports that the socket no longer reads a large buffer of the output. */

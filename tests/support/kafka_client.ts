@@ -171,8 +171,7 @@ export class KafkaClient {
         reject(new ConnectionClosedError("The broker closed the connection"));
         continue;
       }
-      this.#frames.take(message);
-      resolve(new Uint8Array(message));
+      resolve(new Uint8Array(this.#frames.take(message)));
     }
   }
 }

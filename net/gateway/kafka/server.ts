@@ -16,7 +16,6 @@ import type { Caller } from "../../service/types.ts";
 import { AdmissionQueue } from "../../transport/admission_queue.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
 import { type PumpLimits, SocketPump } from "../../transport/socket_pump.ts";
-import { pauseReading, resumeReading } from "../../transport/tcp_handle.ts";
 import type {
   AcceptedConnection,
   ServedConnection,
@@ -118,8 +117,8 @@ export class KafkaServer {
       scheduler,
       socket: {
         wake: () => pump.wake(),
-        pause: () => pauseReading(socket),
-        resume: () => resumeReading(socket),
+        pause: () => pump.reader.pause(),
+        resume: () => pump.reader.resume(),
         destroy: (reason) => pump.destroy(reason),
       },
     });

@@ -75,7 +75,7 @@ export interface RequestHandler {
   /**
    * Serves a request. If it throws, the connection closes after the earlier
    * responses. If it rejects, the connection closes immediately. The memory of a
-   * pipelined request is freed when the result resolves.
+   * pipelined request is released when the result resolves.
    */
   handle(
     message: Uint8Array,
@@ -122,6 +122,7 @@ interface Exchange {
 /** The state machine of one connection. */
 export class ServerConnection implements WireProtocol, OutputState {
   readonly supportsPings = false;
+  readonly borrowsInput = true;
   readonly #options: ConnectionOptions;
   readonly #frames = new FrameReader();
   readonly #exchanges: Exchange[] = [];
@@ -195,6 +196,11 @@ export class ServerConnection implements WireProtocol, OutputState {
     this.#frames.push(chunk);
     this.#dueBytes -= chunk.length;
     this.#advance();
+    this.#frames.retain();
+  }
+
+  getReadBuffer(): Uint8Array | undefined {
+    return this.#frames.getReadBuffer();
   }
 
   takeOutput(): readonly Uint8Array[] {
@@ -334,9 +340,9 @@ export class ServerConnection implements WireProtocol, OutputState {
         this.#frames.preallocate(message);
         return false;
       }
-      this.#frames.take(received);
+      const request = this.#frames.take(received);
       if (mode === "pipelined" || !this.isDisconnected) {
-        this.#start(received, mode, reservation);
+        this.#start(request, mode, reservation);
       } else reservation.release();
       // If the handler throws, `finish` releases the reservation.
       this.#reservation = this.#throttle = undefined;

@@ -4,14 +4,19 @@
  *     | size: int32, big-endian | message: `size` bytes |
  */
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
-import { allocateReleasable } from "../../../core/bytes/releasable_bytes.ts";
+import {
+  allocateReleasable,
+  releaseBytes,
+} from "../../../core/bytes/releasable_bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 
 const SIZE_BYTES = 4;
 /** Maximum ratio of the allocated bytes to the received bytes. */
 const GROWTH_FACTOR = 4;
-/** The size of a socket read, which may extend past the end of a frame. */
+/** The approximate size of a socket read. */
 const CHUNK_BYTES = 64 * 1024;
+/** The fraction of a buffer that a message must fill to become its owner. */
+const OWNER_FRACTION_MIN = 3 / 4;
 /** The content type of a TLS handshake record. */
 const FIRST_BYTE_TLS = 0x16;
 
@@ -25,9 +30,15 @@ export interface PartialMessage {
 /**
  * Splits a byte stream into messages. Until `preallocate` is called, its memory
  * follows the bytes that have arrived, not the size that a frame announces.
+ *
+ * 1. The buffer is a borrowed chunk only between `push` and `retain`. Otherwise the
+ *    reader owns it, and no message that has been taken is a view of it.
+ * 2. A socket may write to the buffer while `getReadBuffer` returns a part of it, so it
+ *    is neither replaced nor released until that message is complete.
  */
 export class FrameReader {
   #buffer: Uint8Array = EMPTY_BYTES;
+  #isBorrowed = false;
   /** The range of `#buffer` that has arrived but has not been taken. */
   #start = 0;
   #end = 0;
@@ -37,17 +48,34 @@ export class FrameReader {
     return this.#end - this.#start;
   }
 
-  /** Adds input, which must not change afterwards. */
+  /** Adds input, which must not change before the next call of `retain`. */
   push(chunk: Uint8Array): void {
     if (this.bufferedBytes === 0) {
       this.#reset(chunk, chunk.length);
+      this.#isBorrowed = true;
       return;
     }
     if (this.#end + chunk.length > this.#buffer.length) {
       this.#grow(this.bufferedBytes + chunk.length);
     }
-    this.#buffer.set(chunk, this.#end);
+    const isInPlace = chunk.buffer === this.#buffer.buffer;
+    if (!isInPlace) this.#buffer.set(chunk, this.#end);
     this.#end += chunk.length;
+  }
+
+  /** Copies the rest of the last chunk, if the reader still refers to it. */
+  retain(): void {
+    if (this.#isBorrowed) this.#grow(this.bufferedBytes);
+  }
+
+  /** Returns the memory for the rest of the next message, if it has been allocated. */
+  getReadBuffer(): Uint8Array | undefined {
+    const size = this.#readSize() ?? 0;
+    const frameEnd = this.#start + SIZE_BYTES + size;
+    // One read can end a small message and bring several more.
+    const isAllocated = size > CHUNK_BYTES && frameEnd <= this.#buffer.length;
+    if (!isAllocated || frameEnd <= this.#end) return undefined;
+    return this.#buffer.subarray(this.#end, frameEnd);
   }
 
   /**
@@ -73,36 +101,40 @@ export class FrameReader {
     return { sizeBytes: size, received: this.#buffer.subarray(start, end) };
   }
 
-  /**
-   * Allocates the memory for all of the next message, so that it is not moved again.
-   * Once the message is taken, its last user may pass it to `releaseBytes`.
-   */
+  /** Allocates the memory for all of the next message, so that it is not moved again. */
   preallocate({ sizeBytes }: PartialMessage): void {
     const frameBytes = SIZE_BYTES + sizeBytes;
-    // `take` would leave later input in the buffer of a smaller message.
-    if (sizeBytes <= CHUNK_BYTES) return;
     if (this.#start + frameBytes <= this.#buffer.length) return;
-    this.#moveTo(allocateReleasable(frameBytes + CHUNK_BYTES));
+    this.#moveTo(allocateReleasable(frameBytes));
   }
 
-  /** Takes the message that `peek` returned. Its bytes stay valid. */
-  take(message: Uint8Array): void {
+  /**
+   * Takes the message that `peek` returned, and returns it in memory of its own. Its
+   * last user may pass the result to `releaseBytes`.
+   */
+  take(message: Uint8Array): Uint8Array {
     this.#start += SIZE_BYTES + message.length;
-    const { bufferedBytes } = this;
-    if (bufferedBytes === 0) this.clear();
-    else if (message.length > Math.max(CHUNK_BYTES, bufferedBytes)) {
-      // The remaining input must not keep a large message in memory.
-      this.#moveTo(new Uint8Array(bufferedBytes));
+    const fillsBuffer = !this.#isBorrowed &&
+      message.length >= OWNER_FRACTION_MIN * this.#buffer.length;
+    if (fillsBuffer) {
+      const rest = this.#buffer.subarray(this.#start, this.#end);
+      this.#reset(rest.length === 0 ? EMPTY_BYTES : rest.slice(), rest.length);
+      return message;
     }
+    const copy = allocateReleasable(message.length);
+    copy.set(message);
+    if (this.bufferedBytes === 0) this.#moveTo(EMPTY_BYTES);
+    return copy;
   }
 
-  /** Discards the buffered input. */
+  /** Discards the buffered input. It is not released, because a socket may write to it. */
   clear(): void {
     this.#reset(EMPTY_BYTES, 0);
   }
 
   #reset(buffer: Uint8Array, length: number): void {
     this.#buffer = buffer;
+    this.#isBorrowed = false;
     this.#start = 0;
     this.#end = length;
   }
@@ -116,7 +148,7 @@ export class FrameReader {
       (bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!);
   }
 
-  /** Moves the input to a new buffer, because messages may still use the old one. */
+  /** Moves the input to a buffer of at least `neededBytes`. */
   #grow(neededBytes: number): void {
     const frameBytes = SIZE_BYTES + (this.#readSize() ?? 0);
     // After its first chunks, `preallocate` moves a large frame again.
@@ -124,15 +156,19 @@ export class FrameReader {
       ? 2 * CHUNK_BYTES
       : Infinity;
     // If a complete frame is waiting, more input will pile up behind it.
-    const wantedBytes = frameBytes <= this.bufferedBytes
+    const wantedBytes = frameBytes <= this.bufferedBytes && !this.#isBorrowed
       ? 2 * neededBytes
       : Math.min(frameBytes, GROWTH_FACTOR * neededBytes, limitBytes);
-    this.#moveTo(new Uint8Array(Math.max(neededBytes, wantedBytes)));
+    this.#moveTo(allocateReleasable(Math.max(neededBytes, wantedBytes)));
   }
 
   #moveTo(buffer: Uint8Array): void {
-    buffer.set(this.#buffer.subarray(this.#start, this.#end));
-    this.#reset(buffer, this.bufferedBytes);
+    const { bufferedBytes } = this;
+    if (bufferedBytes > 0) {
+      buffer.set(this.#buffer.subarray(this.#start, this.#end));
+    }
+    if (!this.#isBorrowed) releaseBytes(this.#buffer);
+    this.#reset(buffer, bufferedBytes);
   }
 }
 

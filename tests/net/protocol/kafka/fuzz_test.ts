@@ -167,8 +167,7 @@ Deno.test("FrameReader returns the same messages however the stream is split", (
       reader.push(stream.slice(0, size));
       stream = stream.subarray(size);
       for (let message; takes && (message = reader.peek(300));) {
-        reader.take(message);
-        received.push(message);
+        received.push(reader.take(message));
       }
     }
     assert.deepEqual(received, sent);

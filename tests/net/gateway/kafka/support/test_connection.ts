@@ -129,8 +129,8 @@ export class TestConnection {
 
   #receive(bytes: Uint8Array): true {
     this.#frames.push(bytes);
-    for (let message; (message = this.#frames.peek(Infinity));) {
-      this.#frames.take(message);
+    for (let next; (next = this.#frames.peek(Infinity));) {
+      const message = this.#frames.take(next);
       const version = toMessageVersion(PRODUCE, VERSION);
       const reader = new MessageReader(message, version);
       const receiver = this.#receivers.get(reader.int32());

@@ -9,14 +9,21 @@ import { afterPoll } from "../../timing/time.ts";
 /** The time after which a burst is submitted even though it continues. */
 export const BURST_MAX_MS = 1;
 
+/** The number of consecutive bursts of one request after which such a request does not wait. */
+export const SINGLE_BURSTS_MIN = 4;
+
 /**
  * Holds back proposals until a poll of the sockets has found no more. It never waits
- * for input, so a single request is delayed only by that poll.
+ * for input, and does not poll while requests keep arriving one at a time.
  */
 export class BurstGate {
   readonly #scheduler: Scheduler;
   readonly #onPolled: () => void;
   #lastCount = 0;
+  /** The count at the end of the last burst. */
+  #releasedCount = 0;
+  /** The number of consecutive bursts that had only one request. */
+  #singleBursts = 0;
   /** The end of the current burst, or undefined if there is none. */
   #deadlineMs: number | undefined;
   #cancelPoll: (() => void) | undefined;
@@ -36,7 +43,12 @@ export class BurstGate {
     if (this.#cancelPoll !== undefined) return true;
     const hasGrown = count !== this.#lastCount;
     this.#lastCount = count;
-    if (!hasGrown || nowMs >= (this.#deadlineMs ?? Infinity)) {
+    const size = count - this.#releasedCount;
+    if (size > 1) this.#singleBursts = 0;
+    const isSingle = this.#singleBursts >= SINGLE_BURSTS_MIN;
+    if (!hasGrown || isSingle || nowMs >= (this.#deadlineMs ?? Infinity)) {
+      if (size === 1) this.#singleBursts += 1;
+      this.#releasedCount = count;
       this.#deadlineMs = undefined;
       return false;
     }

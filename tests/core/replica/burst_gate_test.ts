@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import {
   BURST_MAX_MS,
   BurstGate,
+  SINGLE_BURSTS_MIN,
 } from "../../../core/replica/loop/burst_gate.ts";
 
 /** Returns the decision for each count and time. A poll ends between any two. */
@@ -37,5 +38,15 @@ Deno.test("BurstGate ends a burst that continues", () => {
     true,
     true,
     false,
+  ]);
+});
+
+Deno.test("BurstGate does not poll for single requests until several arrive together", () => {
+  const n = SINGLE_BURSTS_MIN;
+  const singles = Array.from({ length: n }, (_, i) => [[i + 1, 0], [i + 1, 0]]);
+  const later = [1, 2, 4, 4, 5].map((count) => [n + count, 0]);
+  assert.deepEqual(decide(...singles.flat(), ...later), [
+    ...singles.flatMap(() => [true, false]),
+    ...[false, false, true, false, true],
   ]);
 });

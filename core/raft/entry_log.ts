@@ -275,6 +275,12 @@ export class EntryLog {
     return { to: last, sizeBytes };
   }
 
+  /** Whether the log has changes that the runtime has not taken. */
+  get hasChanges(): boolean {
+    return this.#tail.length > 0 || this.#reset !== undefined ||
+      this.#truncateFrom !== undefined;
+  }
+
   /**
    * Takes the pending changes for the `Ready` numbered `readyNumber`, or
    * returns undefined if there are none. The runtime must apply them to the
@@ -285,11 +291,10 @@ export class EntryLog {
     readonly startedAtMs: number;
     readonly hardState: HardState | undefined;
   }): Persist | undefined {
-    const [reset, truncateFrom] = [this.#reset, this.#truncateFrom];
+    if (hardState === undefined && !this.hasChanges) return undefined;
+    const reset = this.#reset;
+    const truncateFrom = this.#truncateFrom;
     const entries = this.#tail;
-    const isEmpty = hardState === undefined && reset === undefined &&
-      truncateFrom === undefined && entries.length === 0;
-    if (isEmpty) return undefined;
     const saveFrom = this.#saveFrom;
     this.#saveFrom = undefined;
     this.#reset = undefined;

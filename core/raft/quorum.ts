@@ -48,7 +48,7 @@ export function getQuorumValue(
   voters: readonly string[],
   getValue: (voter: string) => number,
 ): number {
-  if (voters.length === 0) return 0;
+  if (voters.length === 1) return getValue(voters[0]!);
   const values = voters.map(getValue).sort((left, right) => right - left);
   return values[majority(voters.length) - 1] ?? 0;
 }

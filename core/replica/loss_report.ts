@@ -31,7 +31,7 @@ export class LossReport {
 
   constructor(parts: LossReportParts) {
     this.#parts = parts;
-    parts.loop.addTurnListener(() => this.#recordDetails());
+    parts.loop.addPoller(() => this.#recordDetails());
   }
 
   /**

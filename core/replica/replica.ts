@@ -179,9 +179,9 @@ export class Replica {
     loop.addTurnListener(() => {
       view.trimCache();
       this.featureGate.poll();
-      packs.pollIfChanged();
       archive.poll();
     });
+    loop.addPoller(() => packs.pollIfChanged());
     const { abstention } = repair;
     loop.start({
       raft: createRaft(this.#options, this.#recovered, { abstention }),

@@ -57,6 +57,12 @@ export type RaftCall<T> = (raft: ReplicaRaft, nowMs: number) => T | Promise<T>;
 
 type PersistEntries = readonly PersistEntry<EntryProposal>[];
 
+/**
+ * The work that `Ready` batches have caused. It is "records" if entries were written or
+ * applied, without an event and without applying an entry that has no records.
+ */
+export type Activity = "none" | "records" | "control";
+
 /** The size at which a write is split, to keep buffers small. */
 const WRITE_BYTES_TARGET = 512 * 1024;
 
@@ -82,6 +88,7 @@ export class ReadyWorker {
   readonly syncer: Syncer;
   readonly #outbox: Outbox;
   #writtenBytes = 0;
+  #activity: Activity = "none";
   readonly #parts: ReadyWorkerParts;
   /** The number of the last `Ready` reported to Raft as durable. */
   #reportedReadyNumber = 0;
@@ -102,6 +109,13 @@ export class ReadyWorker {
   /** The total size of the entries written since the replica was opened. */
   get writtenBytes(): number {
     return this.#writtenBytes;
+  }
+
+  /** Returns the activity since the last call. */
+  takeActivity(): Activity {
+    const activity = this.#activity;
+    this.#activity = "none";
+    return activity;
   }
 
   /**
@@ -197,6 +211,7 @@ export class ReadyWorker {
   processReady(raft: ReplicaRaft, ready: Ready<EntryProposal>): void {
     const { persist, committedIndex, sendNow, sendAfterPersist } = ready;
     const { recovered: { pendingEntries }, requests } = this.#parts;
+    const appliedIndex = pendingEntries.applied.index;
     const isWritten = persist === undefined ||
       this.#write(raft, ready.number, persist);
     if (isWritten) {
@@ -217,6 +232,12 @@ export class ReadyWorker {
         "A read was released before its index was applied",
       );
       requests.barriers.complete(state);
+    }
+    if (ready.events.length > 0 || pendingEntries.controlIndex > appliedIndex) {
+      this.#activity = "control";
+    } else if (this.#activity === "none") {
+      const hasEntries = persist !== undefined || committedIndex > appliedIndex;
+      if (hasEntries) this.#activity = "records";
     }
   }
 

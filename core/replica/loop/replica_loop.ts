@@ -13,6 +13,7 @@
 import { isProglogError } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
 import type { Message } from "../../raft/messages.ts";
+import type { Persist } from "../../raft/ready.ts";
 import { stoppingError } from "../errors.ts";
 import { BurstGate } from "./burst_gate.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
@@ -33,6 +34,14 @@ const PUBLISH_RETRY_MS = 100;
  * a busy log from slowing those syncs down.
  */
 const SHARED_SYNC_BYTES_MAX = 1024 * 1024;
+
+/** Minimum interval between the runs of the pollers while turns handle only records. */
+const POLL_INTERVAL_MS = 10;
+
+/** The options of `Raft.ready`. */
+type ReadyOptions = { readonly hasMoreToCome: boolean };
+const BEFORE_PROPOSALS: ReadyOptions = { hasMoreToCome: true };
+const AFTER_PROPOSALS: ReadyOptions = { hasMoreToCome: false };
 
 /** A function queued by `ReplicaLoop.call`. */
 interface QueuedCall {
@@ -65,6 +74,8 @@ export interface LoopParts {
 export class ReplicaLoop {
   /** The callbacks that run after each turn. */
   readonly #turnListeners = new Set<() => void>();
+  readonly #pollers: (() => void)[] = [];
+  #polledAtMs = -Infinity;
   /** The leadership state as of the last turn. */
   readonly leadership: Readonly<Leadership>;
   readonly #deps: LoopOptions;
@@ -124,6 +135,14 @@ export class ReplicaLoop {
     this.#turnListeners.add(listener);
   }
 
+  /**
+   * Calls `poll` after each turn, but only every `POLL_INTERVAL_MS` while turns do no
+   * more than write and apply records. Use it for state that records do not change.
+   */
+  addPoller(poll: () => void): void {
+    this.#pollers.push(poll);
+  }
+
   /** Removes a listener that `addTurnListener` added. */
   removeTurnListener(listener: () => void): void {
     this.#turnListeners.delete(listener);
@@ -178,10 +197,7 @@ export class ReplicaLoop {
     this.#isTurnRequested = true;
     if (this.#isStopped || this.#isRunning) return;
     this.#isRunning = true;
-    this.#running = this.#run().catch((error) => {
-      this.stop();
-      this.#deps.onFailure(error);
-    });
+    this.#running = this.#run();
   }
 
   /**
@@ -209,44 +225,59 @@ export class ReplicaLoop {
     await this.#running;
   }
 
+  /** Runs turns while they are requested. Never rejects: an error stops the loop. */
   async #run(): Promise<void> {
-    const { worker } = this.#parts;
-    // Yield, so that inputs from the same macrotask join this turn.
-    await Promise.resolve();
-    while (!this.#isStopped) {
-      this.#isTurnRequested = false;
-      this.#processInputs();
-      await this.#processReadies({ hasMoreToCome: true });
-      // Yield, so that callers whose requests just completed can add new
-      // requests to the next entry.
+    const { worker, requests: { proposals } } = this.#parts;
+    try {
+      // Yield, so that inputs from the same macrotask join this turn.
       await Promise.resolve();
-      if (this.#isStopped) return;
-      this.#propose();
-      await this.#processReadies();
-      if (this.#isStopped) return;
-      worker.syncer.start();
-      this.#notifyTurnEnded();
-      if (!this.#isTurnRequested) break;
+      while (this.#isTurnRequested && !this.#isStopped) {
+        this.#isTurnRequested = false;
+        const { pendingCount } = proposals;
+        const nowMs = this.#processInputs();
+        const blocked = this.#processReadies(BEFORE_PROPOSALS);
+        if (blocked !== undefined) await blocked;
+        if (proposals.pendingCount < pendingCount && proposals.nextEntry) {
+          // Yield, so that callers whose requests just completed can add new
+          // requests to the next entry.
+          await Promise.resolve();
+        }
+        if (this.#isStopped) return;
+        this.#propose();
+        const stillBlocked = this.#processReadies(AFTER_PROPOSALS);
+        if (stillBlocked !== undefined) await stillBlocked;
+        if (this.#isStopped) return;
+        worker.syncer.start();
+        this.#notifyTurnEnded(nowMs);
+      }
+      // Clear the flag synchronously, so that the very next input starts a new
+      // run.
+      this.#isRunning = false;
+      this.#setTimer();
+    } catch (error) {
+      this.stop();
+      this.#deps.onFailure(error as Error);
     }
-    // Clear the flag synchronously, so that the very next input starts a new
-    // run.
-    this.#isRunning = false;
-    this.#setTimer();
   }
 
   /** Notifies the components and listeners that a turn has ended. */
-  #notifyTurnEnded(): void {
+  #notifyTurnEnded(nowMs: number): void {
     const { worker, reclaimer, checkpoints, requests } = this.#parts;
     reclaimer.handleWrites(worker.writtenBytes);
-    checkpoints.pollIfMembershipChanged();
     requests.proposals.traces.update(this.#raft, worker.syncer);
     for (const listener of this.#turnListeners) listener();
+    const isRecordsOnly = worker.takeActivity() === "records";
+    if (isRecordsOnly && nowMs < this.#polledAtMs + POLL_INTERVAL_MS) return;
+    this.#polledAtMs = nowMs;
+    checkpoints.pollIfMembershipChanged();
+    for (const poll of this.#pollers) poll();
   }
 
   /**
    * Passes completed syncs, queued messages, calls, ticks and reads to Raft.
+   * Returns the current time.
    */
-  #processInputs(): void {
+  #processInputs(): number {
     const { requests, worker, reader } = this.#parts;
     const { options } = this.#deps;
     const nowMs = options.clock.monotonicMs();
@@ -263,22 +294,39 @@ export class ReplicaLoop {
     for (let remaining = this.#calls.length; remaining > 0; remaining--) {
       this.#calls.shift()?.run(this.#raft, nowMs);
     }
-    if (this.#isPaused) return;
+    if (this.#isPaused) return nowMs;
     if (nowMs >= this.#raft.nextDeadlineMs) this.#raft.tick(nowMs);
     requests.barriers.submit(this.#raft, nowMs);
+    return nowMs;
   }
 
-  async #processReadies({ hasMoreToCome = false } = {}): Promise<void> {
-    const { worker } = this.#parts;
+  /** Processes each `Ready`. Returns a promise only if one of them blocks the turn. */
+  #processReadies(options: ReadyOptions): Promise<void> | undefined {
     while (!this.#isStopped) {
-      const ready = this.#raft.ready({ hasMoreToCome });
-      if (ready === undefined) return;
-      const { saveFrom, reset, truncateFrom } = ready.persist ?? {};
-      if (saveFrom !== undefined) await worker.saveFrom(saveFrom);
-      if (reset !== undefined) await worker.installSnapshot(this.#raft, reset);
-      if (truncateFrom !== undefined) await worker.truncateFrom(truncateFrom);
-      worker.processReady(this.#raft, ready);
+      const ready = this.#raft.ready(options);
+      if (ready === undefined) break;
+      const { persist } = ready;
+      const discardsEntries = persist !== undefined &&
+        (persist.saveFrom ?? persist.reset ?? persist.truncateFrom) !==
+          undefined;
+      if (discardsEntries) {
+        return this.#discardEntries(persist).then(() => {
+          this.#parts.worker.processReady(this.#raft, ready);
+          return this.#processReadies(options);
+        });
+      }
+      this.#parts.worker.processReady(this.#raft, ready);
     }
+    return undefined;
+  }
+
+  async #discardEntries(
+    { saveFrom, reset, truncateFrom }: Persist,
+  ): Promise<void> {
+    const { worker } = this.#parts;
+    if (saveFrom !== undefined) await worker.saveFrom(saveFrom);
+    if (reset !== undefined) await worker.installSnapshot(this.#raft, reset);
+    if (truncateFrom !== undefined) await worker.truncateFrom(truncateFrom);
   }
 
   /**

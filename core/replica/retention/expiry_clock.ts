@@ -47,7 +47,7 @@ const FILE = struct({ state: CLOCK_STATE, crc: u32 });
 export interface ExpiryClockParts {
   readonly options: ReplicaOptions;
   readonly sections: Pick<Sections, "logs" | "storage" | "features">;
-  readonly loop: Pick<ReplicaLoop, "isCurrentLeader" | "addTurnListener">;
+  readonly loop: Pick<ReplicaLoop, "isCurrentLeader" | "addPoller">;
   readonly reports: Pick<StorageReports, "fullError">;
   readonly commands: Pick<TaskCommands, "execute">;
   readonly tasks: TaskScheduler;
@@ -87,7 +87,7 @@ export class ExpiryClock implements CompactionTimes {
       isDue: () => this.#isSaveDue,
       run: () => this.#save(),
     });
-    parts.loop.addTurnListener(() => this.#poll());
+    parts.loop.addPoller(() => this.#poll());
   }
 
   #poll(): void {
@@ -195,7 +195,7 @@ export class ExpiryClock implements CompactionTimes {
       : this.#saved;
   }
 
-  /** Whether this node must save its state now. It runs in each turn of the loop. */
+  /** Whether this node must save its state now. The loop polls it frequently. */
   get #isSaveDue(): boolean {
     const { loop, reports, sections: { storage } } = this.#parts;
     const elapsedMs = this.#monotonicMs - this.#anchor.atMs;

@@ -50,6 +50,7 @@ export class PendingEntries {
   readonly ends: EndOffsetTracker;
   #applied: LogPoint;
   #configurationIndex: LogIndex;
+  #controlIndex = logIndex(0);
   #lastIndex: LogIndex;
   #appliedBytes = 0;
   /** The unapplied entries, starting at `#head`. Earlier slots are cleared. */
@@ -100,6 +101,11 @@ export class PendingEntries {
   /** The index of the last applied configuration entry. */
   get configurationIndex(): LogIndex {
     return this.#configurationIndex;
+  }
+
+  /** The index of the last entry without records that this process has applied, or 0. */
+  get controlIndex(): LogIndex {
+    return this.#controlIndex;
   }
 
   /** The index of the last entry, which may not be written yet. */
@@ -288,6 +294,7 @@ export class PendingEntries {
       this.#nextOffsets.get(logId) === baseOffset + recordCount;
     if (isLastPendingEntry && !entry.isCarried) this.#nextOffsets.delete(logId);
     if (entry.configuration !== undefined) this.#configurationIndex = index;
+    if (recordCount === 0) this.#controlIndex = index;
     this.#applied = { index, term };
     this.#appliedBytes += entry.sizeBytes;
     return result;

@@ -2,7 +2,6 @@
  * Call deadlines, kept in a timing wheel, and the per-method counters and
  * latency histograms that metrics export.
  */
-import process from "node:process";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { Histogram } from "../../../core/collections/histogram.ts";
 import { STATUS, type StatusCode } from "./status.ts";
@@ -149,46 +148,19 @@ export class CallCounts {
   readonly endedByCode = new Array<number>(Object.keys(STATUS).length).fill(0);
   /** The durations of completed calls. */
   readonly durationSeconds = Histogram.ofSeconds();
-  readonly #clock: TurnClock;
+  readonly #clock: Pick<Clock, "monotonicMs">;
 
-  constructor(clock: TurnClock) {
+  constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
   }
 
   /** Records the status and duration of a completed call. */
   recordEnd(code: StatusCode, startedMs: number): void {
     this.endedByCode[code] = (this.endedByCode[code] ?? 0) + 1;
-    const durationMs = this.#clock.nowMs - startedMs;
+    const durationMs = this.#clock.monotonicMs() - startedMs;
     this.durationSeconds.observe(Math.max(0, durationMs) / 1_000);
   }
 }
 
 /** A method handler together with its statistics. */
 export type CountedMethod = MethodHandler & { readonly counts: CallCounts };
-
-/**
- * A monotonic clock that is read once per turn of the event loop. All calls
- * that end in one turn share the reading, because reading the clock costs more
- * than updating their statistics.
- */
-export class TurnClock {
-  readonly #clock: Pick<Clock, "monotonicMs">;
-  #nowMs: number | undefined;
-
-  constructor(clock: Pick<Clock, "monotonicMs">) {
-    this.#clock = clock;
-  }
-
-  /** The monotonic time of the first reading in the current turn. */
-  get nowMs(): number {
-    if (this.#nowMs === undefined) {
-      this.#nowMs = this.#clock.monotonicMs();
-      process.nextTick(this.#invalidate);
-    }
-    return this.#nowMs;
-  }
-
-  readonly #invalidate = (): void => {
-    this.#nowMs = undefined;
-  };
-}

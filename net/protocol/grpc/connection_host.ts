@@ -205,14 +205,14 @@ export function createServerSettings(
 export function buildResponseHeaders(
   extra: HeaderList,
 ): ServerSettings["responseHeaders"] {
-  const buildHeaders = (compression: Compression): HeaderList => [
+  const identity: HeaderList = [
     [":status", "200"],
     ["content-type", "application/grpc"],
-    ["grpc-encoding", compression],
     ["grpc-accept-encoding", ACCEPT_ENCODING],
     ...extra,
   ];
-  return { identity: buildHeaders("identity"), gzip: buildHeaders("gzip") };
+  // "identity" is the default encoding, and a client spends time on each field.
+  return { identity, gzip: [...identity, ["grpc-encoding", "gzip"]] };
 }
 
 /**

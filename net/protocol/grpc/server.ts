@@ -13,12 +13,7 @@ import {
   type ServerSession,
 } from "../http2/mod.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
-import {
-  CallCounts,
-  type CountedMethod,
-  DeadlineQueue,
-  TurnClock,
-} from "./call_times.ts";
+import { CallCounts, type CountedMethod, DeadlineQueue } from "./call_times.ts";
 import { type Compression, InflateSemaphore } from "./compression.ts";
 import type { Metadata } from "./metadata.ts";
 import { MESSAGE_SIZE_MAX_DEFAULT_BYTES } from "./framing.ts";
@@ -96,15 +91,14 @@ export class GrpcServer {
     const { nodeBudget = new NodeBudget() } = options;
     this.#inboundBudget = new MemoryBudget(nodeBudget.limits.rpc_requests);
     nodeBudget.track("rpc_requests", () => this.#inboundBudget.heldBytes);
-    const turnClock = new TurnClock(options.clock);
-    this.#unknownMethodCounts = new CallCounts(turnClock);
+    this.#unknownMethodCounts = new CallCounts(options.clock);
     const { messageSizeMaxBytes = MESSAGE_SIZE_MAX_DEFAULT_BYTES } = options;
     this.#methods = new Map([...options.methods].map(([path, method]) => {
       const { requestBytesMax = messageSizeMaxBytes } = method;
       return [path, {
         ...method,
         requestBytesMax: Math.min(requestBytesMax, messageSizeMaxBytes),
-        counts: new CallCounts(turnClock),
+        counts: new CallCounts(options.clock),
       }];
     }));
     this.#settings = createServerSettings({

@@ -10,11 +10,7 @@ import { type Repeatable, toCallerError } from "../../../core/outcomes.ts";
 import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
 import { getLogId } from "../logs/live_logs.ts";
-import {
-  findLogAfterBarrier,
-  tryFindLog,
-  wrongLogIdError,
-} from "../logs/log_lookup.ts";
+import { findLogAfterBarrier, wrongLogIdError } from "../logs/log_lookup.ts";
 import type { LeaderTask } from "../requests/forward.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../access/guard.ts";
@@ -58,9 +54,10 @@ export function authorizeProduce(
   call: CallContext,
   request: ProduceRequest,
 ): ProduceTask {
-  const log = parseLogName(request.log);
-  node.guard.authorize(call.peer, log, "produce");
   const { raftGroup } = node;
+  const planned = raftGroup.plan.findLog(call.peer, request.log, "produce");
+  const log = planned?.name ?? parseLogName(request.log);
+  if (planned === undefined) node.guard.authorize(call.peer, log, "produce");
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
     raftGroup,
@@ -104,14 +101,16 @@ async function appendNow(
       }
     }
     const access = { name, action: "produce" } as const;
-    const log = tryFindLog(raftGroup, access, call.peer) ??
+    const planned = raftGroup.plan.findLog(call.peer, name, "produce");
+    const log = planned?.log ??
       await findLogAfterBarrier(raftGroup, access, call);
     const logId = getLogId(log);
     // An expired log may have been replaced during the barrier.
     if (id !== undefined && logId !== id) throw wrongLogIdError(name, id);
-    const proposal: Proposal = "count" in input
-      ? input
-      : toProposal(input, raftGroup.getRecordBytesMax(logId));
+    const proposal: Proposal = "count" in input ? input : toProposal(
+      input,
+      planned?.recordBytesMax ?? raftGroup.getRecordBytesMax(logId),
+    );
     const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
     const error = admitAppend(raftGroup.replica, {
       logId,

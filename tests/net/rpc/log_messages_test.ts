@@ -235,3 +235,17 @@ function encodeValues(values: readonly Uint8Array[]): Uint8Array {
     }),
   );
 }
+
+Deno.test("decodeProduceRequest() reuses the last name only if the bytes are the same", () => {
+  const request = { log: "x", producerId: 0n, sequence: 0 };
+  const [tag] = encodeProduceRequest(request);
+  const decode = (...bytes: number[]) =>
+    decodeProduceRequest(Uint8Array.of(tag, ...bytes)).log;
+  assert.equal(decode(2, 0x61, 0x62), "ab");
+  assert.equal(decode(2, 0x61, 0x62), "ab");
+  assert.throws(() => decode(2, 0x61), { code: "invalid_argument" });
+  assert.equal(decode(2, 0x61, 0x63), "ac");
+  assert.equal(decode(1, 0x61), "a");
+  assert.equal(decode(2, 0xc3, 0xa9), "\u00e9");
+  assert.throws(() => decode(1, 0xe9), { code: "invalid_argument" });
+});

@@ -6,10 +6,7 @@ import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { createRandom } from "../../../../net/os/random.ts";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRouter } from "../../../../net/gateway/streams/service_router.ts";
-import {
-  CallCounts,
-  TurnClock,
-} from "../../../../net/protocol/grpc/call_times.ts";
+import { CallCounts } from "../../../../net/protocol/grpc/call_times.ts";
 import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
 import { LiveReaders } from "../../../../net/service/limits/live_readers.ts";
 import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts";
@@ -176,7 +173,7 @@ function createNode(
         settings,
       }),
   });
-  const method = { counts: new CallCounts(new TurnClock(time)) };
+  const method = { counts: new CallCounts(time) };
   const router = streamsRouter({
     random: createRandom(),
     ...serviceHooks(service),

@@ -3,10 +3,7 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { createRandom } from "../../../../net/os/random.ts";
 import { streamsRouter } from "../../../../net/gateway/streams/service_router.ts";
-import {
-  CallCounts,
-  TurnClock,
-} from "../../../../net/protocol/grpc/call_times.ts";
+import { CallCounts } from "../../../../net/protocol/grpc/call_times.ts";
 import { STATUS } from "../../../../net/protocol/grpc/status.ts";
 import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
 import { CLIENT } from "../../../support/memory_cluster.ts";
@@ -37,7 +34,7 @@ async function longPoll(fencedError?: ProglogError) {
     follow: () =>
       Promise.reject(new ProglogError("unavailable", "No leader is known")),
   });
-  const counts = new CallCounts(new TurnClock(time));
+  const counts = new CallCounts(time);
   const methods = new Map([["/log.v1.Log/ConsumeStream", { counts }]]);
   const route = streamsRouter({
     random: createRandom(),

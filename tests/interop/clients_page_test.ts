@@ -130,7 +130,7 @@ testWith(
 
 testWith(
   golang(),
-  "docs/reference/records.md: the Go example works",
+  "docs/reference/records.md: the Go examples work",
   async () => {
     const gopath = await Deno.makeTempDir({ prefix: "proglog_go_" });
     await Deno.mkdir(`${gopath}/src`);
@@ -149,16 +149,16 @@ testWith(
         GOPATH: `${gopath}:/usr/share/gocode`,
         GOFLAGS: "-p=1",
       };
-      const program = {
-        code: await readProgram("grpc_client.go"),
-        file: "client.go",
+      const run = async (name: string) => {
+        const program = { code: await readProgram(name), file: name };
+        return await runExample(program, (file) => ["go", "run", file], env);
       };
-      const text = await runExample(
-        program,
-        (file) => ["go", "run", file],
-        env,
+      assert.equal(await run("grpc_client.go"), "0 hello\n");
+      const offsets = (await run("grpc_combining.go")).trim().split("\n");
+      assert.deepEqual(
+        offsets.map(Number).sort((a, b) => a - b),
+        Array.from({ length: 64 }, (_, n) => n),
       );
-      assert.equal(text, "0 hello\n");
     } finally {
       await Deno.remove(gopath, { recursive: true });
     }

@@ -14,6 +14,7 @@
 import type { ErrorKind } from "./error_kinds.ts";
 import {
   type ErrorCode,
+  isProglogError,
   outcomeOf,
   ProglogError,
   unknownOutcomeError,
@@ -54,6 +55,15 @@ export function isRetriable(
     return false;
   }
   return RETRIED_BY[code]?.includes(sender) ?? false;
+}
+
+/**
+ * Reports whether combined requests were rejected for a reason that may concern only
+ * one of them, or their total size. They can then be sent again separately.
+ */
+export function isInvalidRequest(error: unknown): boolean {
+  return isProglogError(error) && outcomeOf(error) === "not_done" &&
+    (error.code === "invalid_argument" || error.code === "too_large");
 }
 
 /** The kinds of errors that arise in the caller's own process. */

@@ -15,10 +15,7 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
-import {
-  decodeProduceResponse,
-  encodeProduceRequest,
-} from "../rpc/log_messages.ts";
+import type { AppendCombiner } from "./append_combiner.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import { checkIdentity, type ProducerIdentity } from "./producer.ts";
 import {
@@ -120,13 +117,12 @@ interface ProduceDependencies {
   readonly clock: Clock;
   readonly incompleteReads: IncompleteReads;
   readonly transact: Transact;
-  /** Sends an encoded Produce request, and retries it only if it was not applied. */
-  readonly send: (request: Uint8Array) => Promise<Uint8Array>;
+  readonly combiner: AppendCombiner;
 }
 
 /** Appends a batch to a log. See `ProglogClient.produce`. */
 export async function produce(
-  { clock, incompleteReads, transact, send }: ProduceDependencies,
+  { clock, incompleteReads, transact, combiner }: ProduceDependencies,
   batch: BatchInput,
   settings: ProduceSettings,
 ): Promise<ProduceResult> {
@@ -152,15 +148,7 @@ export async function produce(
     });
     return { ...result, count: encoded.count };
   }
-  const request = encodeProduceRequest({
-    log,
-    expectNextOffset,
-    offsetDeltas,
-    records: encoded.records,
-    producerId: 0n,
-    sequence: 0,
-  });
-  return decodeProduceResponse(await send(request));
+  return await combiner.append(log, encoded.records, options);
 }
 
 /**

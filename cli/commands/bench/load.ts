@@ -7,6 +7,10 @@ import { ProglogError } from "../../../core/errors.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
+import { LEADER_ONCE } from "../../../net/client/unary.ts";
+import { Log } from "../../../net/rpc/gen/log/v1/log_pb.ts";
+import { encodeProduceRequest } from "../../../net/rpc/log_messages.ts";
+import { methodPath } from "../../../net/rpc/protobuf.ts";
 import { Latencies, type LatencySummary } from "./latencies.ts";
 
 /** The dependencies of a workload. */
@@ -63,14 +67,22 @@ async function runProduce(env: LoadEnvironment, options: {
   readonly durationMs: number;
 }): Promise<LoadResult> {
   const { client, clock, log } = env;
-  const record = encodeRecord(options.sizeBytes);
+  // `client.produce` would combine the concurrent requests.
+  const path = methodPath(Log.method.produce);
+  const records = encodeRecord(options.sizeBytes);
+  const request = encodeProduceRequest({
+    log,
+    records,
+    producerId: 0n,
+    sequence: 0,
+  });
   const latencies = new Latencies();
   let recordCount = 0;
   const startedMs = clock.monotonicMs();
   const endMs = startedMs + options.durationMs;
   const runWorker = async () => {
     for (let sentMs = clock.monotonicMs(); sentMs < endMs;) {
-      await client.produce({ records: record, count: 1 }, { log });
+      await client.proxyUnary(path, request, LEADER_ONCE);
       const nowMs = clock.monotonicMs();
       latencies.add(nowMs - sentMs);
       recordCount += 1;

@@ -3,7 +3,7 @@
  * the same caller to the same log are forwarded to the leader as a single
  * request.
  */
-import { isProglogError, outcomeOf } from "../../../core/errors.ts";
+import { isInvalidRequest } from "../../../core/outcomes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { ForwardedCall } from "../requests/leader_transport.ts";
 import { callerTraceContext } from "../requests/trace_context.ts";
@@ -159,13 +159,4 @@ export function forwardProduce(
 
 function deadlineMs({ call }: QueuedRequest): number {
   return call.deadlineMs ?? Infinity;
-}
-
-/**
- * Reports whether a batch may have failed because of a single invalid request.
- * That can happen if the leader's limits are stricter than this node's.
- */
-function isInvalidRequest(error: unknown): boolean {
-  return isProglogError(error) && outcomeOf(error) === "not_done" &&
-    (error.code === "invalid_argument" || error.code === "too_large");
 }

@@ -1,0 +1,87 @@
+/** Tests how a client combines concurrent appends. */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  AppendCombiner,
+  COMBINED_BYTES_MAX,
+} from "../../../net/client/append_combiner.ts";
+import { encodeBatch } from "../../../net/client/records.ts";
+import { decodeProduceRequest } from "../../../net/rpc/log_messages.ts";
+import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+
+const encode = (...values: string[]) => encodeBatch(values).records;
+
+/** Returns a combiner whose requests fail with `error`, and those requests. */
+function createFailing(error: ProglogError) {
+  const requests = [];
+  const combiner = new AppendCombiner((bytes) => {
+    const { log, records } = decodeProduceRequest(bytes);
+    requests.push([log, records]);
+    return Promise.reject(error);
+  });
+  return { combiner, requests };
+}
+
+Deno.test("AppendCombiner keeps the order, and combines only what fits and is unconditional", async () => {
+  const error = new ProglogError("outcome_unknown", "Lost");
+  const { combiner, requests } = createFailing(error);
+  const half = "x".repeat(COMBINED_BYTES_MAX / 2);
+  const reused = encode("2");
+  const truncated = encode("truncated").subarray(0, -1);
+  const results = [
+    combiner.append("a", encode("1"), {}),
+    combiner.append("a", reused, {}),
+    combiner.append("b", encode("3"), {}),
+    combiner.append("a", encode("4", "5"), {}),
+    combiner.append("a", encode("6"), { expectNextOffset: 4 }),
+    combiner.append("a", encode(half), {}),
+    combiner.append("a", encode(half), {}),
+    combiner.append("a", encode("7"), {}),
+    combiner.append("b", truncated, {}),
+  ];
+  reused.fill(0);
+  const reasons = (await Promise.allSettled(results)).map((it) => it.reason);
+  assert.equal(reasons.pop().code, "invalid_argument");
+  assert.deepEqual(reasons, Array(8).fill(error));
+  // Nothing is sent again after an unknown outcome.
+  assert.deepEqual(requests, [
+    ["a", encode("1")],
+    ["b", encode("3")],
+    ["a", encode("2", "4", "5")],
+    ["a", encode("6")],
+    ["a", encode(half)],
+    ["a", encode(half, "7")],
+  ]);
+});
+
+Deno.test("produce() gives each concurrent call its own offset or error", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_combine_" });
+  const options = agentOptions(directory, { kind: "insecure" });
+  try {
+    await withAgent(options, async ({ client }) => {
+      const writer = client();
+      const log = "keyed";
+      await writer.logs.ensure(log, { compact: true });
+      const produce = (...keys) =>
+        writer.produce(keys.map((key) => ({ key, value: "v" })), { log })
+          .catch(({ code }) => code);
+      assert.deepEqual(
+        await Promise.all([produce("a"), produce("b", "c"), produce("d")]),
+        [[0, 1], [1, 2], [3, 1]].map(([offset, count]) => ({ offset, count })),
+      );
+      assert.deepEqual(
+        await Promise.all(
+          ["e", "f", undefined, "g"].map((key) => produce(key)),
+        ),
+        [
+          { offset: 4, count: 1 },
+          { offset: 5, count: 1 },
+          "invalid_argument",
+          { offset: 6, count: 1 },
+        ],
+      );
+    });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});

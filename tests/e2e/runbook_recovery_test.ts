@@ -42,6 +42,8 @@ async function damageFirstCommand(directory: string): Promise<void> {
   assert(bytes.includes("teller"));
   bytes[bytes.indexOf("teller")] ^= 1;
   await writeFile(path, bytes);
+  // The index file has a copy of the command.
+  await rm(path.replace(/segment$/, "index"), { force: true });
 }
 
 /** Asserts that the open transfer cannot commit, and that its producer must stop. */

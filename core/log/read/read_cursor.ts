@@ -4,12 +4,20 @@
  */
 import type { BufferSource } from "../../bytes/buffer_pool.ts";
 import type { LogIndex, LogPoint } from "../../ids.ts";
-import { ENTRY_HEADER_BYTES, pointBefore } from "../entry.ts";
-import { EntryScanner } from "../segment/entry_scanner.ts";
+import { ENTRY_HEADER_BYTES, type EntryHeader, pointBefore } from "../entry.ts";
+import { EntryScanner, type ScanStep } from "../segment/entry_scanner.ts";
 import type { SegmentInfo } from "../segment/segment.ts";
 import { SEGMENT_HEADER_BYTES } from "../segment/segment_header.ts";
 import type { IndexSample, IndexSearch } from "../index/index_search.ts";
 import type { SegmentSet } from "../segment/segment_set.ts";
+
+/** The size from which an entry costs more to read than a block of summaries. */
+const SUMMARY_READ_BYTES_MIN = 64 * 1024;
+
+/** A `ScanStep` without the bytes of an entry. */
+export type HeaderStep =
+  | { readonly kind: "entry"; readonly header: EntryHeader }
+  | Exclude<ScanStep, { kind: "entry" }>;
 
 /**
  * The position at which a read ended. It identifies the segment by first index,
@@ -60,14 +68,31 @@ export function findReadStart(
   if (sample === undefined) return startAtSegment(segment);
   const start = startAtSample(segment, sample);
   if (segment === segments.active.info) return start;
-  const step = createScanner(segments, start, {
+  const scanner = createScanner(segments, start, {
     bufferBytes: ENTRY_HEADER_BYTES,
-  }).next();
-  if (step.kind === "entry") return start;
+  });
+  if (nextHeader(segments, scanner).kind === "entry") return start;
   const rebuiltSample = selectSample(segments.rebuildIndex(segment));
   return rebuiltSample
     ? startAtSample(segment, rebuiltSample)
     : startAtSegment(segment);
+}
+
+/**
+ * Advances `scanner` like its `next`, for a caller that needs no records. It takes
+ * the header of a large entry from its summary, and does not verify its records.
+ */
+export function nextHeader(
+  segments: SegmentSet,
+  scanner: EntryScanner,
+): HeaderStep {
+  scanner.bufferHeader();
+  const { nextEntryBytes, point, position } = scanner;
+  if (nextEntryBytes < SUMMARY_READ_BYTES_MIN) return scanner.next();
+  const [header] = segments.summariesFrom(point.index + 1 as LogIndex, 1);
+  if (header?.lengthBytes !== nextEntryBytes) return scanner.next();
+  scanner.skipTo(position + header.lengthBytes, header);
+  return { kind: "entry", header };
 }
 
 /** Returns a read start at the first entry of a segment. */

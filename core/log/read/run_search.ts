@@ -8,8 +8,9 @@ import { isCold } from "../../cold_read.ts";
 import { ENTRY_HEADER_BYTES, pointBefore } from "../entry.ts";
 import { type LogId, NO_LOG } from "../../ids.ts";
 import { PREFETCHED_RUNS_MAX } from "../../limits.ts";
-import type { EntryScanner, ScanStep } from "../segment/entry_scanner.ts";
+import type { EntryScanner } from "../segment/entry_scanner.ts";
 import type { RunSample } from "../index/index_search.ts";
+import { type HeaderStep, nextHeader } from "./read_cursor.ts";
 import type { SegmentInfo } from "../segment/segment.ts";
 import type { SegmentSet } from "../segment/segment_set.ts";
 
@@ -54,6 +55,20 @@ export function skipOtherLogs(
     const end = segments.getEndPosition(segment);
     scanner.skipTo(end, segments.getEndPoint(segment));
   }
+}
+
+/** Skips the runs of other logs, and returns the next step without its records. */
+export function nextLogHeader(
+  segments: SegmentSet,
+  state: LogScanState,
+  source: { readonly segment: SegmentInfo; readonly scanner: EntryScanner },
+): HeaderStep {
+  // The entry at an unverified sample must be parsed, whatever its log.
+  if (state.sample === undefined) {
+    source.scanner.bufferHeader();
+    skipOtherLogs(segments, state, source);
+  }
+  return nextHeader(segments, source.scanner);
 }
 
 /** Reports whether the next entry is already buffered and is intact. */
@@ -112,7 +127,7 @@ export function matchesSample(
   state: LogScanState,
   { segment, step }: {
     readonly segment: SegmentInfo;
-    readonly step: Exclude<ScanStep, { kind: "end" }>;
+    readonly step: Exclude<HeaderStep, { kind: "end" }>;
   },
 ): boolean {
   const { sample, logId } = state;

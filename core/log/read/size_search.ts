@@ -17,7 +17,7 @@ import { createScanner, startAtSample } from "./read_cursor.ts";
 import {
   type LogScanState,
   matchesSample,
-  skipOtherLogs,
+  nextLogHeader,
 } from "./run_search.ts";
 import { getFirstIndex, type SegmentInfo } from "../segment/segment.ts";
 import type { SegmentSet } from "../segment/segment_set.ts";
@@ -160,12 +160,12 @@ function scanUntil(
   const bufferBytes = 2 * INDEX_INTERVAL_BYTES;
   const scanner = createScanner(segments, startAtSample(segment, sample), {
     bufferBytes,
+    isScattered: true,
   });
   let { bytesBefore } = sample;
   let isDamaged = false;
   for (;;) {
-    skipOtherLogs(segments, state, { segment, scanner });
-    const step = scanner.next();
+    const step = nextLogHeader(segments, state, { segment, scanner });
     if (step.kind === "end") {
       return { bytesBefore, header: undefined, isDamaged };
     }

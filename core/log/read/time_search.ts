@@ -11,7 +11,7 @@ import { createScanner, findReadStart } from "./read_cursor.ts";
 import {
   type LogScanState,
   matchesSample,
-  skipOtherLogs,
+  nextLogHeader,
 } from "./run_search.ts";
 import type { SegmentInfo } from "../segment/segment.ts";
 import type { SegmentSet } from "../segment/segment_set.ts";
@@ -141,6 +141,7 @@ function searchSegment(
   });
   const scanner = createScanner(segments, start, {
     bufferBytes: 2 * INDEX_INTERVAL_BYTES,
+    isScattered: true,
   });
   const scanState: LogScanState = {
     logId,
@@ -154,8 +155,7 @@ function searchSegment(
   let offset = hasOlderRecords ? undefined : candidate;
   let nextOffset = firstSample?.offset;
   while (true) {
-    skipOtherLogs(segments, scanState, { segment, scanner });
-    const step = scanner.next();
+    const step = nextLogHeader(segments, scanState, { segment, scanner });
     if (step.kind === "end") return { isFinal: false, offset };
     if (!matchesSample(segments, scanState, { segment, step })) {
       segments.rebuildIndex(segment);

@@ -159,3 +159,41 @@ Deno.test("advanceSnapshot() computes a restore point without reading records", 
   });
   await log.close();
 });
+
+const LARGE_VALUE = "v".repeat(400_000);
+
+for (
+  const [name, retention] of Object.entries({
+    size: { bytesMax: 6.5 * LARGE_VALUE.length, ageMaxMs: undefined },
+    age: { bytesMax: undefined, ageMaxMs: 60_000 },
+  })
+) {
+  Deno.test(`retention by ${name} finds the new start of each log without reading large entries`, async () => {
+    const world = await ReplicaWorld.create(["a"], {
+      segmentBytesMax: 4_000_000,
+      packs: false,
+      retention,
+    });
+    const { replica, disk } = await world.leader();
+    const logs = [];
+    for (const name of ["x", "y"]) {
+      await world.time.settled(createLog(replica, name));
+      logs.push(replica.log(replica.sections.logs.findId(name)));
+    }
+    const records = encodeValues([LARGE_VALUE]);
+    disk.bytesRead = 0;
+    for (const [count, pauseMs] of [[13, 30_000], [7, 40_000]]) {
+      for (let n = 0; n < 2 * count; n++) {
+        await world.time.settled(logs[n % 2].propose({ records, count: 1 }));
+      }
+      await world.time.run(pauseMs);
+    }
+    assert.deepEqual(logs.map((log) => log.lowestOffset), [13, 13]);
+    assert.ok(replica.status().firstIndex > 1);
+    assert.ok(
+      disk.bytesRead < 0.05 * 26 * LARGE_VALUE.length,
+      `${disk.bytesRead} bytes`,
+    );
+    await world.stopAll();
+  });
+}

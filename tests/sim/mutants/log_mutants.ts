@@ -16,6 +16,11 @@ const INDEX_FILE: TestKiller = {
   file: "tests/core/log/index/index_file_test.ts",
 };
 
+const SUMMARIES: TestKiller = {
+  kind: "test",
+  file: "tests/core/log/index/entry_summaries_test.ts",
+};
+
 const COLD_READ: TestKiller = {
   kind: "test",
   file: "tests/core/log/read/cold_read_test.ts",
@@ -39,6 +44,45 @@ export const LOG_MUTANTS: readonly Mutant[] = [
       replace: `blockNumber`,
     }],
     killers: [INDEX_FILE],
+  },
+  {
+    name: "trust_damaged_summaries",
+    edits: [{
+      file: "core/log/index/index_file.ts",
+      find: `checksum === view.getUint32(8)`,
+      replace: `checksum >= 0`,
+    }],
+    killers: [SUMMARIES],
+  },
+  {
+    name: "trust_summaries_of_earlier_seal",
+    edits: [{
+      file: "core/log/index/entry_summaries.ts",
+      find: `view.setUint32(12, next.salt);`,
+      replace: ``,
+    }],
+    killers: [SUMMARIES],
+  },
+  {
+    name: "keep_summaries_after_truncation",
+    edits: [{
+      file: "core/log/segment/segment.ts",
+      find: `this.summaries.truncateFrom(`,
+      replace: `void (`,
+    }],
+    killers: [SUMMARIES],
+  },
+  {
+    name: "start_without_verifying_uncommitted_records",
+    edits: [{
+      file: "core/replica/stored/recover.ts",
+      find: `verifyFrom: logIndex(commitHint + 1)`,
+      replace: ``,
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/core/replica/retention/bytes_read_test.ts",
+    }],
   },
   {
     name: "keep_log_gaps_after_truncation",

@@ -7,7 +7,7 @@ import { startThread } from "../os/thread.ts";
 
 /** Starts a thread that runs pack_thread_main.ts. */
 export function startPackThread(listener: WorkerListener): WorkerThread {
-  // In a bundle, scripts/release/embedded_worker.ts replaces this expression.
+  // In a bundle, scripts/release/chunk_archive.ts replaces this expression.
   const url = new URL("./pack_thread_main.ts", import.meta.url);
   return startThread({ url, name: "pack-worker" }, listener);
 }

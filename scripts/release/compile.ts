@@ -10,18 +10,15 @@ import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { VERSION } from "../../net/version.ts";
+import { buildArchive } from "./chunk_archive.ts";
 import { buildSelfExtracting } from "./self_extracting.ts";
-import {
-  type DeferredPackage,
-  embedDeferredPackage,
-} from "./deferred_import.ts";
-import { embedWorker } from "./embedded_worker.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 const MAIN_PATH = new URL("../../cli/main.ts", import.meta.url).pathname;
 /** The module of the pack worker, as net/agent/pack_thread.ts refers to it. */
-const WORKER_SPECIFIER = "./pack_thread_main.ts";
+const WORKER_SPECIFIER = "pack_thread_main.ts";
 const WORKER_PATH = join(ROOT, "net/agent", WORKER_SPECIFIER);
+const LOADER_PATH = new URL("chunk_loader.ts", import.meta.url).pathname;
 const CONFIG_PATH = new URL("../../deno.json", import.meta.url).pathname;
 
 type ExecutableKind = "native" | "self-extracting";
@@ -98,58 +95,38 @@ const MODULE_WRAPPER_KEY =
   /(?<== __(?:esm|commonJS)\(\{\n {2}(?:async )?)"[^"\n]*"/g;
 
 /**
- * The package that is loaded on demand, because only `proglog doctor` uses it.
- * See deferred_import.ts.
- */
-const DEFERRED_PACKAGE = "@grpc/grpc-js";
-
-/**
- * Bundles the program into one JavaScript module. The output does not depend on
- * the location of the sources or packages.
+ * Bundles the program into one JavaScript module, which loads only the code that a
+ * command imports (see chunk_archive.ts). The output does not depend on the location
+ * of the sources or packages.
  *
  * The program is bundled without `--keep-names`, which redefines the `name` of
  * each named closure at run time and thereby adds about 250 bytes to it.
  */
 export async function bundle(output: string): Promise<void> {
-  const program = await bundleModule(MAIN_PATH, [
-    "--external",
-    DEFERRED_PACKAGE,
+  const [chunks, worker, loader] = await Promise.all([
+    runBundler(MAIN_PATH, ["--code-splitting"]),
+    bundleModule(WORKER_PATH),
+    bundleModule(LOADER_PATH),
   ]);
-  const deferred = await bundlePackage(DEFERRED_PACKAGE);
-  const code = await bundleModule(WORKER_PATH, []);
-  const withWorker = embedWorker(program, {
-    specifier: WORKER_SPECIFIER,
-    code,
-  });
-  Deno.writeTextFileSync(output, embedDeferredPackage(withWorker, deferred));
+  const workers = new Map([[WORKER_SPECIFIER, worker]]);
+  const archive = buildArchive({ chunks, entry: "main.js", workers, loader });
+  Deno.writeTextFileSync(output, archive);
 }
 
-/** Bundles the default export of an npm package as a module of its own. */
-async function bundlePackage(specifier: string): Promise<DeferredPackage> {
-  const entry = Deno.makeTempFileSync({ suffix: ".js" });
-  try {
-    Deno.writeTextFileSync(entry, `export { default } from "${specifier}";`);
-    const [code, unminifiedCode] = await Promise.all([
-      // Without --keep-names, Deno replaces the bundle's `require` with one that
-      // is based on `import.meta.url`, which fails in a data: URL.
-      bundleModule(entry, ["--minify", "--keep-names"]),
-      bundleModule(entry, []),
-    ]);
-    const pathComments = unminifiedCode.match(/^\/\/ npm\/.*/gm) ?? [];
-    return { specifier, code, pathComments };
-  } finally {
-    Deno.removeSync(entry);
-  }
+/** Bundles `entry` into one module, and returns its code. */
+async function bundleModule(entry: string): Promise<string> {
+  const [code = ""] = (await runBundler(entry, [])).values();
+  return code;
 }
 
-/** Runs `deno bundle` on `entry` and returns the resulting code. */
-async function bundleModule(
+/** Runs `deno bundle` on `entry`, and returns the code of each file by name. */
+async function runBundler(
   entry: string,
   flags: readonly string[],
-): Promise<string> {
-  const output = Deno.makeTempFileSync({ suffix: ".js" });
+): Promise<Map<string, string>> {
+  const directory = Deno.makeTempDirSync();
   try {
-    const fileArgs = ["--config", CONFIG_PATH, "--output", output, entry];
+    const fileArgs = ["--config", CONFIG_PATH, "--outdir", directory, entry];
     const result = await runDeno([
       "bundle",
       ...flags,
@@ -160,11 +137,14 @@ async function bundleModule(
     if (!result.ok) {
       throw new Error(`Cannot bundle ${entry}: ${result.message}`);
     }
-    return Deno.readTextFileSync(output)
-      .replaceAll(PACKAGE_PATH_PREFIX, "// npm/")
-      .replaceAll(MODULE_WRAPPER_KEY, "load");
+    const read = (name: string) =>
+      Deno.readTextFileSync(join(directory, name))
+        .replaceAll(PACKAGE_PATH_PREFIX, "// npm/")
+        .replaceAll(MODULE_WRAPPER_KEY, "load");
+    const files = [...Deno.readDirSync(directory)];
+    return new Map(files.map(({ name }) => [name, read(name)]));
   } finally {
-    Deno.removeSync(output);
+    Deno.removeSync(directory, { recursive: true });
   }
 }
 

@@ -1,27 +1,171 @@
 /** Tests the bundle that the executable and the npm package contain. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { join } from "node:path";
+import { zstdDecompressSync } from "node:zlib";
 import { bundle } from "../../scripts/release/compile.ts";
 
-/** A program that loads the bundle and compares the shapes of two objects. */
-const PROBE = `
-await import("./proglog.js");
+/** Matches the paths of the code that only a running agent needs. */
+const AGENT_CODE =
+  /^(net\/agent\/agent\.ts|net\/service\/service\.ts|net\/gateway\/kafka\/|core\/raft\/leader\.ts|npm\/(casbin|re2js)\/)/;
+/** Matches the paths of other code that `produce` does not need. */
+const UNRELATED_CODE =
+  /^(net\/(agent|service|gateway)|core\/(replica|raft|swim|pack)|cli\/(console|commands\/agent)|npm\/(node-forge|pino|@grpc))\//;
+/**
+ * The most code that an agent may load in one step while it serves requests. It
+ * blocks the event loop for about 1 ms per 50 kB.
+ */
+const LAZY_BYTES_MAX = 200_000;
+/** The modules that an agent imports on demand, but only before it is ready. */
+const LOADED_AT_START = /^(net\/gateway\/kafka\/|net\/telemetry\/otel_sdk\.ts)/;
+
+/** A script that prints every chunk that the bundle decompresses to stderr. */
+const PRINT_CHUNKS = `
+const { getBuiltinModule } = process;
+const zlib = getBuiltinModule("node:zlib");
+const zstdDecompressSync = (frame) => {
+  const source = zlib.zstdDecompressSync(frame);
+  console.error(source.toString());
+  return source;
+};
+process.getBuiltinModule = (name) =>
+  name === "node:zlib" ? { ...zlib, zstdDecompressSync } : getBuiltinModule(name);
+`;
+
+/**
+ * A script that evaluates all chunks, prints each import that does not exist, and
+ * then compares the shapes of two objects.
+ */
+const LOAD_ALL = `
+const sources = JSON.parse(Deno.readTextFileSync("chunks.json"));
+const loaded = {};
+const load = (name) => name.startsWith("node:")
+  ? process.getBuiltinModule(name)
+  : loaded[name] ??= (0, eval)(sources[name])({ require: load, meta: { url: import.meta.url } }) ?? {};
+for (const [name, source] of Object.entries(sources)) {
+  if (!name.endsWith(".js")) continue;
+  await load(name);
+  for (const [, list, from] of source.matchAll(/const \\{([^}]*)\\} = __host\\.require\\("(.*?)"/g)) {
+    for (const key of list.split(",").map((item) => item.split(":")[0].trim())) {
+      if (load(from)[key] === undefined) console.log(name, "cannot import", key);
+    }
+  }
+}
 const create = () => Object.assign({ first: 1 }, { second: 2 });
 console.log(%HaveSameMap(create(), create()));
 `;
 
-Deno.test("equal object literals share a hidden class after the bundle is loaded", async () => {
+/** Returns the source of each chunk in a bundle, by name. */
+function readChunks(program: string): Record<string, string> {
+  const [, text] = /^function chunks\(\) \{\/\*(.*)\*\/\}$/m.exec(program);
+  const [, ranges] = /^ {2}ranges: (.*),$/m.exec(program);
+  return Object.fromEntries(
+    Object.entries(JSON.parse(ranges)).map(([name, range]) => [
+      name,
+      `${zstdDecompressSync(Buffer.from(text.slice(...range), "base64"))}`,
+    ]),
+  );
+}
+
+/** Returns the paths of the files that bundled code contains. */
+function listFiles(code: string): string[] {
+  return [...code.matchAll(/\/\/ ((?:cli|net|core|certs|npm)\/\S+)$/gm)]
+    .map(([, path]) => path);
+}
+
+/** Returns the chunks that `code` passes to a method of the loader. */
+function listImports(code: string, method: "require" | "import"): string[] {
+  const call = new RegExp(`__host\\.${method}\\("([^:"]+)"\\)`, "g");
+  return [...code.matchAll(call)].map(([, name]) => name);
+}
+
+/** Returns a chunk and all chunks that it imports statically. */
+function findClosure(chunks, name: string): Set<string> {
+  const names = new Set([name]);
+  for (const current of names) {
+    listImports(chunks[current], "require").forEach((it) => names.add(it));
+  }
+  return names;
+}
+
+Deno.test("bundle() writes a program that loads its code on demand", async (t) => {
   const folder = await Deno.makeTempDir({ prefix: "proglog-bundle-" });
-  try {
-    await bundle(join(folder, "proglog.js"));
-    await Deno.writeTextFile(join(folder, "probe.js"), PROBE);
+  const write = (name, text) => Deno.writeTextFile(join(folder, name), text);
+  const run = async (...args: string[]) => {
     const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: ["run", "-A", "--v8-flags=--allow-natives-syntax", "probe.js"],
+      args: ["run", "-A", ...args],
       cwd: folder,
-      env: { NO_COLOR: "1" },
+      env: { NO_COLOR: "1", CONFIG_DIR: folder },
     }).output();
     const decoder = new TextDecoder();
-    assert.equal(decoder.decode(stdout), "true\n", decoder.decode(stderr));
+    return { out: decoder.decode(stdout), err: decoder.decode(stderr) };
+  };
+  const trace = (...args: string[]) =>
+    run("--preload", "./print_chunks.js", "proglog.js", ...args);
+  try {
+    await bundle(join(folder, "proglog.js"));
+    await write("print_chunks.js", PRINT_CHUNKS);
+    const chunks = readChunks(Deno.readTextFileSync(`${folder}/proglog.js`));
+
+    await t.step("--help does not load the agent", async () => {
+      const { out, err } = await trace("--help");
+      assert.match(out, /run a node/);
+      const files = listFiles(err);
+      assert.ok(files.includes("cli/commands/agent/agent.ts"));
+      assert.deepEqual(files.filter((path) => AGENT_CODE.test(path)), []);
+    });
+
+    await t.step("produce loads no other command's code", async () => {
+      // The config file has a setting of another command, and no agent listens.
+      const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+      listener.close();
+      const address = `127.0.0.1:${listener.addr.port}`;
+      await write("mixed.yaml", `addr: ${address}\nrpc-port: 1\n`);
+      const flags = "--config-file mixed.yaml --insecure --timeout 100ms";
+      const { err } = await trace("produce", ...flags.split(" "), "value");
+      assert.match(err, new RegExp(`^proglog: .*${address}`, "m"));
+      const files = listFiles(err);
+      assert.ok(files.includes("net/client/producer.ts"));
+      assert.deepEqual(files.filter((path) => UNRELATED_CODE.test(path)), []);
+    });
+
+    await t.step("a running agent loads only small chunks", () => {
+      const agent = Object.keys(chunks).find((name) =>
+        listFiles(chunks[name]).includes("cli/commands/agent/agent_run.ts")
+      );
+      const loaded = findClosure(chunks, agent);
+      const lazyNames = [...loaded]
+        .flatMap((name) => listImports(chunks[name], "import"))
+        .filter((name) =>
+          !LOADED_AT_START.test(listFiles(chunks[name]).at(-1))
+        );
+      assert.ok(lazyNames.length > 0);
+      for (const name of lazyNames) {
+        const bytes = [...findClosure(chunks, name).difference(loaded)]
+          .reduce((sum, other) => sum + chunks[other].length, 0);
+        assert.ok(bytes <= LAZY_BYTES_MAX, `${name} loads ${bytes} bytes`);
+      }
+    });
+
+    await t.step(
+      "every import exists, and equal object literals share a hidden class",
+      async () => {
+        await write("chunks.json", JSON.stringify(chunks));
+        await write("load_all.js", LOAD_ALL);
+        const flags = "--v8-flags=--allow-natives-syntax";
+        const { out, err } = await run(flags, "load_all.js");
+        assert.equal(out, "true\n", err);
+      },
+    );
+
+    await t.step("no source file exports a variable that may change", () => {
+      const files = listFiles(Object.values(chunks).join("\n"))
+        .filter((path) => !path.startsWith("npm/"));
+      for (const path of new Set(files)) {
+        const url = new URL(`../../${path}`, import.meta.url);
+        assert.doesNotMatch(Deno.readTextFileSync(url), /^export (let|var) /m);
+      }
+    });
   } finally {
     await Deno.remove(folder, { recursive: true });
   }

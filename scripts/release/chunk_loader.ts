@@ -1,0 +1,80 @@
+/**
+ * The only code of the bundle that Deno loads as a module. It decompresses and
+ * evaluates each chunk of the program when the chunk is first imported, so a
+ * command pays only for its own code. chunk_archive.ts writes the chunks.
+ *
+ * All chunks are in memory from the start. A running agent therefore does not
+ * depend on its file, which an upgrade may replace and a cleaner may remove.
+ */
+import type { Buffer } from "node:buffer";
+
+/** The compressed chunks of a program. */
+export interface Archive {
+  /** The Zstandard frames of all chunks, each in base64. */
+  readonly text: string;
+  /** The start and end of each chunk in `text`, by name. */
+  readonly ranges: Readonly<Record<string, readonly [number, number]>>;
+  /** The name of the chunk that starts the program. */
+  readonly entry: string;
+}
+
+/** The replacements for the module syntax in a chunk. */
+interface Host {
+  readonly meta: ImportMeta;
+  /** Returns the exports of a chunk or of a `node:` module. */
+  require(name: string): unknown;
+  import(name: string): Promise<unknown>;
+  /** Returns the URL with which a worker thread loads a chunk as its module. */
+  getWorkerUrl(name: string): URL;
+}
+
+/** A compiled chunk. It returns its exports. */
+type Chunk = (host: Host) => unknown;
+
+/** The part of Deno's internal API that evaluates a script. */
+interface Core {
+  evalContext?(source: string, url: string): [Chunk, unknown] | undefined;
+}
+
+/** Evaluates the entry chunk. `meta` is the `import.meta` of the bundle. */
+export async function runArchive(
+  { text, ranges, entry }: Archive,
+  meta: ImportMeta,
+): Promise<void> {
+  const exportsByName = new Map<string, unknown>();
+  const read = (name: string): Buffer => {
+    const range = ranges[name];
+    if (range === undefined) throw new Error(`Unknown chunk "${name}"`);
+    return process.getBuiltinModule("node:zlib")
+      .zstdDecompressSync(Uint8Array.fromBase64(text.slice(...range)));
+  };
+  const host: Host = {
+    meta,
+    require(name) {
+      if (name.startsWith("node:")) return process.getBuiltinModule(name);
+      if (!exportsByName.has(name)) {
+        // A chunk is ASCII, which this encoding decodes fastest.
+        const source = read(name).toString("latin1");
+        exportsByName.set(name, compile(source, `${meta.url}/${name}`)(host));
+      }
+      return exportsByName.get(name);
+    },
+    import: (name) => Promise.resolve(name).then(host.require),
+    // A blob URL is random, so each process would add it to Deno's code cache.
+    getWorkerUrl: (name) =>
+      new URL(`data:text/javascript;base64,${read(name).toString("base64")}`),
+  };
+  await host.require(entry);
+}
+
+/**
+ * Compiles a chunk. Only Deno's internal `evalContext` uses its code cache, so
+ * `node:vm` is the slower fallback.
+ */
+function compile(source: string, url: string): Chunk {
+  const internal = Reflect.get(Deno, Reflect.get(Deno, "internal"));
+  const core: Core | undefined = internal?.core;
+  const chunk = core?.evalContext?.(source, url)?.[0];
+  if (typeof chunk === "function") return chunk;
+  return process.getBuiltinModule("node:vm").runInThisContext(source, url);
+}

@@ -12,6 +12,7 @@ import {
   getEnv,
   getProgramArguments,
 } from "../net/os/process.ts";
+import { seedTlsRandom } from "../net/os/random.ts";
 import { tryWriteStderr, writeStream } from "../net/os/terminal.ts";
 import {
   type AnyCommand,
@@ -29,11 +30,8 @@ import {
   printError,
   printNotice,
 } from "./terminal/output.ts";
-import {
-  applySettings,
-  collectOptionNames,
-  hasDefaultConfigFile,
-} from "./options/settings.ts";
+import { applySettings } from "./options/settings.ts";
+import { SETTING_NAMES } from "./options/setting_names.ts";
 import { HELP_CONFIGURATION } from "./options/help_format.ts";
 import { resolveAlias } from "./options/former_commands.ts";
 import { TOPICS } from "./commands/help/topics.ts";
@@ -42,7 +40,6 @@ import {
   type ClientCommand,
   commandPath,
   isClientCommand,
-  rootCommand,
 } from "./options/options.ts";
 import {
   findUnusedVariables,
@@ -85,11 +82,11 @@ export async function buildProgram(
     .usage("[--version] [--help] <command>")
     .addHelpText("after", `\n${new Help().boxWrap(HELP_FOOTER, 80)}`);
   await addCommands(program, commandName, args);
-  program.hook("preAction", (_, command) =>
-    applySettings(command, {
-      env: getEnv,
-      knownKeys: collectOptionNames(program),
-    }));
+  program.hook(
+    "preAction",
+    (_, command) =>
+      applySettings(command, { env: getEnv, knownKeys: SETTING_NAMES }),
+  );
   configureCommand(program);
   return program;
 }
@@ -158,7 +155,7 @@ async function runCommand(
     parsedInput = input;
     program.hook("preAction", (_, command) => {
       path = resolveAlias(commandPath(command));
-      return checkInput(command, input);
+      checkInput(command, input);
     });
     program.hook("preAction", async (_, command) => {
       if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
@@ -191,17 +188,12 @@ async function runCommand(
  * Checks the input of a command and prints the warnings. An agent writes them to
  * its log instead, and `completion` omits them because its stderr is not shown.
  */
-async function checkInput(
+function checkInput(
   command: CommandWith<StartupWarnings>,
   input: InputCheck,
-): Promise<void> {
+): void {
   const values = getAllVariables();
-  const findUnused = (commandTree: AnyCommand) =>
-    findUnusedVariables(command, values, collectOptionNames(commandTree));
-  // A variable that this command does not know may belong to another command.
-  const unused = findUnused(rootCommand(command)).length === 0
-    ? []
-    : findUnused(await buildProgram());
+  const unused = findUnusedVariables(command, values, SETTING_NAMES);
   const warnings = input.run(command, { values, unused });
   if (command.name() === "agent") {
     setOption(command, "startupWarnings", { value: warnings });
@@ -210,20 +202,15 @@ async function checkInput(
 
 /**
  * Returns the argument for `buildProgram`: the only command that must be
- * loaded, or undefined to load all. All are needed for the top-level help, for
- * an unknown command, and for validating a config file, which may contain
- * options of any command.
+ * loaded, or undefined to load all. All are needed for the top-level help and
+ * for an unknown command.
  */
 function selectCommandToLoad(argv: readonly string[]): string | undefined {
   const [firstArg] = argv;
   if (firstArg === "--version" || firstArg === "-v") return firstArg;
-  if (!isCommandName(firstArg) || INTROSPECTING_COMMANDS.includes(firstArg)) {
-    return undefined;
-  }
-  const isConfigFileSet =
-    argv.some((word) => word.startsWith("--config-file")) ||
-    (getEnv("PROGLOG_CONFIG_FILE") ?? "") !== "";
-  return isConfigFileSet || hasDefaultConfigFile(getEnv) ? undefined : firstArg;
+  const isSelfContained = isCommandName(firstArg) &&
+    !INTROSPECTING_COMMANDS.includes(firstArg);
+  return isSelfContained ? firstArg : undefined;
 }
 
 /**
@@ -265,5 +252,11 @@ function fullName(command: AnyCommand): string {
 
 if (import.meta.main) {
   setWarningHandler(printNotice);
-  exitProcess(await run(getProgramArguments()));
+  const args = getProgramArguments();
+  const mayUseTls = isCommandName(args[0]) && !args.includes("--insecure");
+  // The seeding overlaps with loading the command's code.
+  const seeding = mayUseTls ? seedTlsRandom() : undefined;
+  const exitCode = await run(args);
+  await seeding;
+  exitProcess(exitCode);
 }

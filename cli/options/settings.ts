@@ -159,7 +159,7 @@ export function loadConfigFile(
 }
 
 /** Reports whether the config directory contains a config file. */
-export function hasDefaultConfigFile(env: Environment): boolean {
+function hasDefaultConfigFile(env: Environment): boolean {
   return pathExists(defaultConfigFile(env));
 }
 

@@ -3,6 +3,7 @@ import { isProglogError } from "../../core/errors.ts";
 import { formatDuration } from "../../core/text/units.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { formatTable } from "../text/table.ts";
+import { formatInteger } from "../text/units.ts";
 
 /**
  * Returns the queues of one log, or of all logs. Returns none if the agents are
@@ -80,7 +81,7 @@ function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
 
 /** Formats a count with its noun: "1 job", "3,000 jobs". */
 export function formatCount(count: number, noun: string): string {
-  return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
+  return `${formatInteger(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import { formatSize } from "../../core/text/units.ts";
 import { isTerminal, tryWriteStderr } from "../../net/os/terminal.ts";
+import { formatInteger } from "../text/units.ts";
 import process from "node:process";
 // @ts-types="@types/cli-progress"
 import cliProgress from "cli-progress";
@@ -11,7 +12,6 @@ import cliProgress from "cli-progress";
 const UPDATES_PER_SECOND = 5;
 /** Width of the bar, chosen so that the whole line fits in 80 columns. */
 const BAR_CHARACTERS = 20;
-const numberFormat = new Intl.NumberFormat("en");
 
 /**
  * A minimal stderr stream for cli-progress. Writing to `process.stderr`
@@ -59,7 +59,7 @@ export class Progress {
     });
     const totalText = this.#measuresInput
       ? formatSize(size)
-      : `${numberFormat.format(size)} ${unit}`;
+      : `${formatInteger(size)} ${unit}`;
     this.#bar.start(size, 0, { totalText, count: "0", rate: "0/s" });
   }
 
@@ -70,9 +70,9 @@ export class Progress {
   add(count: number, bytes = 0): void {
     this.#count += count;
     this.#bytes += bytes;
-    const rate = `${numberFormat.format(this.#perSecond(this.#count))}/s`;
+    const rate = `${formatInteger(this.#perSecond(this.#count))}/s`;
     this.#bar?.increment(this.#measuresInput ? 0 : count, {
-      count: numberFormat.format(this.#count),
+      count: formatInteger(this.#count),
       rate,
     });
   }
@@ -92,9 +92,9 @@ export class Progress {
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
     const size = this.#bytes === 0 ? "" : `, ${formatSize(this.#bytes)}`;
     const unit = this.#count === 1 ? this.#unit.replace(/s$/, "") : this.#unit;
-    const rate = numberFormat.format(this.#perSecond(this.#count));
+    const rate = formatInteger(this.#perSecond(this.#count));
     return `${
-      numberFormat.format(this.#count)
+      formatInteger(this.#count)
     } ${unit}${size} in ${seconds} s (${rate}/s)`;
   }
 

@@ -150,11 +150,18 @@ export function formatFaultTolerance(faultToleranceLeft: number): string {
   return `${count} more ${count === 1 ? "failure" : "failures"}`;
 }
 
+/**
+ * Formats a number as an integer with separators, such as "3,000". `Intl` would add
+ * 13 ms to a command.
+ */
+export function formatInteger(count: number | bigint): string {
+  const integer = typeof count === "number" ? Math.round(count) : count;
+  return `${integer}`.replace(/\B(?=(\d{3})+$)/g, ",");
+}
+
 /** Formats a record count, such as "1 record" or "3,000 records". */
 export function formatRecordCount(count: number | bigint): string {
-  return `${count.toLocaleString("en-US")} ${
-    count === 1 ? "record" : "records"
-  }`;
+  return `${formatInteger(count)} ${count === 1 ? "record" : "records"}`;
 }
 
 /** Parses text that must not be empty, as an unset shell variable would be. */

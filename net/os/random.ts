@@ -22,3 +22,13 @@ export function createRandom(): Random {
     },
   };
 }
+
+/**
+ * Seeds the random number generator of the runtime's TLS library on another thread.
+ * The first handshake would otherwise block the event loop for about 25 ms to do so.
+ */
+export async function seedTlsRandom(): Promise<void> {
+  // Web Crypto generates these keys with the same library.
+  const algorithm = { name: "ECDSA", namedCurve: "P-256" };
+  await crypto.subtle.generateKey(algorithm, false, ["sign"]);
+}

@@ -40,6 +40,7 @@ Deno.test("only code that issues certificates loads node-forge", () => {
     const path of [
       "cli/main.ts",
       "cli/commands/agent/agent.ts",
+      "cli/commands/agent/agent_run.ts",
       "cli/commands/security/certs.ts",
       "net/agent/agent.ts",
       "net/client/mod.ts",

@@ -7,6 +7,8 @@ import { completionScript } from "../../cli/commands/help/completion.ts";
 import { buildProgram } from "../../cli/main.ts";
 import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
 import { findOption, visibleCommands } from "../../cli/options/options.ts";
+import { SETTING_NAMES } from "../../cli/options/setting_names.ts";
+import { collectOptionNames } from "../../cli/options/settings.ts";
 import { TestCluster } from "./support/cluster.ts";
 import { proglog } from "./support/proglog.ts";
 
@@ -146,6 +148,10 @@ Deno.test("an alias and its successor have the same output and exit code", async
   }
   const expected = Object.entries(RUNS).map(([path, [, code]]) => [path, code]);
   assert.deepEqual(codes, Object.fromEntries(expected));
+});
+
+Deno.test("SETTING_NAMES lists the configurable options of all commands", () => {
+  assert.deepEqual(SETTING_NAMES, collectOptionNames(PROGRAM));
 });
 
 Deno.test("buildProgram() loads only the subcommand that the arguments select", async () => {

@@ -3,6 +3,7 @@
  * the cluster. SIGHUP reloads the settings.
  */
 import { resolve } from "node:path";
+import { createMemory } from "../../../net/os/memory.ts";
 import { getEnv, onSignal, type Signal } from "../../../net/os/process.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
 import {
@@ -36,11 +37,10 @@ import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
 import { chooseDataDirectory } from "../../options/data_directory.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
-import { defineCommand, rootCommand } from "../../options/options.ts";
+import { SETTING_NAMES } from "../../options/setting_names.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
   applySettings,
-  collectOptionNames,
   configurableOptions,
   literalPathWarnings,
 } from "../../options/settings.ts";
@@ -50,25 +50,10 @@ import type { StartupWarnings } from "../../options/environment.ts";
 const BRIEF_MESSAGES =
   /^(opened data|serving|waiting for|accepted the invitation|ready$|stopped$)/;
 
-/** Creates the `proglog agent` command. */
-export function agentCommand(): AnyCommand {
-  const command = defineCommand("agent", {
-    summary: "run a node",
-    examples: [
-      "proglog agent",
-      "proglog agent --join log2.invite",
-      "proglog agent --join 10.0.0.1:8401",
-      "proglog agent --bind-addr 10.0.0.1:8401 --bootstrap-expect 3 --join 10.0.0.2:8401,10.0.0.3:8401",
-      "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
-    ],
-  });
-  return addAgentOptions(command).action((_, cmd) => runAgent(cmd));
-}
-
 /**
  * Starts an agent, and stops it after a signal or when it leaves the cluster.
  */
-async function runAgent(
+export async function runAgent(
   command: CommandWith<AgentValues & StartupWarnings>,
 ): Promise<void> {
   const requestedOptions = readAgentOptions(command);
@@ -111,6 +96,8 @@ async function runAgent(
   const agent = await Agent.start(options, logger).catch((error) => {
     throw withStartHint(error, options);
   });
+  // Loading the code leaves about 15 MB of free pages in the allocator.
+  createMemory().releaseFreePages();
   handleReloadSignal = () => reloadSettings(command, { agent, logger });
   const register = () =>
     registerLocalAgent(agent, { command, options, logger });
@@ -257,8 +244,7 @@ function rereadCommand(command: AnyCommand): AgentCommand {
       "cli",
     );
   }
-  const knownKeys = collectOptionNames(rootCommand(command));
-  applySettings(reloadedCommand, { env: getEnv, knownKeys });
+  applySettings(reloadedCommand, { env: getEnv, knownKeys: SETTING_NAMES });
   return reloadedCommand;
 }
 

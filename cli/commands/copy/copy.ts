@@ -27,11 +27,8 @@ import { createOutageReporter, retryAtStartup } from "../../shared/outages.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
-import {
-  applySettings,
-  collectOptionNames,
-  loadConfigFile,
-} from "../../options/settings.ts";
+import { applySettings, loadConfigFile } from "../../options/settings.ts";
+import { SETTING_NAMES } from "../../options/setting_names.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 import { parseHostPort } from "../../text/units.ts";
 import {
@@ -41,7 +38,6 @@ import {
   defineCommand,
   readClientOptions,
   readReconnectTimeoutMs,
-  rootCommand,
   valueOption,
 } from "../../options/options.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
@@ -429,7 +425,7 @@ function readContextOptions(
   applySettings(contextCommand, {
     env: (name) =>
       name.endsWith("CONFIG_DIR") || name === "HOME" ? getEnv(name) : undefined,
-    knownKeys: collectOptionNames(rootCommand(command)),
+    knownKeys: SETTING_NAMES,
   });
   return readClientOptions(contextCommand);
 }

@@ -3,6 +3,7 @@
  * and the cursors with the most lag, fitted to the terminal.
  */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import { formatInteger } from "../../text/units.ts";
 import type { TerminalSize } from "../../../net/os/terminal.ts";
 import {
   type Finding,
@@ -38,7 +39,6 @@ const SPARK_LEVELS = "▁▂▃▄▅▆▇█";
 const NODES_MAX = 9;
 /** The width of the activity text, after which the sparkline starts. */
 const ACTIVITY_COLUMNS = 58;
-const numberFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 
 /** Renders the screen for a terminal of the given size. */
 export function renderTop(
@@ -117,7 +117,7 @@ function formatActivity(view: TopView, columns: number): Line[] {
   const commitLatency = activities.map(({ commits }) => commits)
     .find(({ p50Ms }) => p50Ms !== undefined);
   const parts = [
-    `in ${numberFormat.format(history.at(-1) ?? 0)}/s ${formatRate(writeRate)}`,
+    `in ${formatInteger(history.at(-1) ?? 0)}/s ${formatRate(writeRate)}`,
     `out ${formatRate(readRate)}`,
     `acks ${formatLatency(commitLatency?.p50Ms)} p99 ${
       formatLatency(commitLatency?.p99Ms)
@@ -252,7 +252,7 @@ function formatNodeRow(
   const lag = progress === undefined
     ? "-"
     : progress.isHeard
-    ? numberFormat.format(Number(progress.lagRecords))
+    ? formatInteger(Number(progress.lagRecords))
     : "?";
   return [
     name,
@@ -303,8 +303,8 @@ function formatLogRows(
   });
   return sorted.map((log) => [
     log.name,
-    previous === undefined ? "..." : numberFormat.format(logRate(log.name)),
-    numberFormat.format(log.nextOffset - log.lowestOffset),
+    previous === undefined ? "..." : formatInteger(logRate(log.name)),
+    formatInteger(log.nextOffset - log.lowestOffset),
     formatSize(log.sizeBytes),
     log.appendedMs === undefined
       ? "-"
@@ -329,7 +329,7 @@ function formatCursorRows(
     .map((cursor) => [
       cursor.cursor,
       cursor.log,
-      numberFormat.format(cursor.lagRecords),
+      formatInteger(cursor.lagRecords),
       cursor.lagRecords === 0 ? "-" : formatDuration(cursor.lagMs),
       cursor.timeToLossMs === undefined
         ? "-"

@@ -31,7 +31,6 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
-import { followFile } from "./follow/produce_follow.ts";
 import {
   checkPartitionOption,
   logOption,
@@ -315,6 +314,7 @@ async function follow(
   if (values.length > 0) {
     command.error("--follow cannot be combined with values");
   }
+  const { followFile } = await import("./follow/produce_follow.ts");
   await usePartitionLog(command);
   const stop = new AbortController();
   const removeSignalHandler = onSignal(

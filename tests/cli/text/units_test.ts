@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { formatEndpoint } from "../../../core/address.ts";
 import { parseAgentEndpoint } from "../../../cli/options/options.ts";
 import {
+  formatInteger,
   parseDurationMs,
   parseHostPort,
   parseSizeBytes,
@@ -16,6 +17,15 @@ function unwrap<T>(
 ): T | string {
   return parsed.ok ? parsed.value : "invalid";
 }
+
+Deno.test("formatInteger() agrees with Intl.NumberFormat", () => {
+  const format = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+  const fractions = fc.nat().map((value) => value / 8);
+  fc.assert(fc.property(
+    fc.oneof(fc.maxSafeInteger(), fc.bigInt(), fractions),
+    (value) => assert.equal(formatInteger(value), format.format(value)),
+  ));
+});
 
 Deno.test("parseDurationMs() parses single and combined units", () => {
   const rows: [string, number | "invalid"][] = [

@@ -1,0 +1,25 @@
+/**
+ * Declares `proglog agent`. The code of a node is imported only when the command
+ * runs, because help and completion load every declaration.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { defineCommand } from "../../options/options.ts";
+import { addAgentOptions } from "./agent_options.ts";
+
+/** Creates the `proglog agent` command. */
+export function agentCommand(): AnyCommand {
+  const command = defineCommand("agent", {
+    summary: "run a node",
+    examples: [
+      "proglog agent",
+      "proglog agent --join log2.invite",
+      "proglog agent --join 10.0.0.1:8401",
+      "proglog agent --bind-addr 10.0.0.1:8401 --bootstrap-expect 3 --join 10.0.0.2:8401,10.0.0.3:8401",
+      "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
+    ],
+  });
+  return addAgentOptions(command).action(async (_, cmd) => {
+    const { runAgent } = await import("./agent_run.ts");
+    await runAgent(cmd);
+  });
+}

@@ -125,8 +125,9 @@ export class Runner {
       this.#recordFailure(name, contender, error);
       reports.delete(contender);
       failed.add(contender.system);
+      // A tool may still be retrying its requests.
+      this.#tools.cancel();
     };
-    const resources = new AsyncDisposableStack();
     const prepared = new Map<System, { context: Context; data: unknown }>();
     const prepare = async ({ system }: Contender) => {
       if (prepared.has(system)) return;
@@ -137,22 +138,29 @@ export class Runner {
         tools: this.#tools,
         system,
         deployment,
-        resources,
+        resources: new AsyncDisposableStack(),
         scale,
       };
-      prepared.set(system, { context, data: await row.prepare?.(context) });
+      const data = row.prepare && await deployment.watch(row.prepare(context));
+      prepared.set(system, { context, data });
       if (row.setup.kafka) await deployment.settle();
     };
     const burst = async (contender: Contender, round: number) => {
       await prepare(contender);
       const { context, data } = prepared.get(contender.system)!;
       try {
-        return await row.burst({ ...context, ...contender, round }, data);
+        const report = await context.deployment.watch(
+          row.burst({ ...context, ...contender, round }, data),
+        );
+        if (row.setup.kafka && !row.startsEachBurstAnew) {
+          await context.deployment.settle();
+        }
+        return report;
       } finally {
         if (row.startsEachBurstAnew) {
           prepared.delete(contender.system);
           await this.#destroy(contender.system);
-        } else if (row.setup.kafka) await context.deployment.settle();
+        }
       }
     };
     const forEach = async (
@@ -198,10 +206,13 @@ export class Runner {
           { caveat: "cores saturated" },
       });
     }
-    await resources.disposeAsync().catch((error) => {
-      // A server that has failed cannot delete its topics.
-      if (failed.size === 0) fail(contenders[0]!, error);
-    });
+    for (const [system, { context }] of prepared) {
+      if (failed.has(system)) continue;
+      await context.deployment.watch(context.resources.disposeAsync()).catch(
+        (error) =>
+          fail(contenders.find((one) => one.system === system)!, error),
+      );
+    }
     // The next row must not reuse a server that may have exited.
     for (const system of failed) await this.#destroy(system);
   }
@@ -258,7 +269,9 @@ export class Runner {
       if (system.history) {
         await addHistory(deployment, system.history, Math.min(1, scale));
       }
-      if (!row.needsUnusedServers) await deployment.warmUp(Math.min(1, scale));
+      if (!row.needsUnusedServers) {
+        await deployment.watch(deployment.warmUp(Math.min(1, scale)));
+      }
     } catch (error) {
       await deployment.destroy();
       throw error;

@@ -82,6 +82,7 @@ const SYNC_MODES = {
   Redis: { always: "always", periodically: "everysec", never: "no" },
 };
 const FLOOR_PROGRAM = join(import.meta.dirname!, "../floor/main.ts");
+const WATCH_INTERVAL_MS = 1_000;
 const READY_TIMEOUT_MS = 40_000;
 
 /** Returns the name and version of a system, such as "NATS 2.15.1". */
@@ -205,7 +206,7 @@ export class Deployment {
     );
     let probeError: unknown;
     const isReady = async () => {
-      for (const server of this.#servers) server.assertRunning();
+      this.#assertRunning();
       if (kind === "floor") return await canConnect(this.#floorPort);
       if (kind === "proglog" && !await this.#hasAllVoters()) {
         return false;
@@ -220,6 +221,27 @@ export class Deployment {
           [error.message, probeError ?? "", ...logs].join("\n\n"),
         );
       });
+  }
+
+  /** Waits for work, but fails when a server exits, because clients would retry for minutes. */
+  async watch<T>(work: Promise<T>): Promise<T> {
+    const exit = Promise.withResolvers<never>();
+    const timer = setInterval(() => {
+      try {
+        this.#assertRunning();
+      } catch (error) {
+        exit.reject(error);
+      }
+    }, WATCH_INTERVAL_MS);
+    try {
+      return await Promise.race([work, exit.promise]);
+    } catch (error) {
+      // The output of a server that has exited explains more than a client's error.
+      this.#assertRunning();
+      throw error;
+    } finally {
+      clearInterval(timer);
+    }
   }
 
   /** Runs the Go client. `load` is a workload followed by its flags. */
@@ -342,7 +364,8 @@ export class Deployment {
 
   /** Shuts the servers down cleanly and keeps their data. */
   async stop(): Promise<void> {
-    await Promise.all(this.#servers.map((server) => server.stop("SIGTERM")));
+    const servers = this.#servers.splice(0);
+    await Promise.all(servers.map((server) => server.stop("SIGTERM")));
   }
 
   /** Kills the servers and deletes their data. */
@@ -363,6 +386,10 @@ export class Deployment {
       keyFile: path("root-client-key"),
       caFile: path("ca"),
     };
+  }
+
+  #assertRunning(): void {
+    for (const server of this.#servers) server.assertRunning();
   }
 
   get #floorPort(): number {

@@ -204,7 +204,7 @@ class Server {
     const batch = input.read(sizeBytes);
     assert.ok(
       crc32c(batch.subarray(BATCH.attributes)) ===
-        view.getUint32(start + BATCH.crc),
+        view.getInt32(start + BATCH.crc),
       "Cannot append a batch: its checksum is wrong",
     );
     const offset = this.#ends[partition] ?? 0;
@@ -223,7 +223,14 @@ class Server {
     const { input } = connection;
     // Skip the limits, the isolation level and the session.
     input.skip(21);
-    assert.ok(input.readVarint() === 2, "Cannot fetch several topics");
+    const topicCount = input.readVarint() - 1;
+    if (topicCount === 0) {
+      // A consumer that closes sends an empty fetch.
+      connection.output.writeInt32(17).writeInt32(correlationId).writeInt8(0)
+        .writeInt32(0).writeInt16(0).writeInt32(0).writeInt8(1).writeInt8(0);
+      return;
+    }
+    assert.ok(topicCount === 1, "Cannot fetch several topics");
     const topicId = input.read(16).slice();
     assert.ok(input.readVarint() === 2, "Cannot fetch several partitions");
     const offset = Number(input.view.getBigInt64(input.start + 8));

@@ -71,11 +71,13 @@ export async function openKafka(
 /** One JVM that runs Kafka's tools, so that the client stays warm. It starts on first use. */
 export class JavaTools {
   #jvm: { child: ChildProcess; lines: AsyncIterator<string> } | undefined;
+  #isBusy = false;
 
   /** Runs a tool, such as "ProducerPerformance --topic t", and returns its output. */
   async run(commandLine: string): Promise<string> {
     const { child, lines } = this.#jvm ??= startTools();
     const timer = setTimeout(() => this.stop(), TOOL_TIMEOUT_MS);
+    this.#isBusy = true;
     child.stdin!.write(`${commandLine}\n`);
     let output = "";
     let line = await lines.next();
@@ -83,9 +85,15 @@ export class JavaTools {
       output += `${line.value}\n`;
     }
     clearTimeout(timer);
+    this.#isBusy = false;
     if (!line.done) return output.trim();
     this.stop();
     throw new Error(`${commandLine} failed or timed out: ${output}`);
+  }
+
+  /** Ends the tool that is running, if any. The next tool then starts a new JVM. */
+  cancel(): void {
+    if (this.#isBusy) this.stop();
   }
 
   /** Kills the JVM, if it is running. */

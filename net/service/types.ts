@@ -85,7 +85,7 @@ export interface Call {
   /** Reserves memory for a response of up to `bytes`. It may grant less. */
   readonly reserveResponse?: (
     bytes: number,
-  ) => Promise<{ readonly bytes: number; readonly release: () => void }>;
+  ) => ResponseGrant | Promise<ResponseGrant>;
   /** Admits the reads whose results become responses. */
   readonly readAdmission?: ReadAdmission | undefined;
   /** The memory that responses do not need now. See `MemoryBudget.setCachedBytes`. */
@@ -116,6 +116,16 @@ export interface Call {
    * Its operations are then never delayed or rejected for the caller's rate.
    */
   readonly isPrepaid?: boolean;
+}
+
+/** The permission to build a response of up to `bytes`. */
+export interface ResponseGrant {
+  readonly bytes: number;
+  /**
+   * Must be called once, in the turn in which the response is returned. `usedBytes` is
+   * the size of its records, and defaults to `bytes`.
+   */
+  readonly release: (usedBytes?: number) => void;
 }
 
 /** A call that has not been authenticated yet. */

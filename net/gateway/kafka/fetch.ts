@@ -1,5 +1,5 @@
 /** Serves Fetch. */
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
@@ -15,10 +15,12 @@ import {
 } from "../../protocol/kafka/records/encode_compressed.ts";
 import type { ResponseOf } from "../../protocol/kafka/schema.ts";
 import type { QuotaDelay } from "../../service/limits/subject_limits.ts";
+import type { FetchPartitionsRequest } from "../../service/kafka/partitions/fetch_partitions.ts";
 import type {
   Fetched,
   FetchResult,
   PartitionRead,
+  TopicKey,
 } from "../../service/kafka/partitions/fetch_types.ts";
 import {
   type Outcome,
@@ -29,7 +31,6 @@ import type { ErrorTable } from "./errors.ts";
 import {
   FetchSessions,
   type IncomingFetch,
-  type OpenSession,
   toReads,
   toTopicId,
 } from "./fetch_sessions.ts";
@@ -74,8 +75,20 @@ export const NODE_ERROR_CODES: ErrorTable = {
   unavailable: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
 };
 
-/** The delays of the connections whose last fetch was throttled. */
-type ReadDelays = WeakMap<KafkaConnection, QuotaDelay>;
+/** The state that the fetches of all connections share. */
+interface FetchServer {
+  readonly context: KafkaContext;
+  readonly sessions: FetchSessions;
+  /** The delays of the connections whose last fetch was throttled. */
+  readonly delays: WeakMap<KafkaConnection, QuotaDelay>;
+}
+
+/** The reads of a response, with their outcomes or the error of all of them. */
+interface Result {
+  readonly reads: FetchResult["reads"];
+  readonly outcomes: Outcome<FetchResult["outcomes"]>;
+}
+
 type FetchResponse = ResponseOf<typeof FETCH>;
 type TopicResponse = NonNullable<FetchResponse["topics"]>[number];
 type PartitionResponse = NonNullable<TopicResponse["partitions"]>[number];
@@ -116,8 +129,11 @@ function createFormat(
 
 /** Returns the route of Fetch. */
 export function fetchRoutes(context: KafkaContext): readonly Route[] {
-  const delays: ReadDelays = new WeakMap();
-  const sessions = new FetchSessions(context);
+  const server: FetchServer = {
+    context,
+    sessions: new FetchSessions(context),
+    delays: new WeakMap(),
+  };
   let clusterIds = new TopicIds("");
   const getIds = (): TopicIds => {
     const clusterId = context.getClusterId();
@@ -127,66 +143,79 @@ export function fetchRoutes(context: KafkaContext): readonly Route[] {
     return clusterIds;
   };
   return [
-    route(FETCH, async (call, request) => {
+    route(FETCH, (call, request) => {
       const ids = call.apiVersion < TOPIC_ID_VERSION_MIN ? undefined : getIds();
-      const fetch = { call, request, ids };
-      const admission = sessions.admit(fetch);
-      if (!admission.ok) return { errorCode: admission.errorCode };
-      const throttleTimeMs = await waitForQuota(context, call, delays);
-      const response = throttleTimeMs > 0
-        ? { throttleTimeMs }
-        : await fetchRecords(context, fetch, admission.session);
-      if (response.throttleTimeMs !== undefined) {
-        return { ...response, sessionId: sessions.throttle(fetch) };
-      }
-      return ids === undefined || call.apiVersion < LEADER_HINT_VERSION_MIN
-        ? response
-        : addLeaderHints(context, response, ids);
+      return serveFetch(server, { call, request, ids });
     }),
   ];
 }
 
-/**
- * Waits a limited time for the caller's byte quota, and returns the remaining
- * delay. The connection keeps its place in the queue until its next fetch.
- */
-async function waitForQuota(
-  { service, scheduler }: KafkaContext,
-  { connection, peer, signal }: KafkaCall,
-  delays: ReadDelays,
-): Promise<number> {
-  const delay = delays.get(connection) ??
-    service.partitions.quota.scheduleRead(peer);
-  if (delay === undefined) return 0;
-  const waitMs = Math.min(delay.getRemainingMs(), THROTTLE_DELAY_MAX_MS);
-  if (waitMs > 0) await sleep(scheduler, waitMs, signal);
-  const remainingMs = delay.getRemainingMs();
-  if (remainingMs > 0) delays.set(connection, delay);
-  else delays.delete(connection);
-  return remainingMs;
+async function serveFetch(
+  { context, sessions, delays }: FetchServer,
+  fetch: IncomingFetch,
+): Promise<FetchResponse> {
+  const { call, request } = fetch;
+  const { partitions } = context.service;
+  const admission = sessions.admit(fetch);
+  if (!admission.ok) return { errorCode: admission.errorCode };
+  // A throttled connection keeps its place in the queue until its next fetch.
+  const delay = delays.get(call.connection) ??
+    partitions.quota.scheduleRead(call.peer);
+  if (delay !== undefined) {
+    const throttleTimeMs = await waitForQuota(context, call, delay);
+    if (throttleTimeMs > 0) {
+      delays.set(call.connection, delay);
+      return { throttleTimeMs, sessionId: sessions.throttle(fetch) };
+    }
+    delays.delete(call.connection);
+  }
+  const { session } = admission;
+  const reads = session?.partitions ??
+    request.topics.flatMap((topic) => toReads(topic, fetch.ids));
+  let result: Result;
+  try {
+    result = await partitions.fetch(call, toRequest(context, fetch, reads));
+  } catch (cause) {
+    const error = toFailure(cause);
+    if (error.code === "overloaded") {
+      const throttleTimeMs = await throttle(context, call, error);
+      return { throttleTimeMs, sessionId: sessions.throttle(fetch) };
+    }
+    const failed = Array.isArray(reads) ? reads : reads.reset();
+    result = { reads: failed, outcomes: error };
+  }
+  const topics = toTopics(fetch, result);
+  return addLeaderHints(context, fetch, {
+    sessionId: session?.id ?? 0,
+    topics,
+  });
 }
 
-async function fetchRecords(
+/** Waits a limited time for the caller's byte quota, and returns the remaining delay. */
+async function waitForQuota(
+  { scheduler }: KafkaContext,
+  { signal }: KafkaCall,
+  delay: QuotaDelay,
+): Promise<number> {
+  const waitMs = Math.min(delay.getRemainingMs(), THROTTLE_DELAY_MAX_MS);
+  if (waitMs > 0) await sleep(scheduler, waitMs, signal);
+  return delay.getRemainingMs();
+}
+
+function toRequest(
   context: KafkaContext,
-  fetch: IncomingFetch,
-  session: OpenSession | undefined,
-): Promise<FetchResponse> {
-  const { call, request, ids } = fetch;
-  const reads: PartitionRead[] = [];
-  if (session === undefined) {
-    for (const topic of request.topics) {
-      for (const read of toReads(topic, ids)) reads.push(read);
-    }
-  }
+  { call, request }: IncomingFetch,
+  reads: FetchPartitionsRequest["reads"],
+): FetchPartitionsRequest {
   const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
   const byteRate = context.service.partitions.quota.getByteRate(
     call.peer,
     "consume",
   );
   const quotaBytes = Math.max(byteRate, THROTTLED_BYTES_MIN);
-  const result = await context.service.partitions.fetch(call, {
+  return {
     connection: call.connection,
-    reads: session?.partitions ?? reads,
+    reads,
     bytesMin: request.minBytes,
     bytesMax: Math.min(request.maxBytes, quotaBytes),
     firstBatchBytesMax: Math.min(CONSUME_BATCH_BYTES_MAX, quotaBytes),
@@ -200,47 +229,38 @@ async function fetchRecords(
       }),
     rack: request.rackId ? context.viewRack(request.rackId) : undefined,
     encoder: createEncoder(call),
-  }).catch(toFailure);
-  if (isProglogError(result, "overloaded")) {
-    return await throttle(context, call, result);
-  }
-  const sessionId = session?.id ?? 0;
-  if (!(result instanceof ProglogError)) {
-    return { sessionId, topics: toTopics(fetch, result, READ_ERROR_CODES) };
-  }
-  const failed = {
-    reads: session?.partitions.reset() ?? reads,
-    outcomes: result,
   };
-  return { sessionId, topics: toTopics(fetch, failed, NODE_ERROR_CODES) };
 }
 
 /** Returns the topics of a response. Each appears once, with all its partitions. */
 function toTopics(
   { call, request, ids }: IncomingFetch,
-  { reads, outcomes }: {
-    readonly reads: FetchResult["reads"];
-    readonly outcomes: Outcome<FetchResult["outcomes"]>;
-  },
-  errorCodes: ErrorTable,
+  { reads, outcomes }: Result,
 ): TopicResponse[] {
-  const format = createFormat(request.isolationLevel, errorCodes);
+  const format = createFormat(
+    request.isolationLevel,
+    outcomes instanceof ProglogError ? NODE_ERROR_CODES : READ_ERROR_CODES,
+  );
   const convert = createConverter(call, outcomes, format);
   const topics: TopicResponse[] = [];
-  const byTopic = new Map<string, PartitionResponse[]>();
+  // Most responses to a consumer that keeps up have one partition.
+  const byTopic = reads.length > 1
+    ? new Map<TopicKey, PartitionResponse[]>()
+    : undefined;
   for (const read of reads) {
     const key = read.topicKey;
-    let partitions = byTopic.get(key);
-    if (partitions === undefined) {
-      partitions = [];
-      byTopic.set(key, partitions);
-      topics.push(
-        ids
-          ? { topicId: toTopicId(key), partitions }
-          : { name: key, partitions },
-      );
+    const known = byTopic?.get(key);
+    if (known !== undefined) {
+      known.push(convert(read));
+      continue;
     }
-    partitions.push(convert(read));
+    const partitions = [convert(read)];
+    byTopic?.set(key, partitions);
+    topics.push(
+      ids
+        ? { topicId: toTopicId(key, ids), partitions }
+        : { name: read.topic, partitions },
+    );
   }
   return topics;
 }
@@ -248,15 +268,14 @@ function toTopics(
 /** Adds the leader and its address to the partitions that this node does not lead. */
 function addLeaderHints(
   context: KafkaContext,
+  { call, ids }: IncomingFetch,
   response: FetchResponse,
-  ids: TopicIds,
 ): FetchResponse {
   const { topics = [] } = response;
-  const needsHint = ({ errorCode }: PartitionResponse): boolean =>
-    errorCode === KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER;
-  if (!topics.some(({ partitions }) => partitions?.some(needsHint))) {
-    return response;
-  }
+  if (
+    ids === undefined || call.apiVersion < LEADER_HINT_VERSION_MIN ||
+    !topics.some(({ partitions }) => partitions?.some(needsHint))
+  ) return response;
   const leader = context.findRemoteLeader();
   if (leader === undefined) return response;
   return {
@@ -275,6 +294,10 @@ function addLeaderHints(
   };
 }
 
+function needsHint({ errorCode }: PartitionResponse): boolean {
+  return errorCode === KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER;
+}
+
 function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {
   const consumer = {
     fetchVersion: apiVersion,
@@ -291,17 +314,17 @@ function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {
 }
 
 /**
- * Returns the empty response for a connection beyond its subject's limit. It is
- * also delayed, because not every client observes the throttle time.
+ * Returns the throttle time for a connection beyond its subject's limit. The response
+ * is also delayed, because not every client observes the throttle time.
  */
 async function throttle(
   { scheduler }: KafkaContext,
   call: KafkaCall,
   error: ProglogError,
-): Promise<FetchResponse> {
+): Promise<number> {
   call.reject(error);
   const retryAfterMs = Number(error.details["retry_after_ms"] ?? 0);
   const delayMs = Math.min(retryAfterMs, THROTTLE_DELAY_MAX_MS);
   await sleep(scheduler, delayMs, call.signal);
-  return { throttleTimeMs: Math.max(1, retryAfterMs - delayMs) };
+  return Math.max(1, retryAfterMs - delayMs);
 }

@@ -8,7 +8,10 @@ import { SubjectCounts } from "../../../core/cluster/subject_counts.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import type { FETCH } from "../../protocol/kafka/messages/records.ts";
 import type { RequestOf } from "../../protocol/kafka/schema.ts";
-import type { PartitionRead } from "../../service/kafka/partitions/fetch_types.ts";
+import type {
+  PartitionRead,
+  TopicKey,
+} from "../../service/kafka/partitions/fetch_types.ts";
 import {
   estimateTopicBytes,
   FetchSession,
@@ -177,7 +180,7 @@ export function toReads(
   ids: TopicIds | undefined,
 ): PartitionRead[] {
   const topicKey = toKey(topic, ids);
-  const topicId = ids?.toLogId(topic.topicId);
+  const topicId = ids && (typeof topicKey === "number" ? topicKey : 0);
   return topic.partitions.map((entry) => ({
     topic: topic.name,
     topicKey,
@@ -189,19 +192,16 @@ export function toReads(
   }));
 }
 
-/** Returns the topic ID in the `PartitionRead.topicKey` of a request that uses IDs. */
-export function toTopicId(key: string): Uint8Array {
-  const topicId = new Uint8Array(key.length);
-  for (let n = 0; n < key.length; n++) topicId[n] = key.charCodeAt(n);
-  return topicId;
+/** Returns the topic ID in a key of a request that uses IDs. */
+export function toTopicId(key: TopicKey, ids: TopicIds): Uint8Array {
+  return typeof key === "number"
+    ? ids.fromLogId(key)
+    : Uint8Array.from(key, (char) => char.charCodeAt(0));
 }
 
-function toKey(topic: TopicName, ids: TopicIds | undefined): string {
+function toKey(topic: TopicName, ids: TopicIds | undefined): TopicKey {
   if (ids === undefined) return topic.name;
-  // Spreading a typed array is much slower than spreading an ordinary one.
-  const codes: number[] = [];
-  for (const byte of topic.topicId) codes.push(byte);
-  return String.fromCharCode(...codes);
+  return ids.toLogId(topic.topicId) || String.fromCharCode(...topic.topicId);
 }
 
 function addReads(

@@ -23,13 +23,13 @@ import {
   type WriteRequest,
   type Written,
 } from "../../service/kafka/partitions/write_partitions.ts";
+import { toFailure } from "../../service/kafka/partition_lookup.ts";
 import { getRejection } from "../../service/kafka/transactions/errors.ts";
 import { type ErrorTable, reportError, toKafkaCode } from "./errors.ts";
 import {
   flattenPartitions,
   nestOutcomes,
   type Outcomes,
-  settle,
 } from "./partition_lists.ts";
 import {
   type KafkaCall,
@@ -91,8 +91,9 @@ async function produce(
     encoded: entry.records,
     producer: peekProducer(entry.records),
   }));
-  const outcomes = checkRequest(request) ??
-    await settle(partitions.write(call, {
+  let outcomes: Outcomes<Written>;
+  try {
+    outcomes = checkRequest(request) ?? await partitions.write(call, {
       connection: call.connection,
       isAcknowledged,
       writes,
@@ -100,7 +101,10 @@ async function produce(
       decode: createDecoder(context),
       getScope,
       mayOvertakeRetries: () => mayOvertakeRetries(call.connection),
-    }));
+    });
+  } catch (error) {
+    outcomes = toFailure(error);
+  }
   const topics = toTopics(call, request, outcomes);
   if (!isAcknowledged) {
     return void reportUnacknowledged(context, call, writes, outcomes);

@@ -3,6 +3,7 @@
  * stay within their budget. Consumers then slow down instead of being evicted.
  */
 import process from "node:process";
+import type { ResponseGrant } from "../../service/types.ts";
 import type { MemoryBudget } from "../../transport/memory_budget.ts";
 
 /**
@@ -13,16 +14,9 @@ const GRANT_BYTES_MIN = 16 * 1024;
 /** The fraction of the free memory that one response may take. */
 const GRANT_FRACTION = 1 / 3;
 
-/** The permission to build a response of up to `bytes`. */
-export interface Reservation {
-  readonly bytes: number;
-  /** Must be called once, in the turn in which the response is returned. */
-  readonly release: () => void;
-}
-
 interface Waiter {
   readonly bytes: number;
-  readonly resolve: (reservation: Reservation) => void;
+  readonly resolve: (reservation: ResponseGrant) => void;
 }
 
 /** Grants reservations from half of a budget, in order of arrival. */
@@ -36,40 +30,49 @@ export class ResponseMemory {
     this.#budget = budget;
   }
 
-  /** Reserves up to `bytes`. It waits only for other reservations, never for a client. */
-  reserve(bytes: number): Promise<Reservation> {
-    return new Promise((resolve) => {
-      this.#waiters.push({ bytes, resolve });
-      this.#grantPending();
-    });
+  /**
+   * Reserves up to `bytes`. It returns a promise if it must wait, which it does only for
+   * other reservations, never for a client.
+   */
+  reserve(bytes: number): ResponseGrant | Promise<ResponseGrant> {
+    const granted = this.#waiters.length === 0 && this.#tryGrant(bytes);
+    return granted ||
+      new Promise((resolve) => this.#waiters.push({ bytes, resolve }));
   }
 
-  #grantPending(): void {
+  #tryGrant(wantedBytes: number): ResponseGrant | undefined {
     const freeBytes = this.#budget.maxBytes / 2 - this.#budget.heldBytes;
-    const bytesMax = Math.max(
-      GRANT_BYTES_MIN,
-      Math.floor(freeBytes * GRANT_FRACTION),
+    const bytes = Math.min(
+      wantedBytes,
+      Math.max(GRANT_BYTES_MIN, Math.floor(freeBytes * GRANT_FRACTION)),
     );
-    while (this.#waiters.length > 0) {
-      const bytes = Math.min(this.#waiters[0]!.bytes, bytesMax);
-      const fits = this.#reservedBytes + bytes <= freeBytes;
-      if (!fits && this.#reservedBytes > 0) return;
-      this.#reservedBytes += bytes;
-      const release = () => this.#release(bytes);
-      this.#waiters.shift()!.resolve({ bytes, release });
-    }
+    const fits = this.#reservedBytes + bytes <= freeBytes;
+    if (!fits && this.#reservedBytes > 0) return undefined;
+    this.#reservedBytes += bytes;
+    const release = (usedBytes = bytes): void => {
+      // A response below the smallest grant would have been allowed in any case.
+      if (usedBytes < GRANT_BYTES_MIN) this.#release(bytes);
+      else this.#releaseAfterWrite(bytes);
+    };
+    return { bytes, release };
   }
 
   /**
    * Ends a reservation once the budget includes its response. The response is
    * queued in a microtask, and written in the tick after that.
    */
-  #release(bytes: number): void {
-    process.nextTick(() =>
-      process.nextTick(() => {
-        this.#reservedBytes -= bytes;
-        this.#grantPending();
-      })
+  #releaseAfterWrite(bytes: number): void {
+    queueMicrotask(() =>
+      process.nextTick(() => process.nextTick(() => this.#release(bytes)))
     );
+  }
+
+  #release(bytes: number): void {
+    this.#reservedBytes -= bytes;
+    while (this.#waiters.length > 0) {
+      const reservation = this.#tryGrant(this.#waiters[0]!.bytes);
+      if (reservation === undefined) return;
+      this.#waiters.shift()!.resolve(reservation);
+    }
   }
 }

@@ -36,7 +36,7 @@ import type { ConnectionInput } from "../../service/kafka/partitions/partition_b
 import type { Service } from "../../service/service.ts";
 import type { Call, Caller, IncomingCall } from "../../service/types.ts";
 import type { PasswordVerifier } from "./password_verifier.ts";
-import type { RequestStats } from "./request_stats.ts";
+import type { ApiStats, RequestStats } from "./request_stats.ts";
 import type { KafkaCall, KafkaConnection, Route } from "./route.ts";
 import { SaslExchange } from "./sasl.ts";
 import type { OpenConnection } from "./workarounds/workaround.ts";
@@ -242,7 +242,13 @@ export class Session implements RequestHandler, OpenConnection {
     const { api } = route;
     checkVersion(api, header);
     // Admission comes first, so that only known clients reach the decoder.
-    const call = this.#createCall({ api, header, signal });
+    const call = new SessionCall(this.#host, {
+      api,
+      header,
+      signal,
+      peer: this.caller,
+      connection: this,
+    });
     call.admit();
     if (message.length >= STEPPED_REQUEST_BYTES_MIN && !carriesRecords(api)) {
       const steps = decodeRequestBodyInSteps(api, header, message);
@@ -390,18 +396,6 @@ export class Session implements RequestHandler, OpenConnection {
     service.reject(call, error);
     service.finish(call, getStatusName(error));
   }
-
-  #createCall(
-    { api, header, signal }: Pick<CallOptions, "api" | "header" | "signal">,
-  ): SessionCall {
-    return new SessionCall(this.#host, {
-      api,
-      header,
-      signal,
-      peer: this.caller,
-      connection: this,
-    });
-  }
 }
 
 /** Runs the handler of a call, which starts before this function returns. */
@@ -436,7 +430,6 @@ class SessionCall implements KafkaCall, IncomingCall {
   readonly metadata = NO_METADATA;
   readonly deadlineMs = undefined;
   readonly isPrepaid = true;
-  readonly path: string;
   readonly apiVersion: number;
   readonly clientId: string;
   readonly connection: KafkaConnection;
@@ -447,6 +440,7 @@ class SessionCall implements KafkaCall, IncomingCall {
   peer: Caller;
   readonly #host: SessionHost;
   readonly #options: CallOptions;
+  readonly #stats: ApiStats;
   readonly #startedMs: number;
   /** The distinct errors that have been reported, in order. */
   readonly #errors: ProglogError[] = [];
@@ -454,7 +448,6 @@ class SessionCall implements KafkaCall, IncomingCall {
   #authenticationError: ProglogError | undefined;
 
   constructor(host: SessionHost, options: CallOptions) {
-    this.path = toPath(options.api);
     this.apiVersion = options.header.apiVersion;
     this.clientId = options.header.clientId;
     this.connection = options.connection;
@@ -465,7 +458,12 @@ class SessionCall implements KafkaCall, IncomingCall {
     this.peer = options.peer;
     this.#host = host;
     this.#options = options;
-    this.#startedMs = host.stats.of(options.api).begin();
+    this.#stats = host.stats.of(options.api);
+    this.#startedMs = this.#stats.begin();
+  }
+
+  get path(): string {
+    return toPath(this.#options.api);
   }
 
   get isClosed(): boolean {
@@ -476,7 +474,7 @@ class SessionCall implements KafkaCall, IncomingCall {
     return undefined;
   }
 
-  readonly reject = (error: unknown): void => {
+  reject(error: unknown): void {
     if (isProglogError(error, "unauthenticated")) {
       this.#authenticationError = error;
     }
@@ -485,7 +483,7 @@ class SessionCall implements KafkaCall, IncomingCall {
     if (errors.some(({ message }) => message === error.message)) return;
     errors.push(error);
     this.#host.service.reject(this, error);
-  };
+  }
 
   /** Identifies the caller. If that fails, it ends the call and throws. */
   admit(): void {
@@ -536,9 +534,9 @@ class SessionCall implements KafkaCall, IncomingCall {
 
   /** Ends a call that has a response. Its first error is its status. */
   end(): void {
-    const [error] = this.#errors;
-    const { service, stats, getStatusName } = this.#host;
-    stats.of(this.#options.api).end(this.#startedMs, error?.code);
+    const error = this.#errors[0];
+    const { service, getStatusName } = this.#host;
+    this.#stats.end(this.#startedMs, error?.code);
     service.finish(this, error === undefined ? "OK" : getStatusName(error));
   }
 
@@ -548,7 +546,7 @@ class SessionCall implements KafkaCall, IncomingCall {
       this.reject(error);
       this.end();
     } else {
-      this.#host.stats.of(this.#options.api).end(this.#startedMs, "internal");
+      this.#stats.end(this.#startedMs, "internal");
       this.#host.service.finish(this, "INTERNAL");
     }
     return error;

@@ -16,7 +16,7 @@ export class TopicIds {
   constructor(clusterId: string) {
     this.clusterId = clusterId;
     const hash = createHash("sha256").update(clusterId).digest();
-    this.#prefix = hash.subarray(0, PREFIX_BYTES);
+    this.#prefix = Uint8Array.from(hash.subarray(0, PREFIX_BYTES));
     // Kafka's tools would read an ID whose Base64 form starts with "-" as an option.
     this.#prefix[0]! &= 0x7f;
   }
@@ -25,7 +25,10 @@ export class TopicIds {
   fromLogId(logId: number): Uint8Array {
     const topicId = new Uint8Array(TOPIC_ID_BYTES);
     topicId.set(this.#prefix);
-    new DataView(topicId.buffer).setUint32(PREFIX_BYTES, logId);
+    // A `DataView` would move the array off the heap, which is slow.
+    for (let n = TOPIC_ID_BYTES - 1; n >= PREFIX_BYTES; n--, logId >>>= 8) {
+      topicId[n] = logId;
+    }
     return topicId;
   }
 

@@ -1,7 +1,7 @@
 /**
  * Reads the requests and writes the responses of Produce and Fetch. The tables in
  * messages/records.ts define these messages, and tests compare the results with theirs.
- * A table accesses each field by a computed name, which is several times slower.
+ * A table accesses each field by a computed name, which is slower.
  */
 import type { MessageReader } from "./message_reader.ts";
 import type { MessageWriter } from "./message_writer.ts";

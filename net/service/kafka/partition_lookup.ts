@@ -118,27 +118,40 @@ export async function catchUp(raftGroup: RaftGroup, call: Call): Promise<void> {
   }
 }
 
+/** The partitions of a request, and the action for which it needs them. */
+export interface PartitionQuery {
+  readonly action: Action;
+  readonly names: readonly PartitionName[];
+}
+
 /**
- * Returns the partitions of a request, after a barrier if one is unknown. Rejects
+ * Returns the partitions of a request. The result is a promise if it needs a barrier,
+ * because the leadership is not confirmed or a partition is unknown. It may then reject
  * with `not_leader`.
  */
-export async function findPartitions(
+export function findPartitions(
   raftGroup: RaftGroup,
   call: Call,
-  { action, names }: {
-    readonly action: Action;
-    readonly names: readonly PartitionName[];
-  },
-): Promise<Outcome<Partition>[]> {
-  if (raftGroup.leaderTerm.confirmed === undefined) {
-    await raftGroup.leaderTerm.confirm();
-  }
+  query: PartitionQuery,
+): Outcome<Partition>[] | Promise<Outcome<Partition>[]> {
+  const { leaderTerm } = raftGroup;
+  return leaderTerm.confirmed === undefined
+    ? leaderTerm.confirm().then(() => findOnLeader(raftGroup, call, query))
+    : findOnLeader(raftGroup, call, query);
+}
+
+function findOnLeader(
+  raftGroup: RaftGroup,
+  call: Call,
+  { action, names }: PartitionQuery,
+): Outcome<Partition>[] | Promise<Outcome<Partition>[]> {
   const lookup = new PartitionLookup(raftGroup, call, action);
   const partitions = names.map((name) => lookup.find(name));
   if (!lookup.hasMissed) return partitions;
-  await confirmState(raftGroup, call);
-  const confirmed = new PartitionLookup(raftGroup, call, action);
-  return names.map((name) => confirmed.find(name));
+  return confirmState(raftGroup, call).then(() => {
+    const confirmed = new PartitionLookup(raftGroup, call, action);
+    return names.map((name) => confirmed.find(name));
+  });
 }
 
 /** Returns the error for an offset outside a log. */

@@ -179,9 +179,11 @@ export class Dispatcher {
     execute: (call: Call, request: Request) => Response | Promise<Response>,
   ): UnaryOperation<Request, Response> {
     const { limits } = this.#options;
-    return async (call, request) => {
-      const account = this.#admit(spec, call);
-      if (account === undefined) return await execute(call, request);
+    const executeLimited = async (
+      account: Account,
+      call: Call,
+      request: Request,
+    ): Promise<Response> => {
       // A commit or a heartbeat must not wait for the records of its subject.
       const bytes = spec.requestBytes?.(request) ??
         (spec.responseBytes === undefined ? undefined : 0);
@@ -192,6 +194,17 @@ export class Dispatcher {
       // next request.
       limits.charge(account, spec.responseBytes?.(response) ?? 0);
       return response;
+    };
+    // An async function would wrap the promise of every operation in another one.
+    return (call, request) => {
+      try {
+        const account = this.#admit(spec, call);
+        return account === undefined
+          ? Promise.resolve(execute(call, request))
+          : executeLimited(account, call, request);
+      } catch (error) {
+        return Promise.reject(error);
+      }
     };
   }
 

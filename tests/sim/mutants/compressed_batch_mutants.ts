@@ -28,8 +28,8 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(KAFKA_TEST, "compress_records_without_a_required_key", {
     file: "net/service/kafka/partitions/write_partitions.ts",
-    find: "hasKeylessRecords && requiresKeys",
-    replace: "false && requiresKeys",
+    find: "hasKeylessRecords && needsKeys",
+    replace: "false",
   }),
   killedBy(KAFKA_TEST, "keep_an_unportable_batch", {
     file: "net/protocol/kafka/records/decode_batch.ts",

@@ -128,7 +128,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(QUOTA_TEST, "queue_a_throttled_fetch_again", {
     file: "net/gateway/kafka/fetch.ts",
-    find: "delays.get(connection)",
+    find: "delays.get(call.connection)",
     replace: "undefined",
   }),
   killedBy(CHARGES_TEST, "apply_the_byte_rate_to_every_operation", {

@@ -1,5 +1,4 @@
 /** Reads several partitions, and waits for records if necessary. */
-import { onAbort } from "../../../../core/abort_listeners.ts";
 import type { BufferSource } from "../../../../core/bytes/buffer_pool.ts";
 import { isCold } from "../../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
@@ -10,6 +9,7 @@ import { isOtherEpoch, replacedTopicError } from "../../topics/topic_epochs.ts";
 import type { Call } from "../../types.ts";
 import { FetchSession } from "./fetch_session.ts";
 import type { Fetched, FetchResult, PartitionRead } from "./fetch_types.ts";
+import { FetchWaiter } from "./fetch_waiter.ts";
 import {
   catchUp,
   confirmState,
@@ -72,6 +72,7 @@ export interface FetchTask {
   readonly call: Call;
   readonly request: FetchPartitionsRequest;
   readonly history: FetchHistory;
+  readonly waiter: FetchWaiter;
   readonly buffers: BufferSource;
 }
 
@@ -98,6 +99,8 @@ export class PartitionFetch {
   #isFollower = false;
   /** Whether the redirects have been chosen, which happens before any wait for records. */
   #isRouted = false;
+  /** The size of the records in the response, once it is complete. */
+  #responseBytes = 0;
 
   constructor(task: FetchTask) {
     const { reads } = task.request;
@@ -125,12 +128,15 @@ export class PartitionFetch {
       if (!isFollower && raftGroup.leaderTerm.confirmed === undefined) {
         await raftGroup.leaderTerm.confirm();
       }
-      const reservation = await call.reserveResponse?.(bytesMax);
+      const reserved = call.reserveResponse?.(bytesMax);
+      const reservation = reserved instanceof Promise
+        ? await reserved
+        : reserved;
       let step: Outcome<Fetched>[] | Promise<void>;
       try {
         step = this.#step(reservation?.bytes ?? bytesMax);
       } finally {
-        reservation?.release();
+        reservation?.release(this.#responseBytes);
       }
       if (Array.isArray(step)) return this.#complete(step);
       await step;
@@ -139,32 +145,25 @@ export class PartitionFetch {
 
   #complete(step: readonly Outcome<Fetched>[]): FetchResult {
     const { raftGroup, history } = this.#task;
-    this.#forgetFailedNames(step);
-    if (!this.#isFollower) this.#updateStaleOffsets(step);
+    this.#reads.forEach((read, index) =>
+      this.#recordOutcome(read, step[index]!)
+    );
     const outcomes = this.#isFollower ? deferErrorsToLeader(step) : step;
     return this.#session?.complete(raftGroup, outcomes, history.starvedLogId) ??
       { reads: this.#reads, outcomes };
   }
 
-  #forgetFailedNames(outcomes: readonly Outcome<Fetched>[]): void {
-    const { topicNames } = this.#task.history;
-    this.#reads.forEach((read, index) => {
-      if (outcomes[index] instanceof ProglogError) topicNames.forget(read);
-    });
-  }
-
-  /** Remembers the reads of missing partitions until the client gets another result. */
-  #updateStaleOffsets(outcomes: readonly Outcome<Fetched>[]): void {
-    const { raftGroup, history: { staleOffsets } } = this.#task;
-    this.#reads.forEach((read, index) => {
-      if (isProglogError(outcomes[index], "not_found")) {
-        // The successor of a topic that is requested by ID may already exist.
-        const nextLogId = read.topicId === undefined
-          ? raftGroup.replica.logs.nextId
-          : read.topicId + 1 as LogId;
-        staleOffsets.remember(read, nextLogId);
-      } else staleOffsets.forget(read);
-    });
+  /** Remembers the read of a missing partition until the client gets another result. */
+  #recordOutcome(read: PartitionRead, outcome: Outcome<Fetched>): void {
+    const { raftGroup, history: { topicNames, staleOffsets } } = this.#task;
+    if (outcome instanceof ProglogError) topicNames.forget(read);
+    if (this.#isFollower) return;
+    if (!isProglogError(outcome, "not_found")) return staleOffsets.forget(read);
+    // The successor of a topic that is requested by ID may already exist.
+    const nextLogId = read.topicId === undefined
+      ? raftGroup.replica.logs.nextId
+      : read.topicId + 1 as LogId;
+    staleOffsets.remember(read, nextLogId);
   }
 
   /** Returns the response, or a promise for the time of the next step. */
@@ -200,14 +199,16 @@ export class PartitionFetch {
   }
 
   /** Returns the reads to examine from an index on, with the names of their topics. */
-  #listReads(fromIndex: number): PartitionRead[] {
+  #listReads(fromIndex: number): readonly PartitionRead[] {
     const { raftGroup, call, request: { reads }, history } = this.#task;
     const all = reads instanceof FetchSession
       ? reads.listActive(raftGroup, call)
       : reads;
-    return all.slice(fromIndex).map((read) =>
-      history.topicNames.resolve(read, raftGroup.replica)
-    );
+    const listed = fromIndex === 0 ? all : all.slice(fromIndex);
+    for (const read of listed) {
+      history.topicNames.resolve(read, raftGroup.replica);
+    }
+    return listed;
   }
 
   #open(reads: readonly PartitionRead[], responseBytesMax: number): Opened {
@@ -357,6 +358,7 @@ export class PartitionFetch {
       (bytes >= bytesMin && !awaitsStorage) || this.#nowMs >= untilMs ||
       cursors.some(({ error }) => error !== undefined);
     if (isComplete) {
+      this.#responseBytes = bytes;
       pass.finish(cursors);
       return outcomes.map(toFetched);
     }
@@ -413,38 +415,19 @@ export class PartitionFetch {
     readonly loads: readonly Promise<void>[];
     readonly untilMs: number;
   }): Promise<void> {
-    const { raftGroup: { replica, leaderTerm, scheduler }, call } = this.#task;
-    const leaderTermSignal = leaderTerm.confirmed;
-    if (this.#hasLostRole || call.isClosed) {
-      return Promise.resolve();
-    }
-    const logIds = cursors?.map(({ partition }) => partition.logId) ?? [];
-    const { nameChangeCount } = replica.logs;
-    const session = cursors && this.#session;
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        if (session?.onActivated === wake) session.onActivated = undefined;
-        cancelTimer();
-        stopWatching();
-        stopWatchingTerm?.();
-        stopWatchingCall();
-        resolve();
-      };
-      const delayMs = Math.min(
+    const { raftGroup, call, waiter: shared } = this.#task;
+    if (this.#hasLostRole || call.isClosed) return Promise.resolve();
+    const waiter = shared.isWaiting ? new FetchWaiter(raftGroup) : shared;
+    if (this.#session) this.#session.onActivated = cursors && waiter.wake;
+    return waiter.wait({
+      logIds: cursors?.map(({ partition }) => partition.logId) ?? [],
+      signal: call.signal,
+      term: raftGroup.leaderTerm.confirmed,
+      loads,
+      delayMs: Math.min(
         Math.max(1, Math.ceil(untilMs - this.#nowMs)),
         this.#isFollower ? FOLLOWER_CHECK_INTERVAL_MS : Infinity,
-      );
-      const cancelTimer = scheduler.after(delayMs, wake);
-      const stopWatching = replica.watchCommits(logIds, (change) => {
-        const isAffected = change === "records" ||
-          replica.logs.nameChangeCount !== nameChangeCount;
-        if (isAffected) wake();
-      });
-      const stopWatchingTerm = leaderTermSignal &&
-        onAbort(leaderTermSignal, wake);
-      const stopWatchingCall = onAbort(call.signal, wake);
-      if (session !== undefined) session.onActivated = wake;
-      for (const load of loads) void load.then(wake);
+      ),
     });
   }
 }

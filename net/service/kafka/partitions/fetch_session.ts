@@ -8,7 +8,12 @@ import type { LogId } from "../../../../core/ids.ts";
 import type { CommitListener } from "../../../../core/replica/reads/commit_watchers.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import type { Call } from "../../types.ts";
-import type { Fetched, FetchResult, PartitionRead } from "./fetch_types.ts";
+import type {
+  Fetched,
+  FetchResult,
+  PartitionRead,
+  TopicKey,
+} from "./fetch_types.ts";
 import type { Outcome } from "../partition_lookup.ts";
 
 /**
@@ -35,12 +40,13 @@ type Bounds = Pick<
 
 /** Returns the estimated memory of a topic in a session. */
 export function estimateTopicBytes(
-  topicKey: string,
+  topicKey: TopicKey,
   partitionCount: number,
 ): number {
   if (partitionCount === 0) return 0;
   // Each read may come from another request, with its own copy of the name.
-  return (partitionCount + 1) * (ENTRY_BYTES + 2 * topicKey.length);
+  const nameBytes = typeof topicKey === "string" ? 2 * topicKey.length : 0;
+  return (partitionCount + 1) * (ENTRY_BYTES + nameBytes);
 }
 
 /** The state of a session. It serves one fetch at a time, and must be closed. */
@@ -48,7 +54,7 @@ export class FetchSession {
   /** Called when a commit has activated a partition. */
   onActivated: (() => void) | undefined;
   /** The entries by `PartitionRead.topicKey` and partition. */
-  readonly #topics = new Map<string, Map<number, Entry>>();
+  readonly #topics = new Map<TopicKey, Map<number, Entry>>();
   /** The active entries, in the order of service. It only grows during a fetch. */
   #active = new Set<Entry>();
   readonly #idle = new Map<LogId, Entry>();
@@ -70,7 +76,7 @@ export class FetchSession {
   }
 
   /** Adds partitions of a topic, or replaces their reads. */
-  update(topicKey: string, reads: readonly PartitionRead[]): void {
+  update(topicKey: TopicKey, reads: readonly PartitionRead[]): void {
     this.#editTopic(topicKey, (entries) => {
       for (const read of reads) {
         const entry = entries.get(read.partition) ??
@@ -83,7 +89,7 @@ export class FetchSession {
   }
 
   /** Removes partitions of a topic. It ignores unknown ones. */
-  forget(topicKey: string, partitions: readonly number[]): void {
+  forget(topicKey: TopicKey, partitions: readonly number[]): void {
     this.#editTopic(topicKey, (entries) => {
       for (const partition of partitions) {
         const entry = entries.get(partition);
@@ -184,7 +190,7 @@ export class FetchSession {
     this.onActivated?.();
   };
 
-  #editTopic(key: string, edit: (entries: Map<number, Entry>) => void): void {
+  #editTopic(key: TopicKey, edit: (entries: Map<number, Entry>) => void): void {
     const entries = this.#topics.get(key) ?? new Map<number, Entry>();
     this.#sizeBytes -= estimateTopicBytes(key, entries.size);
     edit(entries);

@@ -2,10 +2,17 @@
 import type { LogId } from "../../../../core/ids.ts";
 import type { Outcome, Partition, PartitionName } from "../partition_lookup.ts";
 
+/**
+ * A topic as the client has named it: its name, the `topicId` of its ID, or the bytes
+ * of an ID that belongs to another cluster.
+ */
+export type TopicKey = string | number;
+
 /** The position and the limit of a read of one partition. */
 export interface PartitionRead extends PartitionName {
-  /** The name or the ID of the topic, as the client has sent it. */
-  readonly topicKey: string;
+  /** The name of the topic. `TopicNames.resolve` sets it if the read has a `topicId`. */
+  topic: string;
+  readonly topicKey: TopicKey;
   /** The epoch that the client last learned for the topic. */
   readonly epoch?: number;
   readonly offset: number;

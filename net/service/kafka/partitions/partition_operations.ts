@@ -18,9 +18,11 @@ import type { PrepaidQuota } from "../../limits/subject_limits.ts";
 import { CompressionGate } from "./compression_gate.ts";
 import {
   type FetchPartitionsRequest,
+  type FetchTask,
   PartitionFetch,
 } from "./fetch_partitions.ts";
 import type { FetchResult } from "./fetch_types.ts";
+import { FetchWaiter } from "./fetch_waiter.ts";
 import { type Outcome, toFailure } from "../partition_lookup.ts";
 import {
   findOffsets,
@@ -119,9 +121,11 @@ function writeOperation(
   return async (call, request) => {
     const { raftGroup } = dispatcher.node;
     const arrival = raftGroup.transactions.nextArrival();
-    const lane = lanes.get(request.connection) ??
-      new WriteLane(raftGroup.clock);
-    lanes.set(request.connection, lane);
+    let lane = lanes.get(request.connection);
+    if (lane === undefined) {
+      lane = new WriteLane(raftGroup.clock);
+      lanes.set(request.connection, lane);
+    }
     lane.blocks.beginRequest(arrival, request.connection);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
@@ -137,7 +141,8 @@ function writeOperation(
     };
     let outcomes: Promise<Outcome<Written>[]>;
     try {
-      outcomes = lane.track(Promise.all(await propose(call, task)), arrival);
+      outcomes = Promise.all(await propose(call, task));
+      lane.track(outcomes, arrival);
     } catch (cause) {
       const error = withOutcome(toFailure(cause), "not_done");
       for (const write of request.writes) recordFailure(task, write, error);
@@ -148,23 +153,33 @@ function writeOperation(
     }
     // Each batch has been copied, or keeps the request allocated until its commit.
     for (const { encoded } of request.writes) releaseBytes(encoded);
-    const written = await outcomes;
-    lane.blocks.endRequest(arrival, request.connection);
-    return written;
+    try {
+      return await outcomes;
+    } finally {
+      lane.untrack(arrival);
+      lane.blocks.endRequest(arrival, request.connection);
+    }
   };
 }
 
+/** The state that a connection keeps between its fetches. */
+type FetchConnection = Pick<FetchTask, "history" | "waiter">;
+
 function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
-  const histories = new WeakMap<object, FetchHistory>();
+  const connections = new WeakMap<object, FetchConnection>();
   const buffers = new ScratchBuffer();
   return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
     { ...READ_SPEC, responseBytes: fetchedBytes },
     (call, request) => {
       const { raftGroup } = dispatcher.node;
-      const history = histories.get(request.connection) ??
-        new FetchHistory(new ReadAhead(raftGroup, call));
-      histories.set(request.connection, history);
-      const task = { raftGroup, call, request, history, buffers };
+      let connection = connections.get(request.connection);
+      if (connection === undefined) {
+        const history = new FetchHistory(new ReadAhead(raftGroup, call));
+        connection = { history, waiter: new FetchWaiter(raftGroup) };
+        connections.set(request.connection, connection);
+      }
+      const { history, waiter } = connection;
+      const task = { raftGroup, call, request, history, waiter, buffers };
       return new PartitionFetch(task).run();
     },
   );

@@ -6,6 +6,7 @@
 import type { LogId } from "../../../../core/ids.ts";
 import type { GroupReplica } from "../../replica.ts";
 import type { PartitionName } from "../partition_lookup.ts";
+import type { PartitionRead } from "./fetch_types.ts";
 
 /** Maximum number of names that a connection remembers. */
 const NAMES_MAX = 10_000;
@@ -14,22 +15,19 @@ const NAMES_MAX = 10_000;
 export class TopicNames {
   readonly #names = new Map<number, string>();
 
-  /** Returns a read with the name of its topic, or unchanged if the ID is unknown. */
-  resolve<T extends PartitionName>(
-    read: T,
-    replica: Pick<GroupReplica, "topics">,
-  ): T {
+  /** Sets the topic of a read that has an ID. The name is empty if the ID is unknown. */
+  resolve(read: PartitionRead, replica: Pick<GroupReplica, "topics">): void {
     const { topicId } = read;
-    if (topicId === undefined) return read;
-    let topic = this.#names.get(topicId);
-    if (topic === undefined) {
-      const found = replica.topics.findByLog(topicId as LogId);
-      if (found?.partition !== 0) return read;
-      topic = found.topic.name;
-      if (this.#names.size >= NAMES_MAX) this.#names.clear();
-      this.#names.set(topicId, topic);
-    }
-    return { ...read, topic };
+    if (topicId === undefined) return;
+    read.topic = this.#names.get(topicId) ?? this.#learn(topicId, replica);
+  }
+
+  #learn(topicId: number, { topics }: Pick<GroupReplica, "topics">): string {
+    const found = topics.findByLog(topicId as LogId);
+    if (found?.partition !== 0) return "";
+    if (this.#names.size >= NAMES_MAX) this.#names.clear();
+    this.#names.set(topicId, found.topic.name);
+    return found.topic.name;
   }
 
   /** Discards the name of a topic whose read has failed. */

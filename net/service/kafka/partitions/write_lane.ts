@@ -67,8 +67,8 @@ export class WriteLane {
   /** The rejections that no later batch has resolved, by producer, epoch and partition. */
   readonly #rejections = new Map<string, Rejection>();
   readonly blocks: PartitionBlocks;
-  /** The requests that are proposed and not yet complete, with their arrival numbers. */
-  readonly #inFlight = new Map<Promise<unknown>, number>();
+  /** The requests that are proposed and not yet complete, oldest first. */
+  readonly #inFlight: { request: Promise<unknown>; arrival: number }[] = [];
   /** The value of `Logs.nameChangeCount` for the requests in flight. */
   #nameChangeCount = 0;
 
@@ -97,14 +97,24 @@ export class WriteLane {
     return this.#isLocked ? this.lock()?.then(() => this.unlock()) : undefined;
   }
 
-  /** Tracks a proposed request until it completes, and returns its result. */
-  async track<T>(request: Promise<T>, arrival: number): Promise<T> {
-    this.#inFlight.set(request, arrival);
-    try {
-      return await request;
-    } finally {
-      this.#inFlight.delete(request);
-    }
+  /** Records that a request is proposed. `untrack` must follow when it completes. */
+  track(request: Promise<unknown>, arrival: number): void {
+    this.#inFlight.push({ request, arrival });
+  }
+
+  /** Records that a request is complete. */
+  untrack(arrival: number): void {
+    const index = this.#inFlight.findIndex((other) =>
+      other.arrival === arrival
+    );
+    if (index === 0) this.#inFlight.shift();
+    else this.#inFlight.splice(index, 1);
+  }
+
+  /** Resolves when the requests in flight that arrived before `arrival` have completed. */
+  #drain(arrival: number): Promise<unknown> {
+    const earlier = this.#inFlight.filter((other) => other.arrival < arrival);
+    return Promise.allSettled(earlier.map(({ request }) => request));
   }
 
   /**
@@ -115,7 +125,7 @@ export class WriteLane {
   drainIfNamesChanged(nameChangeCount: number): Promise<unknown> | undefined {
     if (nameChangeCount === this.#nameChangeCount) return undefined;
     this.#nameChangeCount = nameChangeCount;
-    return Promise.allSettled(this.#inFlight.keys());
+    return this.#drain(Infinity);
   }
 
   /**
@@ -184,8 +194,7 @@ export class WriteLane {
     },
   ): Promise<ProglogError | undefined> {
     // A batch that a new leader has discarded fails only when its index is committed.
-    const earlier = [...this.#inFlight].filter(([, other]) => other < arrival);
-    await Promise.allSettled(earlier.map(([request]) => request));
+    await this.#drain(arrival);
     const failure = this.#rejections.get(toKey(batch))?.failure;
     if (failure !== undefined) return blockedError(failure, "batch_blocked");
     if (!mayFollowOtherNode) return undefined;

@@ -129,7 +129,8 @@ export interface WriteTask {
 export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
   const { raftGroup, call, request: { writes }, lane, window } = task;
   const query = { action: "produce", names: writes } as const;
-  const partitions = await findPartitions(raftGroup, call, query);
+  const found = findPartitions(raftGroup, call, query);
+  const partitions = found instanceof Promise ? await found : found;
   const drained = lane.drainIfNamesChanged(
     raftGroup.replica.logs.nameChangeCount,
   );
@@ -281,6 +282,8 @@ function getRecordRules(
   batchBytes: number,
 ): RecordRules {
   const nowMs = Math.floor(raftGroup.clock.wallMs());
+  // The request may have waited since its lookup, so this is not taken from the plan.
+  const needsKeys = requiresKeys(raftGroup.replica, logId);
   return {
     recordBytesMax: raftGroup.getBatchRecordBytesMax(settings, batchBytes),
     keepsTimestamps: settings.timestampType === "CreateTime",
@@ -291,12 +294,12 @@ function getRecordRules(
     // A batch that lacks a required key is transcoded, and `admitAppend` rejects it.
     mayStayCompressed: ({ hasKeylessRecords }) =>
       settings.keepsCompression &&
-      !(hasKeylessRecords && requiresKeys(raftGroup.replica, logId)) &&
+      !(hasKeylessRecords && needsKeys) &&
       compression.tryUse(raftGroup),
     // The key index and compaction would decode every batch of a compacted topic.
     keepsUncompressed: settings.keepsCompression &&
       raftGroup.replica.features.level >= FEATURES.packedBatches.level &&
-      !requiresKeys(raftGroup.replica, logId),
+      !needsKeys,
   };
 }
 
@@ -325,7 +328,6 @@ function propose(
   const producer = toProducerRequest(task, write, decoded);
   const isRestart = lane.markProposed(write);
   let isQueued = false;
-  const onQueued = (): void => void (isQueued = true);
   const proposal = {
     records,
     count,
@@ -333,11 +335,9 @@ function propose(
     isImmutable: true,
     isFlowControlled: true,
     isPipelined: true,
+    producer,
+    onQueued: (): void => void (isQueued = true),
   };
-  const append = (): Promise<Accepted> =>
-    log.propose(
-      producer === undefined ? proposal : { ...proposal, producer, onQueued },
-    );
   const accepted = decoded.isTransactional && write.producer
     ? raftGroup.transactions.append(task.call, {
       producerId: write.producer.id,
@@ -346,8 +346,8 @@ function propose(
       transactionalId: task.request.transactionalId,
       arrival: task.arrival,
       logId,
-    }, append)
-    : append();
+    }, () => log.propose(proposal))
+    : log.propose(proposal);
   if (!isQueued) lane.markRejected(write);
   return accepted.then(({ offset }: Accepted): Written | Promise<Written> => {
     window.remove(sizeBytes);

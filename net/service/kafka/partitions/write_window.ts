@@ -69,10 +69,9 @@ export class WriteWindow {
   }
 
   #grantNext(): void {
-    if (this.#isLocked || this.#isFull) return;
-    const next = this.#waiting.shift();
-    this.#isLocked = next !== undefined;
-    next?.();
+    if (this.#isLocked || this.#isFull || this.#waiting.isEmpty) return;
+    this.#isLocked = true;
+    this.#waiting.shift()!();
   }
 
   /**

@@ -69,8 +69,10 @@ testSingle(
     appendGate.error = undefined;
     resume();
     await time.run(1_000);
-    for (const n of [2, 1, 2]) connection.produce("a", [numbered(n)]);
-    await time.run(1_000);
+    for (const round of [[2], [1, 2]]) {
+      for (const n of round) connection.produce("a", [numbered(n)]);
+      await time.run(1_000);
+    }
     assert.deepEqual(connection.errorCodes, [0, STORAGE, STORAGE, 0, 0]);
   },
 );

@@ -26,3 +26,12 @@ Deno.test("reserve() grants the full size to every client that reads", async () 
     assert.equal(bytes, 8 * MIB);
   }));
 });
+
+Deno.test("release() frees the reservation of a small response at once", () => {
+  const memory = new ResponseMemory({ maxBytes: 48 * MIB, heldBytes: 0 });
+  for (let n = 0; n < 10; n++) {
+    const { bytes, release } = memory.reserve(8 * MIB);
+    assert.equal(bytes, 8 * MIB);
+    release(100);
+  }
+});

@@ -4,6 +4,7 @@ import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts"
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { RequestPlan } from "../../../../net/service/request_plan.ts";
 import { getRecord } from "../../../../net/service/records/get.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
 import { LOGS } from "../../../../core/cluster/section_tags.ts";
@@ -44,6 +45,7 @@ function lookUp(duringSearch) {
     replica: Object.assign(sections, { logById: log }),
     log,
   };
+  group.plan = new RequestPlan(group);
   const call = { peer: {}, signal: new AbortController().signal };
   const request = { log: "users", key, consistency: "local" } as const;
   return getRecord(

@@ -60,6 +60,11 @@ export class LinkedMap<Key, Value> {
     return this.#sentinel.next!.value;
   }
 
+  /** The key of the first entry, or undefined if the map is empty. */
+  get firstKey(): Key | undefined {
+    return this.#sentinel.next!.key;
+  }
+
   /** Reports whether the map has a key. */
   has(key: Key): boolean {
     return this.#nodes.get(key)?.next !== undefined;

@@ -342,7 +342,10 @@ export class ProducerTable implements TableSection {
 
   #evict(): void {
     const { ageMaxMs, countMax, requestsMax } = this.#limits;
-    for (const [key, producer] of this.#producers) {
+    // This runs for every entry, and an iterator would cost more than the check.
+    while (this.#producers.size > 0) {
+      const key = this.#producers.firstKey!;
+      const producer = this.#producers.first!;
       const { lastUsedMs, epoch, recentRequests } = producer;
       // `read` decodes fences as producers without requests, as older versions do.
       const isProducerExpired = lastUsedMs < this.#clockMs - ageMaxMs ||

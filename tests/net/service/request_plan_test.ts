@@ -60,11 +60,16 @@ async function withPlan(test: (cluster: AccessCluster) => unknown) {
   await cluster.stop();
 }
 
+/** Returns the status of each request. Those of gRPC and JSON must agree. */
 async function sendAll(cluster: AccessCluster, node = cluster.leader) {
   const statuses: string[] = [];
-  for (const { forms: [form] } of REQUESTS) {
-    statuses.push((await cluster.settled(form.send(node, "alice"))).status);
-  }
+  const send = async (form) =>
+    (await cluster.settled(form.send(node, "alice"))).status;
+  for (const { forms: [form] } of REQUESTS) statuses.push(await send(form));
+  const json = REQUESTS[2].forms.find(({ name }) =>
+    name === "application/json"
+  );
+  assert.equal(await send(json), statuses[2]);
   return statuses;
 }
 

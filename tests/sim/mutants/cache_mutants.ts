@@ -186,6 +186,15 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     },
   ),
   mutant(
+    "reuse_a_decoded_name_of_the_same_length",
+    "tests/net/rpc/log_messages_test.ts",
+    {
+      file: "net/rpc/wire_codec.ts",
+      find: " || bytes[position + 1 + i] !== code",
+      replace: "",
+    },
+  ),
+  mutant(
     "keep_failed_loads_after_a_repair",
     "tests/core/replica/pack_store/pack_storage_test.ts",
     {

@@ -1,6 +1,7 @@
 /**
  * Reads the committed entries of a range that have live records. It examines only
- * their headers; the pack worker decodes the records (entry_chunk.ts).
+ * their headers; the pack worker decodes the records (entry_chunk.ts). It skips
+ * long runs of other entries by their summaries, without reading them.
  */
 import { assert } from "../../assert.ts";
 import { RELEASABLE_BUFFERS } from "../../bytes/buffer_pool.ts";
@@ -23,6 +24,8 @@ import type { EntryChunk } from "./entry_chunk.ts";
 /** Maximum size and number of the entries that are handled between two pauses. */
 const READ_BYTES_MAX = 512 * 1024;
 const READ_ENTRIES_MAX = 1_024;
+/** The size from which a run of dead entries costs more to read than to skip. */
+const SKIP_BYTES_MIN = 32 * 1024;
 
 /** The options of an `EntryScan`. */
 export interface EntryScanOptions {
@@ -49,6 +52,11 @@ export interface EntryScanOptions {
   /** The pause between reads. It must throw while the log may not be read. */
   readonly pause: Pause;
 }
+
+/** The next step of a scan: a read, or entries without live records to skip. */
+type ReadPlan =
+  | { readonly bytesMax: number }
+  | { readonly dead: readonly EntryHeader[]; readonly lastIndex: number };
 
 /** One pass over a range of entries. */
 export class EntryScan {
@@ -79,6 +87,9 @@ export class EntryScan {
       });
       if (result === undefined) return;
       fromIndex = result.lastIndex + 1;
+      if ("dead" in result) {
+        for (const entry of result.dead) this.#advanceReliableTime(entry);
+      }
       if (!("bytes" in result)) continue;
       const chunk = this.#toChunk(result.bytes);
       releaseBytes(result.bytes);
@@ -86,32 +97,59 @@ export class EntryScan {
     }
   }
 
-  /** Returns consecutive entries, or the damaged range that is to be skipped. */
+  /** Returns consecutive entries, or the dead or damaged ones that are to be skipped. */
   #read(fromIndex: number) {
     const { log, toIndex, onDamage, pause } = this.#options;
     const wait = pause();
     if (wait !== undefined) return { cold: wait };
     return log.withoutBlocking(() => {
+      const range = {
+        from: logIndex(fromIndex),
+        countMax: Math.min(READ_ENTRIES_MAX, toIndex - fromIndex + 1),
+      };
+      const plan = this.#planRead(log.summariesFrom(range));
+      if ("dead" in plan) return plan;
       try {
         const entries = log.entriesFrom({
-          from: logIndex(fromIndex),
-          bytesMax: READ_BYTES_MAX,
-          countMax: Math.min(READ_ENTRIES_MAX, toIndex - fromIndex + 1),
+          ...range,
+          ...plan,
           buffers: RELEASABLE_BUFFERS,
         });
         assert(entries !== undefined, `Entry ${fromIndex} is not in the log`);
         return entries;
       } catch (error) {
-        const range = log.damage.find(fromIndex);
-        if (!isDamageError(error) || range === undefined) throw error;
-        if (onDamage === "fail") throw damagedRangeError(range);
-        return range;
+        const damaged = log.damage.find(fromIndex);
+        if (!isDamageError(error) || damaged === undefined) throw error;
+        if (onDamage === "fail") throw damagedRangeError(damaged);
+        return damaged;
       }
     });
   }
 
+  /**
+   * Returns the leading dead entries if they should be skipped, or else the size of
+   * a read that ends before the next such run.
+   */
+  #planRead(summaries: readonly EntryHeader[]): ReadPlan {
+    let [count, readBytes, deadBytes] = [0, 0, 0];
+    for (const summary of summaries) {
+      if (!this.#options.logs.isLive(summary)) deadBytes += summary.lengthBytes;
+      else if (deadBytes >= SKIP_BYTES_MIN) break;
+      else {[readBytes, deadBytes] = [
+          readBytes + deadBytes + summary.lengthBytes,
+          0,
+        ];}
+      if (readBytes >= READ_BYTES_MAX) return { bytesMax: READ_BYTES_MAX };
+      count += 1;
+    }
+    if (deadBytes === 0) return { bytesMax: READ_BYTES_MAX };
+    if (readBytes > 0) return { bytesMax: readBytes };
+    const dead = summaries.slice(0, count);
+    return { dead, lastIndex: dead.at(-1)!.index };
+  }
+
   #toChunk(bytes: Uint8Array): EntryChunk {
-    const { logs, nowMs } = this.#options;
+    const { logs } = this.#options;
     const window = byteWindow(bytes);
     const entries: Uint8Array[] = [];
     const logIds = new Set<LogId>();
@@ -128,8 +166,7 @@ export class EntryScan {
         searchTimesMs.push(this.#getSearchTimeMs(entry));
       }
       at += entry.lengthBytes;
-      if (entry.recordCount === 0 || entry.appendTimeMs > nowMs) continue;
-      this.#reliableTimeMs = Math.max(this.#reliableTimeMs, entry.appendTimeMs);
+      this.#advanceReliableTime(entry);
     }
     return {
       bytes: concatBytes(entries),
@@ -138,6 +175,11 @@ export class EntryScan {
       searchTimesMs,
       aborted,
     };
+  }
+
+  #advanceReliableTime({ recordCount, appendTimeMs }: EntryHeader): void {
+    if (recordCount === 0 || appendTimeMs > this.#options.nowMs) return;
+    this.#reliableTimeMs = Math.max(this.#reliableTimeMs, appendTimeMs);
   }
 
   /**

@@ -9,6 +9,7 @@ import { flipEntry, LOG_DIRECTORY } from "../support/damage.ts";
 import {
   createLog,
   encodeValues,
+  PACK_OPTIONS,
   ReplicaWorld,
 } from "../support/replica_world.ts";
 
@@ -197,3 +198,34 @@ for (
     await world.stopAll();
   });
 }
+
+Deno.test("packing reads few of the deleted records around the live ones", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"], {
+    segmentBytesMax: 2_000_000,
+    packs: { limits: { ...PACK_OPTIONS.limits, jobBytes: 20_000_000 } },
+  });
+  const leader = await world.leader();
+  const id = await world.time.settled(createLog(leader.replica, "slow"));
+  const values = ["0", "1", "2", "3"];
+  const [bulkCount, bulkValue] = [300, "v".repeat(10_000)];
+  for (const value of values) {
+    const records = encodeValues([value]);
+    await world.time.settled(
+      leader.replica.log(id).propose({ records, count: 1 }),
+    );
+    for (let n = 0; n < bulkCount; n++) {
+      await world.produce(leader, [bulkValue]);
+    }
+  }
+  await world.converge();
+  const bulkBytes = values.length * bulkCount * bulkValue.length;
+  for (const { disk } of world.nodes.values()) disk.bytesRead = 0;
+  await world.time.settled(leader.replica.trim(leader.replica.stableOffset));
+  await world.time.run(60_000);
+  for (const { replica, disk: { bytesRead } } of world.nodes.values()) {
+    assert.ok(replica.status().firstIndex > 2 * bulkCount);
+    assert.ok(bytesRead < 0.03 * bulkBytes, `${bytesRead} bytes`);
+    assert.deepEqual(await world.readValues(replica.log(id)), values);
+  }
+  await world.stopAll();
+});

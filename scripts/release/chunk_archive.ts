@@ -7,8 +7,10 @@
  * becomes a copy of the exported value, so no chunk may assign to an export later.
  */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { Script } from "node:vm";
 import { constants, zstdCompressSync } from "node:zlib";
+import type { Range } from "./chunk_loader.ts";
 
 /** The output of the bundler. */
 export interface SplitProgram {
@@ -22,7 +24,7 @@ export interface SplitProgram {
   readonly loader: string;
 }
 
-/** The compression level. Level 19 takes ten times as long and saves 7%. */
+/** The compression level. Higher levels make the build much slower. */
 const ZSTD_LEVEL = 9;
 
 const STATIC_IMPORT =
@@ -45,12 +47,16 @@ export function buildArchive(program: SplitProgram): string {
   for (const [file, name] of names) {
     sources.set(name, toScript(file, program, names));
   }
-  const ranges: Record<string, [number, number]> = {};
+  const ranges: Record<string, Range> = {};
   const params = { [constants.ZSTD_c_compressionLevel]: ZSTD_LEVEL };
   let text = "";
   for (const [name, source] of sources) {
     const frame = zstdCompressSync(source, { params }).toString("base64");
-    ranges[name] = [text.length, text.length + frame.length];
+    ranges[name] = [
+      text.length,
+      text.length + frame.length,
+      Buffer.byteLength(source),
+    ];
     text += frame;
   }
   // The SBOM is built from these comments.

@@ -8,12 +8,15 @@
  */
 import type { Buffer } from "node:buffer";
 
+/** The place of a chunk in an archive, and its size after decompression. */
+export type Range = readonly [start: number, end: number, sizeBytes: number];
+
 /** The compressed chunks of a program. */
 export interface Archive {
   /** The Zstandard frames of all chunks, each in base64. */
   readonly text: string;
-  /** The start and end of each chunk in `text`, by name. */
-  readonly ranges: Readonly<Record<string, readonly [number, number]>>;
+  /** The place of each chunk in `text`, by name. */
+  readonly ranges: Readonly<Record<string, Range>>;
   /** The name of the chunk that starts the program. */
   readonly entry: string;
 }
@@ -45,8 +48,12 @@ export async function runArchive(
   const read = (name: string): Buffer => {
     const range = ranges[name];
     if (range === undefined) throw new Error(`Unknown chunk "${name}"`);
-    return process.getBuiltinModule("node:zlib")
-      .zstdDecompressSync(Uint8Array.fromBase64(text.slice(...range)));
+    const [start, end, sizeBytes] = range;
+    const zlib = process.getBuiltinModule("node:zlib");
+    // With room to spare, the output takes one buffer and is not copied.
+    const chunkSize = sizeBytes + zlib.constants.Z_MIN_CHUNK;
+    const frame = Uint8Array.fromBase64(text.slice(start, end));
+    return zlib.zstdDecompressSync(frame, { chunkSize });
   };
   const host: Host = {
     meta,

@@ -7,7 +7,7 @@
  * On every start it checks the owner and mode of that directory and its
  * parents, and it never runs a file that another user could modify.
  *
- * The target system needs sh, ls, id, tail, head, gzip and mktemp.
+ * The target system needs sh, ls, id, tail, head, gzip, dd and mktemp.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -34,6 +34,11 @@ export interface Payload {
 /** The compression level. Level 9 takes twice as long and saves only 0.4%. */
 const GZIP_LEVEL = 6;
 /**
+ * The size of the parts of a file, which are compressed separately so that the
+ * script can unpack them in parallel.
+ */
+const PART_BYTES = 16 * 1024 * 1024;
+/**
  * The number of hex digits of the content hash in the cache directory's name.
  */
 const CACHE_KEY_LENGTH = 16;
@@ -43,8 +48,8 @@ const CACHE_KEY_LENGTH = 16;
  * program.
  */
 export function buildSelfExtracting(payload: Payload): Uint8Array {
-  const runtime = gzipSync(payload.runtime, { level: GZIP_LEVEL });
-  const program = gzipSync(payload.program, { level: GZIP_LEVEL });
+  const runtime = compressParts(payload.runtime);
+  const program = compressParts(payload.program);
   const key = createHash("sha256").update(payload.runtime)
     .update(payload.program).digest("hex").slice(0, CACHE_KEY_LENGTH);
   const encodeScript = (scriptBytes: number) =>
@@ -52,15 +57,24 @@ export function buildSelfExtracting(payload: Payload): Uint8Array {
       version: payload.version,
       key,
       scriptBytes,
-      compressedRuntimeBytes: runtime.length,
-      compressedProgramBytes: program.length,
+      runtimePartBytes: runtime.map(({ length }) => length),
+      programPartBytes: program.map(({ length }) => length),
       unpackedRuntimeBytes: payload.runtime.length,
       unpackedProgramBytes: payload.program.length,
     }));
   // The script contains its own length. Fixed-width numbers keep that length
   // stable.
   const scriptHeader = encodeScript(encodeScript(0).length);
-  return Buffer.concat([scriptHeader, runtime, program]);
+  return Buffer.concat([scriptHeader, ...runtime, ...program]);
+}
+
+function compressParts(bytes: Uint8Array): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  for (let start = 0; start < bytes.length; start += PART_BYTES) {
+    const part = bytes.subarray(start, start + PART_BYTES);
+    parts.push(gzipSync(part, { level: GZIP_LEVEL }));
+  }
+  return parts;
 }
 
 /** The values that are embedded in the script. */
@@ -68,14 +82,15 @@ interface Layout {
   readonly version: string;
   readonly key: string;
   readonly scriptBytes: number;
-  readonly compressedRuntimeBytes: number;
-  readonly compressedProgramBytes: number;
+  /** The compressed size of each part of the runtime. */
+  readonly runtimePartBytes: readonly number[];
+  readonly programPartBytes: readonly number[];
   /** The size of the runtime after decompression. */
   readonly unpackedRuntimeBytes: number;
   readonly unpackedProgramBytes: number;
 }
 
-/** The width to which offsets and lengths in the script are padded. */
+/** The width to which offsets in the script are padded. */
 const NUMBER_WIDTH = 10;
 
 /**
@@ -134,13 +149,25 @@ ensure_dir() {
   reason="it cannot be written"
   [ -w "$1" ]
 }
-# Unpacks the file $1 from the $3 bytes at offset $2. The file is renamed into
-# place only once it is complete, tested and synced.
+# Decompresses consecutive parts into $temporary, in parallel. The first part is at
+# offset $1, and $2 lists their sizes. dd only seeks to the position of a part.
+inflate() {
+  from=$1 index=0 pids= status=0
+  for bytes in $2; do
+    { dd bs=${PART_BYTES} seek=$index count=0 conv=notrunc </dev/null &&
+      tail -c "+$from" "$0" | head -c "$bytes" | gzip -dc; } 1<>"$temporary" &
+    from=$((from + bytes)) index=$((index + 1)) pids="$pids $!"
+  done
+  for pid in $pids; do wait "$pid" || status=1; done
+  return $status
+}
+# Unpacks the file $1 from the parts that $2 and $3 describe. The file is renamed
+# into place only once it is complete, tested and synced.
 unpack() {
   is_trusted "$dir" "$1" && { [ "$1" != deno ] || [ -x "$dir/deno" ]; } && return
   reason="the disk is full or $0 is damaged"
   temporary=$(mktemp "$dir/.unpack.XXXXXX" 2>/dev/null) || return 1
-  { tail -c "+$2" "$0" | head -c "$3" | gzip -dc > "$temporary"; } 2>/dev/null || return 1
+  inflate "$2" "$3" 2>/dev/null || return 1
   if [ "$1" = deno ]; then
     reason="programs cannot be executed there"
     chmod 700 "$temporary" && "$temporary" --version </dev/null >/dev/null 2>&1 || return 1
@@ -155,8 +182,8 @@ is_ready() {
 install_into() {
   dir=$1/$key
   { [ "$1" != "$fallback" ] || ensure_dir "$1"; } && ensure_dir "$dir" &&
-    unpack deno $runtime_from $runtime_bytes &&
-    unpack proglog.js $program_from $program_bytes &&
+    unpack deno $runtime_from "$runtime_parts" &&
+    unpack proglog.js $program_from "$program_parts" &&
     is_ready "$1"
 }
 `;
@@ -168,18 +195,17 @@ install_into() {
  */
 function renderScript(layout: Layout): string {
   const padNumber = (value: number) => String(value).padEnd(NUMBER_WIDTH);
+  const runtimeBytes = layout.runtimePartBytes.reduce((a, b) => a + b, 0);
   return `#!/bin/sh
 # proglog ${layout.version}: unpacks itself once into a cache directory.
 
 # Prints the real path of a directory that has the runtime and the program.
 proglog_cache() (
 runtime_from=${padNumber(layout.scriptBytes + 1)}
-runtime_bytes=${padNumber(layout.compressedRuntimeBytes)}
+runtime_parts="${layout.runtimePartBytes.join(" ")}"
 runtime_size=${layout.unpackedRuntimeBytes}
-program_from=${
-    padNumber(layout.scriptBytes + layout.compressedRuntimeBytes + 1)
-  }
-program_bytes=${padNumber(layout.compressedProgramBytes)}
+program_from=${padNumber(layout.scriptBytes + runtimeBytes + 1)}
+program_parts="${layout.programPartBytes.join(" ")}"
 program_size=${layout.unpackedProgramBytes}
 key=${layout.version}-${layout.key}
 CDPATH= temporary= failures=

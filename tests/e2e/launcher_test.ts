@@ -4,6 +4,7 @@
  * script replaces the runtime to keep the tests fast.
  */
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { buildSelfExtracting } from "../../scripts/release/self_extracting.ts";
 import {
   allOf,
@@ -79,6 +80,19 @@ testWith(LINUX, "a command inherits the caller's environment", () => {
 
 testWith(LINUX, "the cache works inside a setgid directory", () => {
   assert.equal(run("chmod 2755 home; proglog"), IN_HOME);
+});
+
+testWith(LINUX, "a runtime of several parts is unpacked in order", () => {
+  const lines = Array.from({ length: 40 }, (_, n) => `#${n}`.padEnd(1e6, "-"));
+  const runtime = `${RUNTIME}\n${lines.join("\n")}`;
+  const sum = createHash("sha256").update(runtime).digest("hex");
+  assert.equal(run("sha256sum < $(proglog)", { runtime }), `${sum}  -\n`);
+  // This damages only the first part.
+  const damage = "printf damage | dd of=proglog bs=1 seek=9000 conv=notrunc";
+  assert.match(
+    run(`${damage} 2>/dev/null; proglog || find . -name deno`, { runtime }),
+    /^proglog: cannot unpack itself .* is damaged\).*\n$/,
+  );
 });
 
 testWith(LINUX, "a truncated runtime is unpacked again", () => {

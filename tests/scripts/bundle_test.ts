@@ -23,8 +23,8 @@ const LOADED_AT_START = /^(net\/gateway\/kafka\/|net\/telemetry\/otel_sdk\.ts)/;
 const PRINT_CHUNKS = `
 const { getBuiltinModule } = process;
 const zlib = getBuiltinModule("node:zlib");
-const zstdDecompressSync = (frame) => {
-  const source = zlib.zstdDecompressSync(frame);
+const zstdDecompressSync = (...args) => {
+  const source = zlib.zstdDecompressSync(...args);
   console.error(source.toString());
   return source;
 };
@@ -60,9 +60,9 @@ function readChunks(program: string): Record<string, string> {
   const [, text] = /^function chunks\(\) \{\/\*(.*)\*\/\}$/m.exec(program);
   const [, ranges] = /^ {2}ranges: (.*),$/m.exec(program);
   return Object.fromEntries(
-    Object.entries(JSON.parse(ranges)).map(([name, range]) => [
+    Object.entries(JSON.parse(ranges)).map(([name, [start, end]]) => [
       name,
-      `${zstdDecompressSync(Buffer.from(text.slice(...range), "base64"))}`,
+      `${zstdDecompressSync(Buffer.from(text.slice(start, end), "base64"))}`,
     ]),
   );
 }

@@ -4,8 +4,9 @@
 /**
  * The `--v8-flags` argument for Deno:
  *
- * - A 16 MiB young generation. A smaller one promotes in-flight requests to the
- *   old generation, and a larger one costs twice its size in resident memory.
+ * - A young generation of up to 16 MiB. A smaller one promotes in-flight requests
+ *   to the old generation, and a larger one costs twice its size in resident
+ *   memory. It has no minimum, so it is small in an agent without load.
  * - No allocation-site pretenuring. Objects that survive during warm-up would
  *   cause all later requests to be allocated in the old generation, where only
  *   a full collection frees them.
@@ -23,4 +24,4 @@
  * the npm package are not affected, because they fix the version of Deno.
  */
 export const V8_FLAGS =
-  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc,--invocation-count-for-maglev=100,--invocation-count-for-turbofan=800";
+  "--v8-flags=--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc,--invocation-count-for-maglev=100,--invocation-count-for-turbofan=800";

@@ -29,10 +29,35 @@ import type { WireProtocol } from "./types.ts";
  * request may get a buffer of its own, so that one read can reach that point.
  */
 const SHARED_BUFFER_BYTES = 65 * 1024;
+/** The input after a part that `retainInput` also copies, and the part keeps alive. */
+const RETAINED_EXTRA_BYTES = 1_024;
 
 /** The shared buffer, which is allocated on first use. */
 let sharedBuffer: Uint8Array | undefined;
-let isSharedBufferLent = false;
+/** The chunk that a protocol is processing, if any. */
+let lentChunk: Uint8Array | undefined;
+/** The last copy that `retainInput` has made of that chunk, and its position. */
+let retained: { readonly bytes: Uint8Array; readonly at: number } | undefined;
+
+/**
+ * Returns a part of the current input in memory that is not reused. Small parts that
+ * follow each other share a copy, because each allocation is costly.
+ */
+export function retainInput(part: Uint8Array): Uint8Array {
+  if (lentChunk === undefined || part.buffer !== sharedBuffer?.buffer) {
+    return part;
+  }
+  const { byteOffset: at, length } = part;
+  if (
+    retained === undefined || at < retained.at ||
+    at + length > retained.at + retained.bytes.length
+  ) {
+    const end = at + length + RETAINED_EXTRA_BYTES;
+    retained = { bytes: lentChunk.slice(at, end), at };
+  }
+  const start = at - retained.at;
+  return retained.bytes.subarray(start, start + length);
+}
 
 /** The part of a protocol that decides where its input is stored. */
 type InputOwner = Pick<WireProtocol, "borrowsInput" | "getReadBuffer">;
@@ -107,12 +132,12 @@ export class SocketReader {
 
   /** Delivers the first `count` bytes of a buffer from `#getReadBuffer`. */
   #lend(buffer: Uint8Array, count: number): void {
-    assert(!isSharedBufferLent, "A socket was read during another read");
-    isSharedBufferLent = true;
+    assert(lentChunk === undefined, "A socket was read during another read");
+    lentChunk = buffer.subarray(0, count);
     try {
-      this.#receive(buffer.subarray(0, count));
+      this.#receive(lentChunk);
     } finally {
-      isSharedBufferLent = false;
+      lentChunk = retained = undefined;
       this.#updateReadBuffer();
     }
   }

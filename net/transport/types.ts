@@ -36,7 +36,8 @@ export interface WireProtocol {
   receive(chunk: Uint8Array, nowMs: number): void;
   /**
    * True if the protocol keeps no view of a chunk after `receive` has returned, so
-   * that its memory can be reused. Otherwise the protocol owns each chunk.
+   * that its memory can be reused. It may keep the result of `retainInput`. Otherwise
+   * the protocol owns each chunk.
    */
   readonly borrowsInput?: boolean;
   /**

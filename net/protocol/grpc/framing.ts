@@ -7,13 +7,14 @@
  *   | flag   | length (u32 BE) | message        |   flag: 0 plain, 1 compressed
  *   +--------+-----------------+----------------+
  *
- * A message that arrives within one chunk is returned as a view, without a copy.
+ * Messages that arrive within one chunk may share a buffer.
  */
 import { deferred } from "../../../core/timing/deferred.ts";
 import {
   allocateReleasable,
   releaseBytes,
 } from "../../../core/bytes/releasable_bytes.ts";
+import { retainInput } from "../../transport/socket_reader.ts";
 import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { CallCounts } from "./call_times.ts";
 import {
@@ -100,7 +101,7 @@ function frameMessages(messages: readonly Uint8Array[]): Uint8Array {
 /**
  * Splits a byte stream into messages. Pass each chunk to `next`, then call it
  * without an argument until it returns undefined. A message may be a view into
- * its chunk.
+ * its chunk, unless a socket has only lent that chunk.
  */
 export class MessageDecoder {
   readonly sizeMaxBytes: number;
@@ -154,7 +155,7 @@ export class MessageDecoder {
     if (end > chunk.length) return this.#bufferRest(chunk, end - position);
     this.#position = end;
     if (end === chunk.length) this.#chunk = undefined;
-    return chunk.subarray(position + PREFIX_SIZE_BYTES, end);
+    return retainInput(chunk.subarray(position + PREFIX_SIZE_BYTES, end));
   }
 
   #readPrefix(bytes: Uint8Array, position: number): number {

@@ -73,6 +73,7 @@ const DRAINING_STREAM_BYTES = 4 * 1024;
  * `GrpcServer.accept`.
  */
 export class ServerConnection implements WireProtocol, ConnectionHost {
+  readonly borrowsInput = true;
   readonly session: ServerSession;
   readonly settings: ServerSettings;
   readonly peer: Peer;

@@ -263,7 +263,7 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
       return this.fail(messageCountError("no message"));
     }
     if (this.#admission !== undefined) {
-      // The message may be a view of a read buffer that is reused meanwhile.
+      // The message may be a view of a larger buffer, which it would keep alive.
       this.#request = detachMessage(request);
       return void this.#admission.then(() => this.onRequestEnd());
     }

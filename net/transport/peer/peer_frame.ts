@@ -18,10 +18,17 @@
  * There is no checksum, because TLS protects the integrity of the bytes.
  */
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import {
+  allocateReleasable,
+  releaseBytes,
+} from "../../../core/bytes/releasable_bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { retainInput } from "../socket_reader.ts";
 import { FRAME_PAYLOAD_MAX_BYTES } from "./link_limits.ts";
 
 const FRAME_HEADER_BYTES = 5;
+/** The size from which the rest of a payload is worth a read of its own. */
+const DIRECT_READ_BYTES_MIN = 32 * 1024;
 /**
  * The ping payload that announces a shutdown. Older versions treat it as an
  * ordinary ping.
@@ -48,8 +55,8 @@ export type FrameKind = Exclude<typeof FRAME_KINDS[number], undefined>;
 export interface Frame {
   readonly kind: FrameKind;
   /**
-   * The payload. It is a view into the received chunk, or a copy if the frame
-   * spanned several chunks.
+   * The payload, which stays valid. It may share a buffer with other frames of its
+   * chunk. If it has its own, `releaseBytes` frees it.
    */
   readonly payload: Uint8Array;
 }
@@ -88,6 +95,14 @@ export class FrameReader {
     this.#payloadMaxBytes = bytes;
   }
 
+  /** Returns the memory for the rest of the current payload, if much is missing. */
+  getReadBuffer(): Uint8Array | undefined {
+    if (this.#partial === undefined) return undefined;
+    const { payload, length } = this.#partial;
+    const isLarge = payload.length - length >= DIRECT_READ_BYTES_MIN;
+    return isLarge ? payload.subarray(length) : undefined;
+  }
+
   /**
    * Calls `onFrame` for each frame that `chunk` completes. Throws `corrupt` for
    * an invalid header.
@@ -114,13 +129,11 @@ export class FrameReader {
     this.#headerLength = 0;
     const { kind, sizeBytes } = this.#parseHeader();
     if (chunk.length - position >= sizeBytes) {
-      onFrame({
-        kind,
-        payload: chunk.subarray(position, position + sizeBytes),
-      });
+      const payload = chunk.subarray(position, position + sizeBytes);
+      onFrame({ kind, payload: retainInput(payload) });
       return position + sizeBytes;
     }
-    this.#partial = { kind, payload: new Uint8Array(sizeBytes), length: 0 };
+    this.#partial = { kind, payload: allocateReleasable(sizeBytes), length: 0 };
     return position;
   }
 
@@ -133,7 +146,8 @@ export class FrameReader {
     if (partial === undefined) return start;
     const missingBytes = partial.payload.length - partial.length;
     const part = chunk.subarray(start, start + missingBytes);
-    partial.payload.set(part, partial.length);
+    const isInPlace = part.buffer === partial.payload.buffer;
+    if (!isInPlace) partial.payload.set(part, partial.length);
     partial.length += part.length;
     if (partial.length === partial.payload.length) {
       this.#partial = undefined;
@@ -178,12 +192,13 @@ export class MessageAssembler {
 
   /**
    * Adds the payload of an "end" frame and returns the message. A single-frame
-   * message is not copied.
+   * message is not copied. Otherwise the payloads are released.
    */
   finish(payload: Uint8Array): Uint8Array {
     if (this.#parts.length === 0) return payload;
     this.#add(payload);
     const message = concatBytes(this.#parts);
+    this.#parts.forEach(releaseBytes);
     this.#parts = [];
     this.#sizeBytes = 0;
     return message;

@@ -2,10 +2,13 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import net, { type AddressInfo, type Socket } from "node:net";
 import tls from "node:tls";
-import { SocketReader } from "../../../net/transport/socket_reader.ts";
+import {
+  retainInput,
+  SocketReader,
+} from "../../../net/transport/socket_reader.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
 
 const MIB = 1024 * 1024;
@@ -123,3 +126,21 @@ for (const transport of ["TCP", "TLS"]) {
     assert.deepEqual(first, new Uint8Array(100));
   });
 }
+
+Deno.test("retainInput() copies parts of a borrowed chunk in any order, with little excess", () => {
+  const ranges = [[10, 20], [30, 90], [5, 8], [900, 5_000], [9_990, 10_000]];
+  const views: Uint8Array[] = [];
+  const parts: Uint8Array[] = [];
+  const socket = new EventEmitter() as Socket;
+  new SocketReader(socket, { borrowsInput: true }, (chunk) => {
+    views.push(...ranges.map((range) => chunk.subarray(...range)));
+    parts.push(...views.map(retainInput));
+  }).push(INPUT.subarray(0, 10_000));
+  for (const [n, part] of parts.entries()) {
+    assert.ok(INPUT.subarray(...ranges[n]!).equals(part));
+    assert.ok(part.buffer.byteLength <= 2 * part.length + 1_024);
+    assert.deepEqual(views[n], new Uint8Array(part.length).fill(0xff));
+  }
+  assert.equal(parts[0]!.buffer, parts[1]!.buffer);
+  assert.equal(retainInput(INPUT), INPUT);
+});

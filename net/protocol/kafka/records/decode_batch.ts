@@ -2,7 +2,6 @@
  * Validates the record batch of a Produce request, and converts it to the records of
  * an entry: either it is kept as it is, or it is transcoded to stored records.
  */
-import { byteWindow } from "../../../../core/bytes/bytes.ts";
 import { COMPRESSED_BATCH_BYTES_MAX } from "../../../../core/limits.ts";
 import { encodeCompressedBatch } from "../../../../core/log/compressed_batch.ts";
 import { BATCH_PREFIX_BYTES } from "../../../../core/log/entry.ts";
@@ -40,7 +39,8 @@ import {
   transcodeRecords,
 } from "../../../../core/log/kafka/record_decoder.ts";
 import { KAFKA_ERROR, type KafkaErrorCode } from "../error_codes.ts";
-import { crc32c, replaceCrcPrefix } from "./crc32c.ts";
+import { changeHeader } from "./batch_header.ts";
+import { crc32c } from "./crc32c.ts";
 
 /**
  * The number of bytes that compression must save for a batch to stay compressed. Such
@@ -165,23 +165,15 @@ function keepBatch(
     (expansionBytes >= SAVED_BYTES_MIN && options.mayStayCompressed?.(summary));
   if (!isSuitable) return undefined;
   const records = encodeCompressedBatch(batch, sizeBytes, options);
-  const { bytes, view } = byteWindow(records.subarray(BATCH_PREFIX_BYTES));
-  const header = bytes.subarray(ATTRIBUTES_AT, BATCH_HEADER_BYTES);
-  const oldPrefixCrc = crc32c(header);
   const timestampType = options.keepsTimestamps ? 0 : LOG_APPEND_TIME_BIT;
-  view.setBigInt64(BASE_OFFSET_AT, 0n);
-  view.setInt32(LEADER_EPOCH_AT, -1);
-  view.setInt16(ATTRIBUTES_AT, getCodec(batch) | timestampType);
-  // Some producers leave this field at -1.
-  view.setBigInt64(MAX_TIMESTAMP_AT, BigInt(timeMaxMs));
-  bytes.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
-  // The records are not read again, so the producer's CRC keeps protecting them.
-  const crc = replaceCrcPrefix(view.getInt32(CRC_AT), {
-    oldPrefixCrc,
-    newPrefixCrc: crc32c(header),
-    suffixBytes: bytes.length - BATCH_HEADER_BYTES,
+  changeHeader(records.subarray(BATCH_PREFIX_BYTES), ({ bytes, view }) => {
+    view.setBigInt64(BASE_OFFSET_AT, 0n);
+    view.setInt32(LEADER_EPOCH_AT, -1);
+    view.setInt16(ATTRIBUTES_AT, getCodec(batch) | timestampType);
+    // Some producers leave this field at -1.
+    view.setBigInt64(MAX_TIMESTAMP_AT, BigInt(timeMaxMs));
+    bytes.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
   });
-  view.setInt32(CRC_AT, crc);
   return { records, longestBytes, expansionBytes };
 }
 

@@ -2,17 +2,15 @@
 import { byteWindow, writeU64 } from "../../../../core/bytes/bytes.ts";
 import { allocateReleasable } from "../../../../core/bytes/releasable_bytes.ts";
 import {
-  ATTRIBUTES_AT,
   BASE_OFFSET_AT,
   BASE_TIMESTAMP_AT,
-  CRC_AT,
   getCodec,
   GZIP_CODEC,
   hasLogAppendTime,
   MAX_TIMESTAMP_AT,
   ZSTD_CODEC,
 } from "../../../../core/log/kafka/batch_format.ts";
-import { crc32c } from "./crc32c.ts";
+import { changeHeader } from "./batch_header.ts";
 import type { EncodeOptions } from "./encode_batch.ts";
 
 /** The first version of Fetch whose clients know Zstandard (KIP-110). */
@@ -67,12 +65,10 @@ export function encodeCompressed(
     output.set(bytes, start);
     writeU64(view, start + BASE_OFFSET_AT, baseOffset);
     if (hasLogAppendTime(bytes)) {
-      writeU64(view, start + BASE_TIMESTAMP_AT, appendTimeMs);
-      writeU64(view, start + MAX_TIMESTAMP_AT, appendTimeMs);
-      view.setInt32(
-        start + CRC_AT,
-        crc32c(output.subarray(start + ATTRIBUTES_AT, end)),
-      );
+      changeHeader(output.subarray(start, end), (header) => {
+        writeU64(header.view, BASE_TIMESTAMP_AT, appendTimeMs);
+        writeU64(header.view, MAX_TIMESTAMP_AT, appendTimeMs);
+      });
     }
     start = end;
   }

@@ -12,8 +12,6 @@
  * is garbage collected.
  */
 
-/** The size below which an array is left to the garbage collector. */
-const RELEASABLE_BYTES_MIN = 128 * 1024;
 /** The size above which a buffer is freed instead of pooled. */
 const POOLED_BYTES_MAX = 5 * 1024 * 1024;
 /** Buffers for the pool are rounded up to a multiple of this, to fit more arrays. */
@@ -31,6 +29,8 @@ interface Allocation {
   shared: Set<Uint8Array> | undefined;
 }
 
+/** The size below which an array is left to the garbage collector. */
+let releasableBytesMin = 128 * 1024;
 const allocations = new WeakMap<ArrayBufferLike, Allocation>();
 /** The free buffers, least recently released first. */
 const pool = { buffers: [] as ArrayBuffer[], sizeBytes: 0, capacityBytes: 0 };
@@ -40,8 +40,8 @@ const pool = { buffers: [] as ArrayBuffer[], sizeBytes: 0, capacityBytes: 0 };
  * from earlier use, and its buffer may be longer.
  */
 export function allocateReleasable(length: number): Uint8Array<ArrayBuffer> {
-  if (length < RELEASABLE_BYTES_MIN) return new Uint8Array(length);
-  const buffer = pool.capacityBytes > 0
+  if (length < releasableBytesMin) return new Uint8Array(length);
+  const buffer = pool.capacityBytes > 0 && length >= SIZE_CLASS_BYTES
     ? takeFromPool(length)
     : new ArrayBuffer(length);
   allocations.set(buffer, { length, isOwned: true, shared: undefined });
@@ -95,7 +95,9 @@ export function releaseBytes(bytes: Uint8Array): void {
   if (!(buffer instanceof ArrayBuffer) || buffer.detached) return;
   // Node 20, on which the client runs, can only leave it to the garbage collector.
   if (typeof buffer.transfer !== "function") return;
-  if (buffer.byteLength > Math.min(POOLED_BYTES_MAX, pool.capacityBytes)) {
+  const fitsPool = buffer.byteLength >= SIZE_CLASS_BYTES &&
+    buffer.byteLength <= Math.min(POOLED_BYTES_MAX, pool.capacityBytes);
+  if (!fitsPool) {
     buffer.transfer(0);
     return;
   }
@@ -111,6 +113,14 @@ export function releaseBytes(bytes: Uint8Array): void {
 export function setPoolCapacity(capacityBytes: number): void {
   pool.capacityBytes = capacityBytes;
   freeExcess();
+}
+
+/**
+ * Makes arrays of any size releasable. The simulator calls it, so that its small
+ * messages also expose a view that is used after its release.
+ */
+export function makeSmallArraysReleasable(): void {
+  releasableBytesMin = 1;
 }
 
 function freeExcess(): void {

@@ -18,6 +18,7 @@ import { FORECAST_MUTANTS } from "./forecast_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
+import { INPUT_MUTANTS } from "./input_mutants.ts";
 import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_ACL_MUTANTS } from "./kafka_acls.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
@@ -106,6 +107,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ATOMIC_WRITE_MUTANTS,
   ...TOPIC_RECORD_MUTANTS,
   ...COMPRESSED_BATCH_MUTANTS,
+  ...INPUT_MUTANTS,
   ...TOPIC_SETTING_MUTANTS,
   ...COMPACTION_MUTANTS,
   ...WORKER_MUTANTS,

@@ -22,8 +22,8 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
     "append_times",
     mutant("wrong_crc_of_a_second_batch", COMPRESSION_TEST, {
       file: "net/protocol/kafka/records/encode_compressed.ts",
-      find: "output.subarray(start + ATTRIBUTES_AT, end)",
-      replace: "output.subarray(ATTRIBUTES_AT, end)",
+      find: "output.subarray(start, end)",
+      replace: "output.subarray(0, end)",
     }),
   ),
   withSeeds(

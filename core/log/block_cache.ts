@@ -3,6 +3,7 @@
  * cache, and keeps the bytes until those reads are retried. The numbers of
  * running fetches, queued fetches and cached bytes are bounded.
  */
+import { allocateReleasable, releaseBytes } from "../bytes/releasable_bytes.ts";
 import {
   BLOCK_BYTES_CACHED_MAX,
   BLOCKS_CACHED_MAX,
@@ -182,7 +183,7 @@ export class BlockCache {
   }
 
   #start(block: Block): void {
-    const bytes = new Uint8Array(Math.max(0, block.end - block.start));
+    const bytes = allocateReleasable(Math.max(0, block.end - block.start));
     block.bytes = bytes;
     this.#running.add(block);
     this.#runningBytes += bytes.length;
@@ -232,7 +233,9 @@ export class BlockCache {
 
   #evict(block: Block): void {
     block.source.blocks.delete(block);
-    if (this.#cached.delete(block)) this.#cachedBytes -= block.bytes.length;
+    if (!this.#cached.delete(block)) return;
+    this.#cachedBytes -= block.bytes.length;
+    releaseBytes(block.bytes);
   }
 }
 

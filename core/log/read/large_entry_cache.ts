@@ -2,6 +2,7 @@
  * Caches the chunk checksums of recently read large entries, so that later
  * reads can fetch and verify only the part they need.
  */
+import { binarySearch } from "../../collections/binary_search.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId, LogIndex } from "../../ids.ts";
 import { LARGE_ENTRY_CACHE_BYTES } from "../../limits.ts";
@@ -89,17 +90,8 @@ export class LargeEntryCache {
 }
 
 /** Returns the number of sorted entries that start at or before an offset. */
-function countStartingBy(
-  entries: readonly LargeEntry[],
-  offset: number,
-): number {
-  let [low, high] = [0, entries.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (entries[middle]!.header.baseOffset <= offset) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+function countStartingBy(entries: LargeEntry[], offset: number): number {
+  return binarySearch(entries, ({ header }) => header.baseOffset > offset);
 }
 
 /**

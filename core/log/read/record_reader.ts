@@ -128,16 +128,12 @@ export class RecordReader {
   readonly #cursors = new LruCache<string, ResumeCursor>(READ_CURSORS_MAX);
   readonly #largeEntries = new LargeEntryCache();
   readonly #batches: BatchReader;
-  #generation = 0;
+  /** The number of times that segments were truncated, dropped or replaced. */
+  generation = 0;
 
   constructor(segments: SegmentSet) {
     this.#segments = segments;
     this.#batches = new BatchReader(segments.budget);
-  }
-
-  /** A number that increases when segments are truncated, dropped or replaced. */
-  get generation(): number {
-    return this.#generation;
   }
 
   /**
@@ -145,7 +141,7 @@ export class RecordReader {
    * segments.
    */
   clearCursors(): void {
-    this.#generation += 1;
+    this.generation += 1;
     this.#largeEntries.clear();
     this.#batches.clear();
     this.#cursors.clear();

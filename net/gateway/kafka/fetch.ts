@@ -304,7 +304,7 @@ function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {
     softwareName: connection.softwareName,
   };
   return {
-    name: `${apiVersion} ${connection.softwareName}`,
+    consumer,
     encodeBatch,
     encodeGap,
     encodeCompressed,

@@ -14,9 +14,11 @@ const READ_AHEAD_CHECKS = {
   offset: ["queue.chunks[0]!.offset === position.offset", "true"],
   stable_offset: ["added.at(-1)!.endOffset > stableOffset", "false"],
   content_version: ["[partition.log.contentVersion, ", "["],
-  settings: ["partition.settings, ", ""],
-  partition_limit: ["bytesMax, profile]", "profile]"],
-  profile: [", profile]", "]"],
+  settings: [", partition.settings", ""],
+  partition_limit: ["[bytesMax, ", "["],
+  response_limit: ["request.bytesMax, ", ""],
+  first_batch_limit: [", request.firstBatchBytesMax", ""],
+  consumer: ["Object.values(request.encoder.consumer)", "[] as unknown[]"],
 } as const;
 
 export const FETCH_MUTANTS: readonly Mutant[] = [

@@ -214,8 +214,6 @@ export class PartitionFetch {
   #open(reads: readonly PartitionRead[], responseBytesMax: number): Opened {
     const { raftGroup, call, request, history } = this.#task;
     const lookup = new PartitionLookup(raftGroup, call, "consume");
-    const profile =
-      `${request.encoder.name} ${request.bytesMax} ${request.firstBatchBytesMax}`;
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
     let epochError: ProglogError | undefined;
@@ -243,7 +241,7 @@ export class PartitionFetch {
         partition,
         offset,
         bytesMax,
-        profile,
+        request,
         includesOpen: request.includesOpen ?? false,
         // A batch that exceeds a limit is decoded, so that it can be split.
         keepsBatch: (
@@ -279,12 +277,12 @@ export class PartitionFetch {
    */
   #warmUp({ cursors }: Opened): Promise<void> | undefined {
     const { history } = this.#task;
-    if (history.coldSinceMs.size === 0) return undefined;
+    if (history.coldSinceMs === undefined) return undefined;
     const nowMs = this.#nowMs;
     const dueMs = nowMs - WARM_UP.intervalMs;
     if (history.warmedAtMs > dueMs) return undefined;
     const cursor = cursors.find(({ partition }) =>
-      (history.coldSinceMs.get(partition.logId) ?? nowMs) <= dueMs
+      (history.coldSinceMs?.get(partition.logId) ?? nowMs) <= dueMs
     );
     if (cursor === undefined || !hasRecords(cursor)) return undefined;
     history.warmedAtMs = nowMs;

@@ -26,8 +26,12 @@ export interface ReadPosition {
   offset: number;
   /** Maximum size of the partition's records in a response. */
   readonly bytesMax: number;
-  /** Identifies the encoding and the limits of the whole response. */
-  readonly profile: string;
+  /** The limits and the encoding of the whole response. */
+  readonly request: {
+    readonly bytesMax: number;
+    readonly firstBatchBytesMax: number;
+    readonly encoder: { readonly consumer: object };
+  };
 }
 
 /** The encoded records of one partition for one response. */

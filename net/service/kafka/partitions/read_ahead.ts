@@ -141,6 +141,8 @@ export class ReadAhead {
 }
 
 /** Returns the values on which the records at an offset and their encoding depend. */
-function listInputs({ partition, bytesMax, profile }: ReadPosition): unknown[] {
-  return [partition.log.contentVersion, partition.settings, bytesMax, profile];
+function listInputs({ partition, bytesMax, request }: ReadPosition): unknown[] {
+  const state = [partition.log.contentVersion, partition.settings];
+  const limits = [bytesMax, request.bytesMax, request.firstBatchBytesMax];
+  return [...state, ...limits, ...Object.values(request.encoder.consumer)];
 }

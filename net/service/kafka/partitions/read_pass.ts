@@ -15,6 +15,7 @@ import { type LogId, type Offset, offset } from "../../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../../core/limits.ts";
 import { offsetAfter } from "../../../../core/log/record/batch_offsets.ts";
 import { LARGE_ENTRY_BYTES } from "../../../../core/log/read/large_entry.ts";
+import type { CommittedReadRequest } from "../../../../core/log/read/record_run.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { limitChunk } from "../../records/gaps.ts";
 import type { RecordBatch } from "../../types.ts";
@@ -51,8 +52,8 @@ const CHUNKS_PER_ENTRY_MAX = 32;
 
 /** Converts stored records to the encoding of a protocol. */
 export interface RecordEncoder {
-  /** Identifies the encoding. Encoders of the same name have the same results. */
-  readonly name: string;
+  /** The properties of the consumer on which the encoding depends. */
+  readonly consumer: object;
   encodeBatch(batch: RecordBatch, settings: TopicSettings): Uint8Array;
   /** Reports whether the reader can be sent a compressed batch as it is stored. */
   canSendCompressed(batch: Uint8Array, settings: TopicSettings): boolean;
@@ -80,7 +81,7 @@ export class FetchHistory {
   /** The first partition that the last response had no room for. */
   starvedLogId: LogId | undefined;
   /** The partitions that were cold in the last pass, and since when. */
-  coldSinceMs: ReadonlyMap<LogId, number> = new Map();
+  coldSinceMs: ReadonlyMap<LogId, number> | undefined;
   /** When a fetch last waited for those partitions before reading others. */
   warmedAtMs = -Infinity;
   /** The factor by which the encoding of the last large read grew, at least 1. */
@@ -119,7 +120,7 @@ export class ReadPass {
   /** The loads that cold partitions wait for. */
   readonly loads: Promise<void>[] = [];
   readonly #options: ReadPassOptions;
-  readonly #coldSinceMs = new Map<LogId, number>();
+  #coldSinceMs: Map<LogId, number> | undefined;
   #starvedLogId: LogId | undefined;
   #discardedCount = 0;
   /** The size of the largest entry that has exceeded the limit of its partition. */
@@ -168,13 +169,10 @@ export class ReadPass {
     const cursor = { ...previous, parts: [] };
     const { bytes: start } = this;
     this.#visit(cursor);
-    const chunk = {
-      offset: previous.offset,
-      endOffset: cursor.offset,
-      parts: cursor.parts,
-      sizeBytes: this.bytes - start,
-    };
-    if (chunk.sizeBytes > 0) readAhead.unshift(previous, [chunk]);
+    const { offset: endOffset, parts } = cursor;
+    const sizeBytes = this.bytes - start;
+    const chunk = { offset: previous.offset, endOffset, parts, sizeBytes };
+    if (sizeBytes > 0) readAhead.unshift(previous, [chunk]);
   }
 
   #forEachUnread(
@@ -255,10 +253,8 @@ export class ReadPass {
     if (wait !== undefined) return this.#markCold(cursor, wait);
     const responseRoom = bytesMax - this.bytes;
     const limit = Math.min(cursor.bytesMax, responseRoom);
-    const holdBytesMax = Math.min(
-      history.readAhead.freeBytes,
-      limit * CHUNKS_PER_ENTRY_MAX,
-    );
+    const { freeBytes } = history.readAhead;
+    const holdBytesMax = Math.min(freeBytes, limit * CHUNKS_PER_ENTRY_MAX);
     // An entry that is split and not held would be read again. In a later response,
     // the partition comes first and takes the entry whole.
     if (this.bytes > 0 && holdBytesMax < this.#oversizedBytes) {
@@ -404,7 +400,7 @@ export class ReadPass {
     }
     const { raftGroup, history } = this.#options;
     const nowMs = raftGroup.clock.monotonicMs();
-    const sinceMs = history.coldSinceMs.get(partition.logId) ?? nowMs;
+    const sinceMs = history.coldSinceMs?.get(partition.logId) ?? nowMs;
     if (nowMs - sinceMs >= STALL_MAX_MS) {
       throw new ProglogError(
         "unavailable",
@@ -412,7 +408,7 @@ export class ReadPass {
         { outcome: "not_done" },
       );
     }
-    this.#coldSinceMs.set(partition.logId, sinceMs);
+    (this.#coldSinceMs ??= new Map()).set(partition.logId, sinceMs);
     this.loads.push(cold);
   }
 }
@@ -440,12 +436,9 @@ function getReadableEnd(
 function readRecords(
   cursor: PartitionCursor,
   bytesMax: number,
-  { buffers, admission, wholeBytesMax, keptBytesMax }: {
-    readonly admission?: ReadAdmission | undefined;
-    readonly buffers?: BufferSource;
-    readonly wholeBytesMax?: number;
-    readonly keptBytesMax?: number | undefined;
-  } = {},
+  { buffers, admission, wholeBytesMax, keptBytesMax }:
+    & Pick<CommittedReadRequest, "admission" | "buffers" | "wholeBytesMax">
+    & { readonly keptBytesMax?: number | undefined } = {},
 ): RecordBatch | Cold {
   const { partition: { log }, offset: from, keepsBatch, includesOpen } = cursor;
   const batch = log.read({

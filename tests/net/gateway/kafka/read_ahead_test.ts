@@ -301,11 +301,12 @@ testSingle(
   async (broker) => {
     const batch = batchOf(Array(200).fill("x".repeat(KIB)));
     for (const _ of [1, 2, 3, 4]) await broker.produce("a", batch);
-    for (const offset of [0, 200]) await fetchAt(broker, offset);
+    const limits = { maxBytes: 1 };
+    for (const offset of [0, 200]) await fetchAt(broker, offset, limits);
     await broker.world.time.run(1);
     assert.ok(broker.memory.cachedBytes > 200 * KIB);
     broker.limits.rules = [{ subject: "*", resource: "bytes", max: 100 }];
-    assert.equal((await fetchAt(broker, 400)).length, 1);
+    assert.equal((await fetchAt(broker, 400, limits)).length, 1);
     assert.deepEqual(await broker.fetch({ a: 401 }), []);
   },
 );

@@ -25,3 +25,10 @@
  */
 export const V8_FLAGS =
   "--v8-flags=--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc,--invocation-count-for-maglev=100,--invocation-count-for-turbofan=800";
+
+/**
+ * The `--v8-flags` argument with which the launchers run all commands but `agent`.
+ * A short command needs no collection if the young generation starts at its full
+ * size. Most other flags would keep commands and agents from sharing a code cache.
+ */
+export const COMMAND_V8_FLAGS = `${V8_FLAGS},--min-semi-space-size=16`;

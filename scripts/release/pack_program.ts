@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { VERSION } from "../../net/version.ts";
 import { bundle } from "./compile.ts";
-import { RUN_ARGUMENTS } from "./self_extracting.ts";
+import { renderExec } from "./self_extracting.ts";
 import { createTarball } from "./tarball.ts";
 
 /** The runtime package of each platform, keyed by the output of `uname -sm`. */
@@ -82,6 +82,10 @@ function renderLauncher(): string {
     .map(([system, platform]) =>
       `  "${system}") _proglog_platform=${platform} ;;\n`
     );
+  const exec = renderExec({
+    deno: '"$_proglog_deno"',
+    program: '"$_proglog_package/proglog.mjs"',
+  });
   return `#!/bin/sh
 # proglog ${VERSION}: runs the program in this package with Deno.
 # Variable names are prefixed so that they cannot overwrite the caller's exports.
@@ -97,7 +101,7 @@ esac
 _proglog_dir=$_proglog_package
 while [ -n "$_proglog_dir" ]; do
   _proglog_deno=$_proglog_dir/node_modules/@deno/$_proglog_platform/deno
-  [ -x "$_proglog_deno" ] && exec "$_proglog_deno" ${RUN_ARGUMENTS} "$_proglog_package/proglog.mjs" "$@"
+  [ -x "$_proglog_deno" ] && ${exec}
   _proglog_dir=\${_proglog_dir%/*}
 done
 echo "proglog: its runtime is missing (@deno/$_proglog_platform). Install proglog again, without --omit=optional" >&2

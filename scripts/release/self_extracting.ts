@@ -12,7 +12,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
-import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
+import { COMMAND_V8_FLAGS, V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { SAVED_VARIABLES } from "../../net/os/process.ts";
 
 /**
@@ -20,7 +20,20 @@ import { SAVED_VARIABLES } from "../../net/os/process.ts";
  * config or lock file in the working directory.
  */
 export const RUN_ARGUMENTS =
-  `run ${V8_FLAGS} --allow-all --no-prompt --no-config --no-lock --no-remote --no-npm --no-check`;
+  "run --allow-all --no-prompt --no-config --no-lock --no-remote --no-npm --no-check";
+
+/**
+ * Returns the shell command that replaces a launcher with Deno. `paths` holds shell
+ * words. A leading --config-file starts an agent, as in cli/main.ts.
+ */
+export function renderExec(paths: { deno: string; program: string }): string {
+  const exec = (flags: string) =>
+    `exec ${paths.deno} ${RUN_ARGUMENTS} ${flags} ${paths.program} "$@"`;
+  return `case \${1:-} in
+  agent | --config-file*) ${exec(V8_FLAGS)} ;;
+  *) ${exec(COMMAND_V8_FLAGS)} ;;
+esac`;
+}
 
 /** The payload of a self-extracting executable. */
 export interface Payload {
@@ -196,6 +209,10 @@ install_into() {
 function renderScript(layout: Layout): string {
   const padNumber = (value: number) => String(value).padEnd(NUMBER_WIDTH);
   const runtimeBytes = layout.runtimePartBytes.reduce((a, b) => a + b, 0);
+  const exec = renderExec({
+    deno: '"${DENO_DIR%/*}/deno"',
+    program: '"${DENO_DIR%/*}/proglog.js"',
+  });
   return `#!/bin/sh
 # proglog ${layout.version}: unpacks itself once into a cache directory.
 
@@ -237,7 +254,7 @@ exit 1
 ${renderSavedVariables()}
 DENO_DIR=$(proglog_cache)/deno_dir || exit 1
 export DENO_DIR DENO_NO_UPDATE_CHECK=1
-exec "\${DENO_DIR%/*}/deno" ${RUN_ARGUMENTS} "\${DENO_DIR%/*}/proglog.js" "$@"
+${exec}
 exit 1
 `;
 }

@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { COMMAND_V8_FLAGS, V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { buildSelfExtracting } from "../../scripts/release/self_extracting.ts";
 import {
   allOf,
@@ -76,6 +77,15 @@ testWith(LINUX, "a command inherits the caller's environment", () => {
     const [caller, command] = run(script, { runtime, program }).split("\n\n");
     assert.equal(command.trimEnd(), caller);
   }
+});
+
+testWith(LINUX, "an agent and a command get their own V8 flags", () => {
+  const runtime = `#!/bin/sh\nprintf '%s\\n' "$@" | grep -e --v8-flags\nexit 0`;
+  const script = "proglog agent; proglog --config-file=a; proglog get; proglog";
+  assert.deepEqual(
+    run(script, { runtime }).split("\n"),
+    [V8_FLAGS, V8_FLAGS, COMMAND_V8_FLAGS, COMMAND_V8_FLAGS, ""],
+  );
 });
 
 testWith(LINUX, "the cache works inside a setgid directory", () => {

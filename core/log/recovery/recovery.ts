@@ -41,6 +41,7 @@ import {
   findSegments,
   type FoundSegment,
   removeLeftoverPadding,
+  removeOrphanedIndexes,
   repairHeaders,
 } from "../segment/segment_files.ts";
 import { SEGMENT_HEADER_BYTES } from "../segment/segment_header.ts";
@@ -112,6 +113,7 @@ export async function recoverSegments(
   findSegments(disk, directory);
   await finishReset(disk, directory);
   removeUnfinishedRepairs(disk, directory);
+  removeOrphanedIndexes(disk, directory);
   const segments = findSegments(disk, directory);
   const mendedHeaders = await repairHeaders(disk, segments);
   await removeLeftoverPadding(disk, segments);

@@ -252,3 +252,14 @@ export async function removeSegment(
   else await disk.removeAsync(path);
   await disk.syncDirectory(directory);
 }
+
+/**
+ * Removes the index files that a crash during `removeSegment` left without a
+ * segment. Their summaries may hold data that must be erased.
+ */
+export function removeOrphanedIndexes(disk: Disk, directory: string): void {
+  const { indexes, segments } = listLogFiles(disk, directory);
+  for (const firstIndex of indexes.difference(new Set(segments))) {
+    disk.remove(logFilePath(directory, "index", firstIndex));
+  }
+}

@@ -209,3 +209,14 @@ Deno.test("SummaryBuilder bounds the size of a segment's summaries", () => {
     assert.ok(Math.abs(length - SEGMENT_SUMMARY_BYTES_MAX) < 11_000);
   }
 });
+
+Deno.test("Log.open() removes the summaries of a deleted segment", async () => {
+  const { disk, log } = await createSealedLog(10);
+  const file = disk.contentOf(INDEX_FILE);
+  assert.equal(await log.dropBefore(11), 1);
+  await log.close();
+  // A power loss may keep the removal of the segment, but not that of its index.
+  disk.put(INDEX_FILE, file);
+  await (await openLog(disk)).log.close();
+  assert.equal(disk.exists(INDEX_FILE), false);
+});

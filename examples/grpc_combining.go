@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"runtime"
 	"time"
 
 	"google.golang.org/grpc"
@@ -39,6 +40,7 @@ func (w Writer) Append(value []byte) (uint64, error) {
 // Run sends the queued records, one request at a time, until the writer is closed.
 func (w Writer) Run(client pb.LogClient, log string) {
 	for first := range w {
+		runtime.Gosched() // Let the callers of the previous request join this one.
 		batch := []*pending{first}
 		for size := len(first.value); len(w) > 0 && size < requestBytesMax; {
 			next := <-w

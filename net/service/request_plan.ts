@@ -1,27 +1,26 @@
 /**
  * Caches what the requests for records resolve before they run: the caller's
- * permission, the logs behind a name, and their limits and settings. All connections
+ * permission, the logs behind a name, and the settings of their topic. All connections
  * and protocols share one plan, so its size does not depend on their number.
  *
  * Invariants:
  * 1. Every lookup first discards the plan if `generation` has changed. The replicated
  *    state and the guard raise that counter themselves when they change.
- * 2. Whatever can change without a command is checked in every lookup: the caller's
- *    credential, and the expiry of a log. Leadership, fencing and the use of quotas
- *    are not part of the plan.
- * 3. Only permitted actions on existing logs are cached, up to `ENTRIES_MAX`.
+ * 2. Every lookup checks what time can change: the caller's credential, and the expiry
+ *    of the log. Leadership, fencing, quotas and the settings of a log are not part of
+ *    the plan.
+ * 3. Only permitted actions on existing logs are cached, up to `ENTRIES_MAX`, so a new
+ *    log invalidates nothing.
  *
  * A result is valid until the caller next waits.
  */
 import type { Action } from "../../core/actions.ts";
-import { mayExpire } from "../../core/cluster/logs/log_lifetime.ts";
 import type { TopicSettings } from "../../core/cluster/topics/topic_settings.ts";
 import type { Topic } from "../../core/cluster/topics/topics.ts";
 import type { LogId } from "../../core/ids.ts";
 import { isLogName } from "../../core/names.ts";
 import { checkCredential, type Guard } from "./access/guard.ts";
 import { isLogExpired } from "./logs/live_logs.ts";
-import { requiresKeys } from "./records/admit_append.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { getTopicEpoch } from "./topics/topic_epochs.ts";
 import type { Caller } from "./types.ts";
@@ -32,7 +31,7 @@ import type { Caller } from "./types.ts";
  */
 export const ENTRIES_MAX = 32_768;
 
-/** A log that exists, with the settings that apply to its records. */
+/** A log that exists, with the settings of its topic. */
 export interface PlannedLog {
   readonly logId: LogId;
   readonly name: string;
@@ -43,8 +42,6 @@ export interface PlannedLog {
   readonly epoch: number;
   /** Maximum size of a record. See `RaftGroup.getRecordBytesMax`. */
   readonly recordBytesMax: number;
-  /** Whether the log accepts only records that have a key. */
-  readonly requiresKeys: boolean;
 }
 
 /** A topic that exists. `RequestPlan.findPartition` returns its logs. */
@@ -65,7 +62,6 @@ export interface PlanHost {
 interface Target extends PlannedTopic {
   readonly name: string;
   readonly topic: Topic | undefined;
-  readonly mayExpire: boolean;
   /** The actions that each subject is known to be permitted. */
   readonly permissions: Map<string | undefined, readonly Action[]>;
   readonly partitions: Map<number, PlannedLog>;
@@ -83,7 +79,7 @@ export class RequestPlan {
     this.host = host;
   }
 
-  /** A counter that increases whenever a permission, a name or a setting may have changed. */
+  /** A counter that increases whenever a permission, a name or a topic may have changed. */
   get generation(): number {
     return this.host.guard.generation + this.host.replica.catalogGeneration;
   }
@@ -147,7 +143,7 @@ export class RequestPlan {
         target.permissions.set(caller.subject, [...permitted ?? [], action]);
       }
     }
-    const isExpired = target?.mayExpire &&
+    const isExpired = target !== undefined &&
       isLogExpired(this.host.replica, target.logId);
     return isExpired ? undefined : target;
   }
@@ -161,7 +157,6 @@ export class RequestPlan {
       // The name of the request may retain the text that it was cut from.
       name: logs.name(logId)!,
       topic: topics.find(name),
-      mayExpire: mayExpire(logs.settings(logId)!),
       permissions: new Map(),
       partitions: new Map(),
       log: undefined,
@@ -179,7 +174,6 @@ export class RequestPlan {
       settings: replica.topics.findByLog(logId)!.topic.settings,
       epoch: getTopicEpoch(replica, logId),
       recordBytesMax: this.host.getRecordBytesMax(logId),
-      requiresKeys: requiresKeys(replica, logId),
     };
   }
 

@@ -2,7 +2,6 @@
  * Makes every lookup of a `RequestPlan` assert that its result agrees with the current
  * state. Importing this module enables the check for the whole process.
  */
-import { isCompacted } from "../../core/cluster/logs/compaction_settings.ts";
 import { findLogState } from "../../net/service/logs/live_logs.ts";
 import { findLiveTopic } from "../../net/service/logs/live_topics.ts";
 import { RequestPlan } from "../../net/service/request_plan.ts";
@@ -45,7 +44,6 @@ function checkLog(host, planned) {
   check(planned.settings === topics.findByLog(logId).topic.settings, "setting");
   check(planned.epoch === getTopicEpoch(host.replica, logId), "epoch");
   check(planned.recordBytesMax === host.getRecordBytesMax(logId), "limit");
-  check(planned.requiresKeys === isCompacted(logs.settings(logId)), "key rule");
   return planned;
 }
 

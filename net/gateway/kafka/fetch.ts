@@ -154,7 +154,7 @@ async function serveFetch(
   { context, sessions, delays }: FetchServer,
   fetch: IncomingFetch,
 ): Promise<FetchResponse> {
-  const { call, request } = fetch;
+  const { call } = fetch;
   const { partitions } = context.service;
   const admission = sessions.admit(fetch);
   if (!admission.ok) return { errorCode: admission.errorCode };
@@ -170,8 +170,7 @@ async function serveFetch(
     delays.delete(call.connection);
   }
   const { session } = admission;
-  const reads = session?.partitions ??
-    request.topics.flatMap((topic) => toReads(topic, fetch.ids));
+  const reads = session?.partitions ?? listReads(fetch);
   let result: Result;
   try {
     result = await partitions.fetch(call, toRequest(context, fetch, reads));
@@ -200,6 +199,14 @@ async function waitForQuota(
   const waitMs = Math.min(delay.getRemainingMs(), THROTTLE_DELAY_MAX_MS);
   if (waitMs > 0) await sleep(scheduler, waitMs, signal);
   return delay.getRemainingMs();
+}
+
+function listReads({ request, ids }: IncomingFetch): PartitionRead[] {
+  const reads: PartitionRead[] = [];
+  for (const topic of request.topics) {
+    for (const read of toReads(topic, ids)) reads.push(read);
+  }
+  return reads;
 }
 
 function toRequest(

@@ -1,6 +1,9 @@
 /** Tests that a `RequestPlan` is reused, is bounded, and notices every change. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
@@ -23,6 +26,7 @@ import {
   put,
   remove,
   role,
+  token,
   user,
 } from "./access/changes.ts";
 import { type AccessCluster, toPeer } from "./access/cluster.ts";
@@ -51,8 +55,8 @@ const UNKNOWN = [
 ];
 
 /** Runs a test on a cluster whose leader has planned the requests. */
-async function withPlan(test: (cluster: AccessCluster) => unknown) {
-  const cluster = await startCluster();
+async function withPlan(test: (cluster: AccessCluster) => unknown, options?) {
+  const cluster = await startCluster(undefined, options);
   cluster.setPolicy(await createPolicy(["produce", "consume"], [name]));
   await run(cluster, rpc(Topics.method.create, { name, partitionCount: 1 }));
   assert.deepEqual(await sendAll(cluster), ["OK", "OK", "OK"]);
@@ -204,6 +208,47 @@ Deno.test("RequestPlan checks the credential of each caller of a subject", () =>
     );
   }));
 
+Deno.test("RequestPlan rejects a caller whose token has expired", () =>
+  withPlan(async (cluster) => {
+    const { time } = cluster.world;
+    const { plan, authenticator } = cluster.leader.group;
+    const untilMs = Math.ceil(time.wallMs()) + 3_000;
+    const entry = { ...token("alice", "new"), untilMs };
+    await changeAccess(cluster, put(user("alice")), create(entry));
+    const caller = authenticator.admitToken(
+      toPeer(undefined),
+      "new",
+      "current",
+    );
+    assert.ok(plan.findLog(caller, name, "produce"));
+    await time.run(3_000);
+    assert.throws(() => plan.findLog(caller, name, "produce"), {
+      code: "unauthenticated",
+    });
+  }));
+
+Deno.test("RequestPlan rejects a caller when the node's rules are too old", () =>
+  withPlan(async (cluster) => {
+    const { plan, authenticator } = cluster.leader.group;
+    await cluster.settled(authenticator.age.probe());
+    await changeAccess(cluster, put(user("alice")));
+    const caller = authenticator.admitCertificate(toPeer("alice"), "current");
+    assert.ok(plan.findLog(caller, name, "produce"));
+    await cluster.world.time.run(6_000);
+    assert.throws(() => plan.findLog(caller, name, "produce"), {
+      code: "unavailable",
+    });
+  }, { ageMaxMs: 5_000 }));
+
+Deno.test("Sections.catalogGeneration increases with the feature level", () => {
+  const sections = new Sections({});
+  const before = sections.catalogGeneration;
+  const command = createRaiseLevelCommand(FEATURES.topicEpochs);
+  sections.apply({ index: 1, logId: 0, recordCount: 0, marks: [], command });
+  assert.equal(sections.features.level, FEATURES.topicEpochs.level);
+  assert.ok(sections.catalogGeneration > before);
+});
+
 Deno.test("RequestPlan keeps subjects and actions apart", () =>
   withPlan(async (cluster) => {
     cluster.setPolicy(await createPolicy(["consume"], [name]));
@@ -215,13 +260,14 @@ Deno.test("RequestPlan keeps subjects and actions apart", () =>
     });
   }));
 
-Deno.test("RequestPlan is kept across appends, trims and commits, but not a snapshot or damage", () =>
+Deno.test("RequestPlan is kept across appends, trims, commits and new logs, but not a snapshot or damage", () =>
   withPlan(async (cluster) => {
     const { group: { plan }, replica: { sections } } = cluster.leader;
     const find = () => plan.findLog(toPeer("alice"), name, "produce");
     const first = find();
     await sendAll(cluster);
     await run(cluster, rpc(Consumers.method.putCursor, { log: name, name }));
+    await run(cluster, rpc(Logs.method.create, { name: "new" }));
     await cluster.settled(first.log.trim(1));
     assert.equal(find(), first);
     sections.reset(sections.encode());

@@ -282,7 +282,6 @@ function getRecordRules(
   batchBytes: number,
 ): RecordRules {
   const nowMs = Math.floor(raftGroup.clock.wallMs());
-  // The request may have waited since its lookup, so this is not taken from the plan.
   const needsKeys = requiresKeys(raftGroup.replica, logId);
   return {
     recordBytesMax: raftGroup.getBatchRecordBytesMax(settings, batchBytes),

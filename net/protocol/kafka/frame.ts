@@ -152,7 +152,7 @@ export class FrameReader {
   #grow(neededBytes: number): void {
     const frameBytes = SIZE_BYTES + (this.#readSize() ?? 0);
     // After its first chunks, `preallocate` moves a large frame again.
-    const limitBytes = neededBytes <= 2 * CHUNK_BYTES
+    const limitBytes = neededBytes <= 3 * CHUNK_BYTES
       ? 2 * CHUNK_BYTES
       : Infinity;
     // If a complete frame is waiting, more input will pile up behind it.

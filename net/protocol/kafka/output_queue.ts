@@ -12,6 +12,8 @@ import {
 export const WRITE_BYTES_TARGET = 128 * 1024;
 /** The largest write to a plain socket. It fits a partition's default share of a fetch. */
 export const PLAIN_WRITE_BYTES_MAX = 1280 * 1024;
+/** The remaining output that `take` adds to a write that has reached its target. */
+const TRAILER_BYTES_MAX = 64;
 
 /**
  * A queue of chunks, which it owns and frees once they have been written. A chunk that
@@ -50,8 +52,11 @@ export class OutputQueue {
     const parts: Uint8Array[] = [];
     let count = 0;
     let bytes = 0;
-    while (count < this.#chunks.length && bytes < WRITE_BYTES_TARGET) {
+    while (count < this.#chunks.length) {
       const chunk = this.#chunks[count]!;
+      // The few bytes that end a response are not worth a write of their own.
+      const isTrailer = this.#sizeBytes <= TRAILER_BYTES_MAX;
+      if (bytes >= WRITE_BYTES_TARGET && !isTrailer) break;
       const part = chunk.length <= this.#writeBytesMax
         ? chunk
         : this.#takePart(chunk);

@@ -61,3 +61,13 @@ Deno.test("OutputQueue does not free the buffer behind a view", () => {
   queue.clear();
   assert.equal(request.length, 3 * WRITE_BYTES_TARGET);
 });
+
+Deno.test("take() adds the last few bytes to a full write, but no further response", () => {
+  for (const [lastBytes, count] of [[4, 3], [1_000, 2]]) {
+    const queue = new OutputQueue(PLAIN_WRITE_BYTES_MAX);
+    for (const size of [50, PLAIN_WRITE_BYTES_MAX, lastBytes]) {
+      queue.push(new Uint8Array(size));
+    }
+    assert.equal(queue.take().length, count);
+  }
+});

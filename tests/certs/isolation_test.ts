@@ -39,8 +39,10 @@ Deno.test("only code that issues certificates loads node-forge", () => {
   for (
     const path of [
       "cli/main.ts",
+      "cli/commands/access/access.ts",
       "cli/commands/agent/agent.ts",
       "cli/commands/agent/agent_run.ts",
+      "cli/commands/agent/dev.ts",
       "cli/commands/security/certs.ts",
       "net/agent/agent.ts",
       "net/client/mod.ts",

@@ -1,7 +1,9 @@
-/** `proglog access recover`: regains access with the key of the CA or of a node. */
+/**
+ * `proglog access recover`: regains access with the key of the CA or of a node. The
+ * large modules that issue certificates are imported only when they are used.
+ */
 import { X509Certificate } from "node:crypto";
 import { dirname, join } from "node:path";
-import { issueLeaf, issueTemporaryPeer } from "../../../certs/issue.ts";
 import { computeKeyId } from "../../../certs/subject.ts";
 import {
   checkClientName,
@@ -15,7 +17,6 @@ import type {
   CertificateFiles,
   CertificateTexts,
 } from "../../../net/auth/certificate_files.ts";
-import { planKeyPairFiles, readCa } from "../../../net/auth/pki.ts";
 import {
   clientFileNames,
   type PlannedFile,
@@ -70,15 +71,16 @@ export function recoverCommand(): AnyCommand {
       }
       checkClientName(subject);
       const directory = dirname(options.tlsCaFile);
+      const { readCa } = await import("../../../net/auth/pki.ts");
       const issuer = pathExists(join(directory, SECURITY_FILES.ca.key))
         ? readCa(directory)
         : undefined;
       const { entry, token, files } = issuer && !options.printToken
-        ? planCertificate(issuer, { subject, directory })
+        ? await planCertificate(issuer, { subject, directory })
         : planToken();
       const client = createClient({
         addrs: options.addr.map(formatEndpoint),
-        tls: getNodeCertificate(options.tlsCaFile, issuer),
+        tls: await getNodeCertificate(options.tlsCaFile, issuer),
         timeoutMs: options.timeout,
         clusterId: options.clusterId,
         ...createLevelRaiseHooks({
@@ -105,11 +107,12 @@ export function recoverCommand(): AnyCommand {
 }
 
 /** Returns a short-lived node certificate that is never stored, or else this node's own. */
-function getNodeCertificate(
+async function getNodeCertificate(
   caFile: string,
   issuer: Issuer | undefined,
-): CertificateTexts | CertificateFiles {
+): Promise<CertificateTexts | CertificateFiles> {
   if (issuer !== undefined) {
+    const { issueTemporaryPeer } = await import("../../../certs/issue.ts");
     return { ...issueTemporaryPeer(issuer, Date.now()), ca: readFile(caFile) };
   }
   const directory = dirname(caFile);
@@ -126,10 +129,12 @@ function getNodeCertificate(
 }
 
 /** Plans a client certificate with a new key, and copies of the files that it replaces. */
-function planCertificate(
+async function planCertificate(
   issuer: Issuer,
   { subject, directory }: { subject: string; directory: string },
-): NewCredential {
+): Promise<NewCredential> {
+  const { issueLeaf } = await import("../../../certs/issue.ts");
+  const { planKeyPairFiles } = await import("../../../net/auth/pki.ts");
   const nowMs = Date.now();
   const notAfterMs = nowMs + VALIDITY_DAYS_DEFAULT * DAY_MS;
   const pair = issueLeaf(

@@ -15,7 +15,6 @@ import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { ProglogError } from "../../../core/errors.ts";
-import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { type AgentProcessSpec, DevNode, superviseNodes } from "./dev_nodes.ts";
@@ -98,6 +97,7 @@ async function runDev(options: DevOptions): Promise<void> {
   checkDirectoryOwnership(options.directory);
   const configDirectory = join(options.directory, "config");
   if (!existsSync(join(configDirectory, SECURITY_FILES.ca.certificate))) {
+    const { initSecurityFiles } = await import("../../../net/auth/pki.ts");
     initSecurityFiles({ directory: configDirectory });
   }
   const interrupted = waitForInterrupt();

@@ -34,8 +34,8 @@ export function sustainedWrites(
   load: LoadOptions,
 ): Row {
   const [localMib, seconds, rounds] = storage === "archive"
-    ? [1_024, 60, 1]
-    : [4_096, 80, 2];
+    ? [1_024, 50, 1]
+    : [4_096, 70, 2];
   return {
     setup: {
       ...BROKER,
@@ -84,7 +84,7 @@ export function liveLatency(): Row {
   return {
     setup: { nodes: 3, kafka: "tls" },
     metric: "p99_ms",
-    rounds: 3,
+    rounds: 2,
     isExclusive: true,
     skipsWarmUpRound: true,
     prepare: async ({ deployment }) => {

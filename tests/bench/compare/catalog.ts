@@ -60,7 +60,7 @@ const TLS_BROKER: Setup = { nodes: 1, kafka: "tls" };
 const THREE_BROKERS: Setup = { nodes: 3, kafka: "tls" };
 const JAVA_LATENCY = javaLatency({ partitions: 1, roundTrips: 2_000 });
 const JAVA_PRODUCER = javaProducer({ sizeBytes: 1_024, records: 80_000 });
-const WRITE_16 = kafkaWrites({ partitions: 16 });
+const WRITE_16 = kafkaWrites({ partitions: 16 }, 1.5);
 const FIRST_READ = firstRead({ partitions: 16 });
 const MIB = 1024 ** 2;
 
@@ -145,7 +145,10 @@ export const REGRESSION_ROWS = {
   "first-read-of-three": versus({ ...FIRST_READ, setup: THREE_BROKERS }),
 };
 
-/** All rows, in an order in which neighbours can share servers. */
+/**
+ * All rows, in an order in which neighbors can share servers. The last ones measure
+ * bytes, memory or CPU time, which other work on the machine affects least.
+ */
 export const ROWS = {
   ...SHORT_ROWS,
   "one-no-sync": versus(withoutSyncs("write"), ...PEERS),
@@ -155,17 +158,7 @@ export const ROWS = {
     ...PEERS,
   ),
   "stream-no-sync": versus(withoutSyncs(STREAM), ...PEERS),
-  "idle": versus(idleMemory(), ...PEERS),
   "command": versus(produceCommand()),
-  "fan-out": versus(
-    {
-      ...timed(ONE_NODE, "live -readers 1000 -rate 10", 1_500),
-      metric: "cpu_us_per_record",
-      rounds: 3,
-    },
-    ...PEERS,
-    HTTP,
-  ),
   "read-small": versus(
     readBack({ sizeBytes: 128, records: 300_000 }),
     ...PEERS,
@@ -180,28 +173,43 @@ export const ROWS = {
     isExclusive: true,
   }, ...PEERS),
   "volume": versus(timed(SLOW_VOLUME, "write", 1_000), "NATS"),
-  "cold": versus(coldReader(), "proglog with a reader"),
-  "many-logs": versus(manyLogs(5_000_000)),
-  "many-logs-50m": versus(manyLogs(50_000_000)),
   ...KAFKA_ROWS,
-  "small-fetches": versus({
-    ...kafkaReads("segments", {
-      "partitions": 100,
-      "client.max.partition.fetch.bytes": 65_536,
-    }),
-    metric: "read_per_fetched_byte",
-  }),
+  "sustained": versus(sustainedWrites("local", { json: 1 })),
   ...REGRESSION_ROWS,
-  "deletion": versus(segmentDeletion()),
   "native-plain": versus(nativeReads("segments", { json: 1 })),
   "native-plain-packs": versus(nativeReads("packs", { json: 1 })),
   "native-lz4": versus(nativeReads("segments", LZ4)),
   "native-lz4-packs": versus(nativeReads("packs", LZ4)),
+  "sustained-archive": versus(sustainedWrites("archive", LZ4)),
+  "cold": versus(coldReader(), "proglog with a reader"),
+  "packing": versus(liveLatency(), "packing proglog"),
+  "small-fetches": versus({
+    ...kafkaReads("segments", {
+      "partitions": 100,
+      "count": 180_000,
+      // The producer holds enough records to fill each batch to about 1 MB.
+      "client.queue.buffering.max.kbytes": 131_072,
+      "client.linger.ms": 2_000,
+      "client.batch.num.messages": 900,
+      "client.max.partition.fetch.bytes": 65_536,
+    }),
+    metric: "read_per_fetched_byte",
+  }),
+  "deletion": versus(segmentDeletion()),
+  "idle": versus(idleMemory(), ...PEERS),
+  "fan-out": versus(
+    {
+      ...timed(ONE_NODE, "live -readers 1000 -rate 10", 1_500),
+      metric: "cpu_us_per_record",
+      rounds: 3,
+    },
+    ...PEERS,
+    HTTP,
+  ),
+  "many-logs": versus(manyLogs(5_000_000)),
+  "many-logs-50m": versus(manyLogs(50_000_000)),
   "aged-appends": versus(idempotentAppends(), "proglog after 700 producers"),
   "aged-pause": versus(longestPause(), "aged proglog"),
-  "packing": versus(liveLatency(), "packing proglog"),
-  "sustained": versus(sustainedWrites("local", { json: 1 })),
-  "sustained-archive": versus(sustainedWrites("archive", LZ4)),
 };
 
 /** The name of a row. */

@@ -29,7 +29,6 @@ const READS = {
   rounds: 3,
   isExclusive: true,
 } as const;
-const BURST_SECONDS = 1.5;
 const BACKLOG_RECORDS = 400_000;
 
 /** Batches of a fixed size, which compress equally well however fast the broker is. */
@@ -118,7 +117,7 @@ export function javaLatency(
 }
 
 /** Returns a row in which librdkafka writes to a new topic. */
-export function kafkaWrites(load: LoadOptions): Row {
+export function kafkaWrites(load: LoadOptions, seconds = 1): Row {
   return {
     ...WRITES,
     metric: "records_per_s",
@@ -126,7 +125,7 @@ export function kafkaWrites(load: LoadOptions): Row {
       await using topic = await createTopic(burst, load);
       return await meter(burst.deployment.pids, async () => {
         const { rate, count } = await topic.run("write", {
-          seconds: BURST_SECONDS * burst.scale,
+          seconds: seconds * burst.scale,
         });
         return { records: count, records_per_s: rate };
       });
@@ -183,7 +182,7 @@ export function nativeReads(place: Place, load: LoadOptions): Row<Backlog> {
     ...READS,
     metric: "records_per_s",
     prepare: (context) =>
-      writeBacklog({ ...context, scale: context.scale / 2 }, place, load),
+      writeBacklog(context, place, { ...load, count: BACKLOG_RECORDS / 2 }),
     burst: ({ deployment }, { topic, records }) =>
       deployment.load(
         `read-numbered -log ${topic.name} -size 1024 -records ${records}`,
@@ -204,7 +203,7 @@ async function writeBacklog(
   load: LoadOptions,
 ): Promise<Backlog> {
   const { deployment, system, resources, scale } = context;
-  const records = Math.ceil(BACKLOG_RECORDS * scale);
+  const records = Math.ceil(Number(load["count"] ?? BACKLOG_RECORDS) * scale);
   const topic = resources.use(
     await createTopic(context, { ...FULL_BATCHES, ...load, count: records }),
   );

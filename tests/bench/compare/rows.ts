@@ -42,6 +42,7 @@ export function readBack(
   return {
     setup: { nodes: 1, syncs: "never" },
     metric: "records_per_s",
+    rounds: 3,
     isExclusive: true,
     prepare: ({ deployment, scale }) =>
       deployment.load(`fill -log stored ${data(scale)} ${FILL_FLAGS}`),

@@ -54,6 +54,8 @@ import { findOffsetAtTime, type TimeQuery } from "./time_search.ts";
 const HEADER_ALLOWANCE_BYTES = 4 * 1024;
 /** The read size when entries of other logs are interleaved. */
 const INTERLEAVED_READ_BYTES = 16 * 1024;
+/** The size of a log's consecutive entries after which it is read in bulk again. */
+const DENSE_BYTES_MIN = 512 * 1024;
 
 /**
  * The records of one log in one segment. It is valid only until the iterator
@@ -371,13 +373,15 @@ export class RecordReader {
     start: ReadStart,
     { position, point }: EntryScanner,
   ): void {
+    const consumedBytes = position - start.position;
+    const isDense = run.end >= Math.max(DENSE_BYTES_MIN, 0.9 * consumedBytes);
     this.#cursors.set(cursorKey(logId, run.nextOffset), {
       segmentFirstIndex: getFirstIndex(start.segment),
       position,
       after: point,
-      isInterleaved,
+      isInterleaved: isInterleaved && !isDense,
       lastRuledOutIndex,
-      consumedBytes: position - start.position,
+      consumedBytes,
       sample,
       entryBytes,
       followsBatch: run.batches.length > 0,

@@ -126,6 +126,40 @@ for (const isOpaque of [false, true]) {
   });
 }
 
+Deno.test("read() reads consecutive entries in bulk, even if their segment has other logs", async () => {
+  const disk = new MemoryDisk();
+  let readCount = 0;
+  const open = disk.open.bind(disk);
+  disk.open = (path, mode) => {
+    const file = open(path, mode);
+    const readAt = file.readAt.bind(file);
+    file.readAt = (into, position) => {
+      readCount += 1;
+      return readAt(into, position);
+    };
+    return file;
+  };
+  const shape = { recordCount: 400, valueBytes: 16 * KIB };
+  const log = await openLog(disk, { ...shape, logCount: 1 });
+  log.append({
+    index: logIndex(401),
+    term: term(1),
+    kind: "data",
+    logId: 2 as never,
+    baseOffset: offset(0),
+    recordCount: 1,
+    appendTimeMs: 401,
+    records: encodeRecords([{ value: new Uint8Array(1) }]),
+  });
+  disk.bytesRead = readCount = 0;
+  for (let next = 0; next < shape.recordCount;) {
+    next += log.records.read({ logId: 1, offset: next, bytesMax: MIB }).count;
+  }
+  assert.ok(readCount > 0 && readCount < 100, `${readCount} reads`);
+  assert.ok(disk.bytesRead < 1.1 * log.sizeBytes, `${disk.bytesRead} bytes`);
+  await log.close();
+});
+
 Deno.test("withoutBlocking() bounds the scattered entries of one warm read", async () => {
   const { disk } = createColdDisk();
   const shape = { logCount: 3, recordCount: 200, valueBytes: 10 * KIB };

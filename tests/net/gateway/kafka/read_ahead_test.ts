@@ -423,3 +423,39 @@ Deno.test("a prepared response is not served after its record was erased", async
   const [{ records }] = await broker.fetch({ [TOPIC]: 2 }, ONE_BATCH);
   assert.deepEqual(toRecords(records), ["3 2"]);
 });
+
+testSingle(
+  "a prepared response is read again after a restore",
+  async (broker) => {
+    await fill(broker);
+    await start(broker);
+    // A restored backup reuses log IDs and offsets, and is marked by its entry.
+    const { replica } = broker.node;
+    replica.sections.storage.markReset(replica.status().commitIndex);
+    const reads = countReads(broker);
+    await broker.startFetch({ a: 2 }, ONE_BATCH);
+    assert.equal(reads.count, 1);
+  },
+);
+
+testSingle(
+  "a server charges a prepared response to its pool until the client leaves",
+  async (broker) => {
+    await fill(broker);
+    const getUsedBytes = () =>
+      broker.context.nodeBudget.measure().find(({ name }) =>
+        name === "kafka_responses"
+      ).usedBytes;
+    const connection = broker.connect();
+    for (const fetchOffset of [0, 1]) {
+      const partitions = [{ fetchOffset, partitionMaxBytes: 1 }];
+      await broker.settled(
+        connection.request(FETCH, { topics: [{ name: "a", partitions }] }),
+      );
+    }
+    await broker.world.time.run(1);
+    assert.ok(getUsedBytes() > 0);
+    connection.end();
+    assert.equal(getUsedBytes(), 0);
+  },
+);

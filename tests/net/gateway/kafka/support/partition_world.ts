@@ -195,6 +195,7 @@ export class TestBroker {
       ...timers,
       service: this.service,
       routes: this.#routes,
+      nodeBudget: this.context.nodeBudget,
       stats,
       passwords: new PasswordVerifier({
         ...timers,

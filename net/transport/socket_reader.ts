@@ -16,18 +16,10 @@
 import type { Socket } from "node:net";
 import process from "node:process";
 import { assert } from "../../core/assert.ts";
-import {
-  interceptReads,
-  pauseReading,
-  resumeReading,
-  type SetReadBuffer,
-} from "./tcp_handle.ts";
+import { findTcpHandle, interceptReads } from "./tcp_handle.ts";
 import type { WireProtocol } from "./types.ts";
 
-/**
- * The size of the shared buffer. It slightly exceeds the 64 KiB after which a Kafka
- * request may get a buffer of its own, so that one read can reach that point.
- */
+/** The size of a read. It exceeds the 64 KiB after which a Kafka request gets a buffer. */
 const SHARED_BUFFER_BYTES = 65 * 1024;
 /** The input after a part that `retainInput` also copies, and the part keeps alive. */
 const RETAINED_EXTRA_BYTES = 1_024;
@@ -68,7 +60,7 @@ export class SocketReader {
   readonly #protocol: InputOwner;
   readonly #receive: (chunk: Uint8Array) => void;
   /** Set once the runtime's handle delivers the input. */
-  #setReadBuffer: SetReadBuffer | undefined;
+  #setReadBuffer: ((buffer: Uint8Array) => void) | undefined;
   /** The buffer to which the handle writes next. Undefined if it allocates one. */
   #readBuffer: Uint8Array | undefined;
   #shouldIntercept = true;
@@ -94,16 +86,20 @@ export class SocketReader {
   /** Stops reading from the kernel. Input that has been read may still be delivered. */
   pause(): void {
     this.#isPaused = true;
-    pauseReading(this.#socket);
+    const handle = findTcpHandle(this.#socket);
+    if (handle === undefined) this.#socket.pause();
+    else handle.readStop();
   }
 
   /** Resumes reading after `pause`. */
   resume(): void {
     this.#isPaused = false;
-    resumeReading(this.#socket);
+    const handle = findTcpHandle(this.#socket);
+    if (handle === undefined) this.#socket.resume();
+    else handle.readStart();
   }
 
-  /** Delivers a chunk that the caller has read, and does not use afterwards. */
+  /** Delivers a chunk that the caller has read, such as the first bytes of a connection. */
   push(chunk: Uint8Array): void {
     if (!this.#protocol.borrowsInput) return this.#receive(chunk);
     for (let at = 0; at < chunk.length;) {

@@ -20,23 +20,6 @@ export interface TcpHandle {
 
 const HANDLE_METHODS = ["reset", "readStop", "readStart"] as const;
 
-/**
- * Stops reading a plain or TLS socket from the kernel. A TLS socket still delivers
- * the data that it has already read.
- */
-export function pauseReading(socket: Socket): void {
-  const handle = findTcpHandle(socket);
-  if (handle === undefined) socket.pause();
-  else handle.readStop();
-}
-
-/** Resumes reading after `pauseReading`. */
-export function resumeReading(socket: Socket): void {
-  const handle = findTcpHandle(socket);
-  if (handle === undefined) socket.resume();
-  else handle.readStart();
-}
-
 /** Returns the TCP handle beneath an open TLS socket, or undefined for any other. */
 export function findTcpHandle(socket: Socket): TcpHandle | undefined {
   if (!(socket instanceof TLSSocket)) return undefined;
@@ -49,9 +32,6 @@ export function findTcpHandle(socket: Socket): TcpHandle | undefined {
  * buffer, and otherwise at the start of the buffer that was set last.
  */
 export type ReadCallback = (count: number, allocated?: ArrayBuffer) => void;
-
-/** Sets the buffer for all later reads. It must not be empty, or be freed while set. */
-export type SetReadBuffer = (buffer: Uint8Array) => void;
 
 /** The runtime's internal handle of a TCP or TLS stream. */
 interface StreamHandle extends Omit<TcpHandle, "reset"> {
@@ -72,13 +52,13 @@ let ciphertext: Uint8Array | undefined;
 
 /**
  * Passes the input of a flowing socket to `onRead` instead of its stream, which still
- * reports errors and the end of the input. Returns undefined, and changes nothing, if
- * the runtime does not allow that.
+ * reports errors and the end of the input. Returns a function that sets the buffer for
+ * later reads, or undefined if the runtime lacks the handles.
  */
 export function interceptReads(
   socket: Socket,
   onRead: ReadCallback,
-): SetReadBuffer | undefined {
+): ((buffer: Uint8Array) => void) | undefined {
   const handle = getProperty(socket, "_handle");
   if (!hasMethods<StreamHandle>(handle, STREAM_METHODS)) return undefined;
   const getCount = findReadCount();
@@ -117,10 +97,7 @@ function replaceOnRead(
 /** Returns a function for the size of the current read, which is negative for an error. */
 function findReadCount(): (() => number) | undefined {
   if (!KNOWN_VERSIONS.test(process.versions["deno"] ?? "")) return undefined;
-  if (!hasMethods<{ binding(name: string): unknown }>(process, ["binding"])) {
-    return undefined;
-  }
-  const binding = process.binding("stream_wrap");
+  const binding: unknown = Reflect.get(process, "binding")?.("stream_wrap");
   const state = getProperty(binding, "streamBaseState");
   const index = getProperty(binding, "kReadBytesOrError");
   const isKnown = state instanceof Int32Array && typeof index === "number";

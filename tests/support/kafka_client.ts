@@ -14,6 +14,7 @@ import {
   SASL_HANDSHAKE,
 } from "../../net/protocol/kafka/messages/connection.ts";
 import type { Api, InputOf, ValueOf } from "../../net/protocol/kafka/schema.ts";
+import { takeMessage } from "./kafka_frames.ts";
 
 /** The `kafkaAddress` of a test agent: a free port on loopback. */
 export const KAFKA_LOOPBACK = { host: "127.0.0.1", port: 0 } as const;
@@ -164,14 +165,14 @@ export class KafkaClient {
 
   #deliver(): void {
     while (this.#waiters.length > 0) {
-      const message = this.#frames.peek(Infinity);
+      const message = takeMessage(this.#frames);
       if (message === undefined && !this.#isClosed) return;
       const { resolve, reject } = this.#waiters.shift()!;
       if (message === undefined) {
         reject(new ConnectionClosedError("The broker closed the connection"));
         continue;
       }
-      resolve(new Uint8Array(this.#frames.take(message)));
+      resolve(new Uint8Array(message));
     }
   }
 }

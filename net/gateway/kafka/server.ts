@@ -149,7 +149,7 @@ export class KafkaServer {
         if (isProglogError(reason, "overloaded")) session.onError(reason);
       },
     });
-    pump.receiveFirstBytes(accepted.firstBytes);
+    pump.reader.push(accepted.firstBytes);
     return pump;
   }
 

@@ -254,7 +254,7 @@ export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
       buffers,
       onBytes: options.onBytes,
     });
-    pump.receiveFirstBytes(firstBytes);
+    pump.reader.push(firstBytes);
     return pump;
   };
 }

@@ -79,17 +79,9 @@ export class FrameReader {
   }
 
   /**
-   * Returns the next message without taking it, or undefined if it is
-   * incomplete. Throws `too_large` as soon as its size is known to be invalid.
+   * Returns the next message without taking it, as soon as its size has arrived.
+   * Throws `too_large` if that size is invalid.
    */
-  peek(bytesMax: number): Uint8Array | undefined {
-    const message = this.peekPartial(bytesMax);
-    if (message === undefined) return undefined;
-    const { received, sizeBytes } = message;
-    return received.length === sizeBytes ? received : undefined;
-  }
-
-  /** Like `peek`, but returns a message as soon as its size has arrived. */
   peekPartial(bytesMax: number): PartialMessage | undefined {
     const size = this.#readSize();
     if (size === undefined) return undefined;
@@ -109,7 +101,7 @@ export class FrameReader {
   }
 
   /**
-   * Takes the message that `peek` returned, and returns it in memory of its own. Its
+   * Takes the next message, which is complete, and returns it in memory of its own. Its
    * last user may pass the result to `releaseBytes`.
    */
   take(message: Uint8Array): Uint8Array {

@@ -177,10 +177,10 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     replace: "return false;",
   }),
   killedBy(
-    "tests/net/transport/tcp_handle_test.ts",
+    "tests/net/transport/socket_reader_test.ts",
     "keep_reading_a_paused_tls_socket",
     {
-      file: "net/transport/tcp_handle.ts",
+      file: "net/transport/socket_reader.ts",
       find: "else handle.readStop();",
       replace: "",
     },

@@ -5,7 +5,7 @@ import {
   BATCH_HEADER_BYTES,
   CRC_AT,
 } from "../../../../core/log/kafka/batch_format.ts";
-import { crc32c, replaceCrcPrefix } from "./crc32c.ts";
+import { crc32c, extendCrcDifference } from "./crc32c.ts";
 
 /**
  * Calls `change`, which may write any field of the header but the CRC, and updates the
@@ -18,12 +18,9 @@ export function changeHeader(
 ): void {
   const header = byteWindow(batch.subarray(0, BATCH_HEADER_BYTES));
   const covered = batch.subarray(ATTRIBUTES_AT, BATCH_HEADER_BYTES);
-  const oldPrefixCrc = crc32c(covered);
+  const before = crc32c(covered);
   change(header);
-  const crc = replaceCrcPrefix(header.view.getInt32(CRC_AT), {
-    oldPrefixCrc,
-    newPrefixCrc: crc32c(covered),
-    suffixBytes: batch.length - BATCH_HEADER_BYTES,
-  });
-  header.view.setInt32(CRC_AT, crc);
+  const recordBytes = batch.length - BATCH_HEADER_BYTES;
+  const difference = extendCrcDifference(before ^ crc32c(covered), recordBytes);
+  header.view.setInt32(CRC_AT, header.view.getInt32(CRC_AT) ^ difference);
 }

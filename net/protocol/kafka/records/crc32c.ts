@@ -44,25 +44,18 @@ export function crc32c(bytes: Uint8Array): number {
 }
 
 /**
- * Returns the CRC of a message after its prefix has been replaced by another of the
- * same length, without reading the rest. A CRC is linear, so it changes by the
- * difference between the CRCs of the prefixes, times x^(8 * suffixBytes).
+ * Given the XOR of the CRCs of two prefixes of one length, returns that XOR after the
+ * same suffix has been added to both. A CRC is linear, so this is a multiplication by
+ * x^(8 * suffixBytes), whatever the suffix contains.
  */
-export function replaceCrcPrefix(
-  crc: number,
-  { oldPrefixCrc, newPrefixCrc, suffixBytes }: {
-    readonly oldPrefixCrc: number;
-    readonly newPrefixCrc: number;
-    readonly suffixBytes: number;
-  },
-): number {
-  let difference = oldPrefixCrc ^ newPrefixCrc;
+export function extendCrcDifference(xor: number, suffixBytes: number): number {
+  let difference = xor;
   let factor = BYTE_SHIFT;
   for (let exponent = suffixBytes; exponent > 0; exponent >>>= 1) {
     if (exponent & 1) difference = multiply(factor, difference);
     factor = multiply(factor, factor);
   }
-  return crc ^ difference;
+  return difference;
 }
 
 /** Multiplies two polynomials modulo the Castagnoli polynomial. */

@@ -10,6 +10,7 @@ import {
   FrameReader,
 } from "../../../../net/protocol/kafka/frame.ts";
 import { fc } from "../../../support/property.ts";
+import { takeMessage } from "../../../support/kafka_frames.ts";
 
 const KIB = 1024;
 
@@ -44,8 +45,7 @@ Deno.test("FrameReader returns intact messages while chunks and released message
       chunk.set(stream.subarray(0, chunk.length));
       stream = stream.subarray(chunk.length);
       if (chunk.length > 0) reader.push(chunk);
-      for (let next; takes && (next = reader.peek(Infinity)); count++) {
-        const message = reader.take(next);
+      for (let message; takes && (message = takeMessage(reader)); count++) {
         assert.deepEqual(message, sent[count]);
         assert.ok(message.buffer.byteLength <= 2.1 * message.length + 4);
         if (releases) releaseBytes(message);
@@ -73,7 +73,7 @@ Deno.test("FrameReader receives the rest of a large message in its final buffer"
   assert.equal(rest.length, frame.length - 65 * KIB);
   rest.set(frame.subarray(65 * KIB));
   reader.push(rest);
-  assert.equal(reader.take(reader.peek(Infinity)!).buffer, rest.buffer);
+  assert.equal(takeMessage(reader)!.buffer, rest.buffer);
   assert.equal(reader.getReadBuffer(), undefined);
 });
 

@@ -29,6 +29,7 @@ import { SeededRandom } from "../../../sim/world/random.ts";
 import { encodeRequest } from "../../../support/kafka_client.ts";
 import { fc } from "../../../support/property.ts";
 import { REPLAY_HINT, SEED } from "../../../support/seed.ts";
+import { takeMessage } from "../../../support/kafka_frames.ts";
 
 const APIS: readonly Api[] = [
   acls,
@@ -166,8 +167,8 @@ Deno.test("FrameReader returns the same messages however the stream is split", (
     for (const [size, takes] of [...steps, [Infinity, true] as const]) {
       reader.push(stream.slice(0, size));
       stream = stream.subarray(size);
-      for (let message; takes && (message = reader.peek(300));) {
-        received.push(reader.take(message));
+      for (let message; takes && (message = takeMessage(reader));) {
+        received.push(message);
       }
     }
     assert.deepEqual(received, sent);
@@ -180,6 +181,6 @@ Deno.test("FrameReader rejects a negative or excessive size before the message a
   fc.assert(fc.property(sizes, (size) => {
     const reader = new FrameReader();
     reader.push(Uint8Array.of(size >> 24, size >> 16, size >> 8, size));
-    assert.throws(() => reader.peek(300), { code: "too_large" });
+    assert.throws(() => reader.peekPartial(300), { code: "too_large" });
   }));
 });

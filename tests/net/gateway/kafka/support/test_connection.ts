@@ -16,6 +16,7 @@ import type {
   ValueOf,
 } from "../../../../../net/protocol/kafka/schema.ts";
 import { encodeRequest } from "../../../../support/kafka_client.ts";
+import { takeMessage } from "../../../../support/kafka_frames.ts";
 
 const VERSION = 8;
 const CHUNK_BYTES = 64 * 1024;
@@ -129,8 +130,7 @@ export class TestConnection {
 
   #receive(bytes: Uint8Array): true {
     this.#frames.push(bytes);
-    for (let next; (next = this.#frames.peek(Infinity));) {
-      const message = this.#frames.take(next);
+    for (let message; (message = takeMessage(this.#frames));) {
       const version = toMessageVersion(PRODUCE, VERSION);
       const reader = new MessageReader(message, version);
       const receiver = this.#receivers.get(reader.int32());

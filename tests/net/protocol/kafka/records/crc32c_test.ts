@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import {
   crc32c,
-  replaceCrcPrefix,
+  extendCrcDifference,
 } from "../../../../../net/protocol/kafka/records/crc32c.ts";
 import { FOLD_MODULE_BASE64 } from "../../../../../net/protocol/kafka/records/gen/crc32c_fold.ts";
 import { assembleFoldModule } from "../../../../../scripts/gen/wasm.ts";
@@ -30,7 +30,7 @@ Deno.test("crc32c() matches the reference at every alignment and around the end 
   }
 });
 
-Deno.test("replaceCrcPrefix() returns the CRC of the changed message", () => {
+Deno.test("extendCrcDifference() yields the CRC of a message with another prefix", () => {
   const random = createHash("shake128", { outputLength: 300_000 })
     .update(`${SEED}`).digest();
   const [before, after] = [random.subarray(0, 40), random.subarray(40, 80)];
@@ -38,11 +38,8 @@ Deno.test("replaceCrcPrefix() returns the CRC of the changed message", () => {
     const suffix = random.subarray(80, 80 + suffixBytes);
     const crcWith = (prefix: Uint8Array) =>
       referenceCrc32c(new Uint8Array([...prefix, ...suffix]));
-    const crc = replaceCrcPrefix(crcWith(before), {
-      oldPrefixCrc: referenceCrc32c(before),
-      newPrefixCrc: referenceCrc32c(after),
-      suffixBytes,
-    });
+    const xor = referenceCrc32c(before) ^ referenceCrc32c(after);
+    const crc = crcWith(before) ^ extendCrcDifference(xor, suffixBytes);
     assert.equal(crc >>> 0, crcWith(after), `${suffixBytes} bytes`);
   }
 });

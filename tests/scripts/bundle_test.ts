@@ -12,8 +12,8 @@ const AGENT_CODE =
 const UNRELATED_CODE =
   /^(net\/(agent|service|gateway)|core\/(replica|raft|swim|pack)|cli\/(console|commands\/agent)|npm\/(node-forge|pino|@grpc))\//;
 /**
- * The most code that an agent may load in one step while it serves requests. It
- * blocks the event loop for about 1 ms per 50 kB.
+ * The most code that an agent may load in one step while it serves requests.
+ * Loading blocks the event loop.
  */
 const LAZY_BYTES_MAX = 200_000;
 /** The modules that an agent imports on demand, but only before it is ready. */
@@ -116,14 +116,15 @@ Deno.test("bundle() writes a program that loads its code on demand", async (t) =
     });
 
     await t.step("produce loads no other command's code", async () => {
-      // The config file has a setting of another command, and no agent listens.
-      const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-      listener.close();
-      const address = `127.0.0.1:${listener.addr.port}`;
-      await write("mixed.yaml", `addr: ${address}\nrpc-port: 1\n`);
-      const flags = "--config-file mixed.yaml --insecure --timeout 100ms";
-      const { err } = await trace("produce", ...flags.split(" "), "value");
-      assert.match(err, new RegExp(`^proglog: .*${address}`, "m"));
+      // The config file has a setting of another command. The command ends when it
+      // creates its client, because the config directory has no certificates.
+      await write("mixed.yaml", "addr: 127.0.0.1:1\nrpc-port: 1\n");
+      const { err } = await trace(
+        "produce",
+        "--config-file=mixed.yaml",
+        "value",
+      );
+      assert.match(err, /^proglog: Cannot read the certificate file/m);
       const files = listFiles(err);
       assert.ok(files.includes("net/client/producer.ts"));
       assert.deepEqual(files.filter((path) => UNRELATED_CODE.test(path)), []);

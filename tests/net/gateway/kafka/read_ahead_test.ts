@@ -459,3 +459,36 @@ testSingle(
     assert.equal(getUsedBytes(), 0);
   },
 );
+
+for (const memory of ["ample", "short"]) {
+  testSingle(
+    `oversized batches starve no partition while memory is ${memory}`,
+    async (broker) => {
+      if (memory === "short") broker.memory.join(() => undefined).add(25 * MIB);
+      await broker.create("c", "live");
+      const batch = batchOf(Array(10).fill("x".repeat(RECORD_BYTES)));
+      for (let n = 0; n < 12; n++) {
+        for (const name of ["a", "b", "c"]) await broker.produce(name, batch);
+      }
+      const offsets = { a: 0, b: 0, c: 0, live: 0 };
+      const names = Object.keys(offsets);
+      for (let round = 0; round < 3; round++) {
+        await broker.produce("live", batchOf(["x"]));
+        const before = { ...offsets };
+        for (const _ of names) {
+          const fetched = await broker.fetch(offsets, {
+            partitionMaxBytes: 32 * KIB,
+          });
+          names.forEach((name, n) =>
+            offsets[name] += valuesOf(fetched[n].records).length
+          );
+          await broker.world.time.run(1);
+        }
+        assert.deepEqual(
+          names.filter((name) => offsets[name] === before[name]),
+          [],
+        );
+      }
+    },
+  );
+}

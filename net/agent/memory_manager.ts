@@ -17,7 +17,7 @@ import type { Part } from "./parts.ts";
 /** The growth of all buffers that triggers a young-generation collection. */
 export const COLLECTION_THRESHOLD_BYTES = 8 * 1024 * 1024;
 /** The amount of socket traffic after which the buffers are measured again. */
-export const MEASUREMENT_INTERVAL_BYTES = 512 * 1024;
+export const MEASUREMENT_INTERVAL_BYTES = 1024 * 1024;
 /** The amount of socket traffic after which the agent counts as busy. */
 export const BUSY_THRESHOLD_BYTES = 8 * 1024 * 1024;
 /** Minimum amount of socket traffic that counts as activity. */

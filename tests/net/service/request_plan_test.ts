@@ -3,8 +3,12 @@ import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
+import {
+  createPartCommands,
+  encodeRestoreCommand,
+} from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
-import { LOGS } from "../../../core/cluster/section_tags.ts";
+import { LOGS, RESTORE } from "../../../core/cluster/section_tags.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   FETCH,
@@ -240,14 +244,37 @@ Deno.test("RequestPlan rejects a caller when the node's rules are too old", () =
     });
   }, { ageMaxMs: 5_000 }));
 
-Deno.test("Sections.catalogGeneration increases with the feature level", () => {
-  const sections = new Sections({});
-  const before = sections.catalogGeneration;
-  const command = createRaiseLevelCommand(FEATURES.topicEpochs);
-  sections.apply({ index: 1, logId: 0, recordCount: 0, marks: [], command });
-  assert.equal(sections.features.level, FEATURES.topicEpochs.level);
-  assert.ok(sections.catalogGeneration > before);
-});
+function execute(sections: Sections, command): void {
+  const entry = { index: 1, logId: 0, recordCount: 0, marks: [], command };
+  assert.ok(sections.apply(entry).ok);
+}
+
+const CATALOG_EVENTS = {
+  "a new feature level": (sections) =>
+    execute(sections, createRaiseLevelCommand(FEATURES.topicEpochs)),
+  "a snapshot": (sections) => sections.adopt(sections.createEmpty()),
+  "a restore": (sections) => {
+    const bytes = encodeRestoreCommand({
+      kind: "begin",
+      backup: "b",
+      epochsBefore: 0,
+    });
+    execute(sections, { section: RESTORE, bytes });
+  },
+};
+
+for (const [event, cause] of Object.entries(CATALOG_EVENTS)) {
+  Deno.test(`Sections.catalogGeneration increases with ${event}`, () => {
+    const sections = new Sections({});
+    const upload = { backup: "b", position: 0 };
+    for (const part of createPartCommands(sections.encode(), upload)) {
+      execute(sections, part);
+    }
+    const before = sections.catalogGeneration;
+    cause(sections);
+    assert.ok(sections.catalogGeneration > before);
+  });
+}
 
 Deno.test("RequestPlan keeps subjects and actions apart", () =>
   withPlan(async (cluster) => {

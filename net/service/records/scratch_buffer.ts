@@ -9,13 +9,13 @@ import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 const SCRATCH_BYTES = CONSUME_BATCH_BYTES_MAX + 256 * 1024;
 
 /**
- * A pool of one buffer that fits reads of any size. A read allocates for its
- * limit, however little it finds, which is costly with many partitions.
+ * A pool of two buffers that fit reads of any size: one to read, and one to decode into.
+ * A read allocates for its limit, however little it finds, which is costly otherwise.
  */
 export class ScratchBuffer implements BufferSource {
   readonly isTransient = true;
-  #buffer: ArrayBuffer | undefined;
-  #isTaken = false;
+  readonly #free: ArrayBuffer[] = [];
+  readonly #taken = new WeakSet<ArrayBufferLike>();
 
   /** Returns a buffer that may contain data from earlier use. */
   take(sizeBytes: number): Uint8Array<ArrayBuffer> {
@@ -23,15 +23,14 @@ export class ScratchBuffer implements BufferSource {
       return new Uint8Array(sizeBytes);
     }
     // A buffer that was not returned belongs to its last user.
-    if (this.#buffer === undefined || this.#isTaken) {
-      this.#buffer = new ArrayBuffer(SCRATCH_BYTES);
-    }
-    this.#isTaken = true;
-    return new Uint8Array(this.#buffer, 0, sizeBytes);
+    const buffer = this.#free.pop() ?? new ArrayBuffer(SCRATCH_BYTES);
+    this.#taken.add(buffer);
+    return new Uint8Array(buffer, 0, sizeBytes);
   }
 
   /** Releases a buffer. One that did not come from this pool is ignored. */
   giveBack(buffer: ArrayBufferLike): void {
-    if (buffer === this.#buffer) this.#isTaken = false;
+    if (!this.#taken.delete(buffer) || this.#free.length === 2) return;
+    this.#free.push(buffer as ArrayBuffer);
   }
 }

@@ -16,7 +16,6 @@
  */
 import type { Action } from "../../core/actions.ts";
 import type { TopicSettings } from "../../core/cluster/topics/topic_settings.ts";
-import type { Topic } from "../../core/cluster/topics/topics.ts";
 import type { LogId } from "../../core/ids.ts";
 import { isLogName } from "../../core/names.ts";
 import { checkCredential, type Guard } from "./access/guard.ts";
@@ -26,28 +25,24 @@ import { getTopicEpoch } from "./topics/topic_epochs.ts";
 import type { Caller } from "./types.ts";
 
 /**
- * Maximum number of cached names, partitions and permissions, of about 200 bytes each.
- * Any others are resolved for each request.
+ * Maximum number of cached names, partitions and permissions. Any others are resolved
+ * for each request.
  */
 export const ENTRIES_MAX = 32_768;
 
-/** A log that exists, with the settings of its topic. */
-export interface PlannedLog {
+/** A log that exists, with the settings and the epoch of its topic. */
+export interface Partition {
   readonly logId: LogId;
-  readonly name: string;
   readonly log: ServedLog;
-  /** The settings of the log's topic. */
   readonly settings: TopicSettings;
-  /** The epoch of the log's topic. */
   readonly epoch: number;
-  /** Maximum size of a record. See `RaftGroup.getRecordBytesMax`. */
-  readonly recordBytesMax: number;
 }
 
-/** A topic that exists. `RequestPlan.findPartition` returns its logs. */
-export interface PlannedTopic {
-  /** The ID of the topic's first log. */
-  readonly logId: LogId;
+/** The log that has a name, which is partition 0 if the name is that of a topic. */
+export interface PlannedLog extends Partition {
+  readonly name: string;
+  /** Maximum size of a record. See `RaftGroup.getRecordBytesMax`. */
+  readonly recordBytesMax: number;
 }
 
 /** The parts of a `RaftGroup` from which a plan is derived. */
@@ -58,14 +53,12 @@ export interface PlanHost {
   getRecordBytesMax(logId: LogId): number;
 }
 
-/** The log that has a name, and the topic of that name if there is one. */
-interface Target extends PlannedTopic {
-  readonly name: string;
-  readonly topic: Topic | undefined;
+interface Target extends PlannedLog {
+  /** The logs of the topic of this name. Undefined if the log is a later partition. */
+  readonly logIds: readonly LogId[] | undefined;
   /** The actions that each subject is known to be permitted. */
   readonly permissions: Map<string | undefined, readonly Action[]>;
-  readonly partitions: Map<number, PlannedLog>;
-  log: PlannedLog | undefined;
+  readonly partitions: Partition[];
 }
 
 /** The plan of one Raft group. Its lookups throw like `Guard.authorize`. */
@@ -73,6 +66,7 @@ export class RequestPlan {
   readonly host: PlanHost;
   readonly #targets = new Map<string, Target>();
   #plannedGeneration: number | undefined;
+  /** The number of cached names, partitions and permissions. */
   #size = 0;
 
   constructor(host: PlanHost) {
@@ -84,11 +78,6 @@ export class RequestPlan {
     return this.host.guard.generation + this.host.replica.catalogGeneration;
   }
 
-  /** The number of cached names, partitions and permissions. */
-  get size(): number {
-    return this.#size;
-  }
-
   /**
    * Authorizes an action, and returns the log. Returns undefined if the log is missing
    * or has expired, and without authorizing if the name is invalid.
@@ -98,30 +87,27 @@ export class RequestPlan {
     name: string,
     action: Action,
   ): PlannedLog | undefined {
-    const target = this.#find(caller, name, action);
-    if (target === undefined) return undefined;
-    return target.log ??= this.#planLog(target.logId, this.host.log(name)!);
+    return this.#find(caller, name, action);
   }
 
-  /** Like `findLog`, for a topic. */
+  /** Like `findLog`, for the first log of a topic. */
   findTopic(
     caller: Caller,
     name: string,
     action: Action,
-  ): PlannedTopic | undefined {
+  ): PlannedLog | undefined {
     const target = this.#find(caller, name, action);
-    return target?.topic === undefined ? undefined : target;
+    return target?.logIds && target;
   }
 
   /** Returns a partition of a result of `findTopic`, or undefined if it has no such index. */
-  findPartition(planned: PlannedTopic, index: number): PlannedLog | undefined {
-    const { topic, partitions } = planned as Target;
-    const cached = partitions.get(index);
-    if (cached !== undefined) return cached;
-    const logId = topic!.logIds[index];
-    if (logId === undefined) return undefined;
-    const partition = this.#planLog(logId, this.host.replica.logById(logId));
-    if (this.#tryGrow()) partitions.set(index, partition);
+  findPartition(topic: PlannedLog, index: number): Partition | undefined {
+    const { logIds, partitions, settings, epoch } = topic as Target;
+    const logId = logIds![index];
+    if (logId === undefined || partitions[index]) return partitions[index];
+    const log = this.host.replica.logById(logId);
+    const partition = { logId, log, settings, epoch };
+    if (this.#tryGrow()) partitions[index] = partition;
     return partition;
   }
 
@@ -149,32 +135,24 @@ export class RequestPlan {
   }
 
   #planTarget(name: string): Target | undefined {
-    const { logs, topics } = this.host.replica;
-    const logId = logs.findId(name);
+    const { replica } = this.host;
+    const logId = replica.logs.findId(name);
     if (logId === undefined) return undefined;
+    const { topic, partition } = replica.topics.findByLog(logId)!;
     const target: Target = {
       logId,
+      log: this.host.log(name)!,
+      settings: topic.settings,
+      epoch: getTopicEpoch(replica, logId),
       // The name of the request may retain the text that it was cut from.
-      name: logs.name(logId)!,
-      topic: topics.find(name),
+      name: partition === 0 ? topic.name : replica.logs.name(logId)!,
+      recordBytesMax: this.host.getRecordBytesMax(logId),
+      logIds: partition === 0 ? topic.logIds : undefined,
       permissions: new Map(),
-      partitions: new Map(),
-      log: undefined,
+      partitions: [],
     };
     if (this.#tryGrow()) this.#targets.set(target.name, target);
     return target;
-  }
-
-  #planLog(logId: LogId, log: ServedLog): PlannedLog {
-    const { replica } = this.host;
-    return {
-      logId,
-      name: replica.logs.name(logId)!,
-      log,
-      settings: replica.topics.findByLog(logId)!.topic.settings,
-      epoch: getTopicEpoch(replica, logId),
-      recordBytesMax: this.host.getRecordBytesMax(logId),
-    };
   }
 
   /** Counts a new entry. Returns false if the plan is full. */

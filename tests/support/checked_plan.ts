@@ -15,6 +15,9 @@ Object.assign(RequestPlan.prototype, {
     check(planned?.logId === findLogState(this.host.replica, name)?.id, "log");
     if (planned === undefined) return undefined;
     checkPermission(this.host, { caller, name, action });
+    check(planned.name === name, "name");
+    const bytesMax = this.host.getRecordBytesMax(planned.logId);
+    check(planned.recordBytesMax === bytesMax, "limit");
     return checkLog(this.host, planned);
   },
   findTopic(caller, name, action) {
@@ -39,11 +42,9 @@ function checkPermission({ guard }, { caller, name, action }): void {
 
 function checkLog(host, planned) {
   const { logId } = planned;
-  const { logs, topics } = host.replica;
-  check(planned.name === logs.name(logId), "name");
+  const { topics } = host.replica;
   check(planned.settings === topics.findByLog(logId).topic.settings, "setting");
   check(planned.epoch === getTopicEpoch(host.replica, logId), "epoch");
-  check(planned.recordBytesMax === host.getRecordBytesMax(logId), "limit");
   return planned;
 }
 

@@ -6,7 +6,7 @@ import { logNameBarrier } from "../barriers.ts";
 import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
-import type { PlannedLog, PlannedTopic } from "../request_plan.ts";
+import type { Partition, PlannedLog } from "../request_plan.ts";
 import type { Call } from "../types.ts";
 
 /** A partition as a request names it. */
@@ -17,8 +17,7 @@ export interface PartitionName {
   readonly partition: number;
 }
 
-/** A partition that exists and that the caller may access. */
-export type Partition = PlannedLog;
+export type { Partition };
 
 /** The result for one partition. A request can fail for some and succeed for others. */
 export type Outcome<T> = T | ProglogError;
@@ -38,7 +37,7 @@ export class PartitionLookup {
   readonly #call: Call;
   readonly #action: Action;
   #name: string | undefined;
-  #topic: Outcome<PlannedTopic> | undefined;
+  #topic: Outcome<PlannedLog> | undefined;
   #notFoundError: ProglogError | undefined;
   #unknownIdError: ProglogError | undefined;
 
@@ -68,7 +67,7 @@ export class PartitionLookup {
       this.#miss(name);
   }
 
-  #findTopic(name: string): Outcome<PlannedTopic> | undefined {
+  #findTopic(name: string): Outcome<PlannedLog> | undefined {
     const { plan } = this.#raftGroup;
     try {
       return plan.findTopic(this.#call.peer, name, this.#action);

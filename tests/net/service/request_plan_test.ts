@@ -308,6 +308,8 @@ Deno.test("RequestPlan authorizes every request beyond its limit", () => {
   let checkCount = 0;
   const plan = new RequestPlan({
     replica: fakeGroup(),
+    log: () => ({}),
+    getRecordBytesMax: () => 1,
     guard: { generation: 0, authorize: () => checkCount++ },
   });
   for (let round = 0; round < 2; round++) {
@@ -315,7 +317,6 @@ Deno.test("RequestPlan authorizes every request beyond its limit", () => {
       assert.ok(plan.findTopic({ subject: `s${n}` }, "default", "consume"));
     }
   }
-  assert.equal(plan.size, ENTRIES_MAX);
   // The topic itself is one of the entries.
   assert.equal(checkCount, ENTRIES_MAX + 9 + 10);
 });

@@ -25,9 +25,7 @@ export class FetchWaiter {
   readonly #raftGroup: RaftGroup;
   /** The events for which the subscriptions were made. */
   #subscribed: WakeEvents | undefined;
-  #stopWatchingCommits: (() => void) | undefined;
-  #stopWatchingSignal: (() => void) | undefined;
-  #stopWatchingTerm: (() => void) | undefined;
+  #unsubscribes: (() => void)[] = [];
   #nameChangeCount = 0;
   #resolve: (() => void) | undefined;
   #cancelTimer: (() => void) | undefined;
@@ -74,12 +72,11 @@ export class FetchWaiter {
     const { logIds, signal, term } = events;
     this.#stop();
     this.#subscribed = events;
-    this.#stopWatchingCommits = this.#raftGroup.replica.watchCommits(
-      logIds,
-      this.#handleCommit,
-    );
-    this.#stopWatchingSignal = onAbort(signal, this.#stop);
-    this.#stopWatchingTerm = term && onAbort(term, this.#stop);
+    this.#unsubscribes = [
+      this.#raftGroup.replica.watchCommits(logIds, this.#handleCommit),
+      onAbort(signal, this.#stop),
+    ];
+    if (term) this.#unsubscribes.push(onAbort(term, this.#stop));
   }
 
   readonly #handleCommit: CommitListener = (change) => {
@@ -92,11 +89,8 @@ export class FetchWaiter {
 
   /** Ends the subscriptions and the current wait. */
   readonly #stop = (): void => {
-    if (this.#subscribed === undefined) return;
     this.#subscribed = undefined;
-    this.#stopWatchingCommits?.();
-    this.#stopWatchingSignal?.();
-    this.#stopWatchingTerm?.();
+    for (const unsubscribe of this.#unsubscribes.splice(0)) unsubscribe();
     this.wake();
   };
 }

@@ -1,0 +1,153 @@
+/**
+ * Runs agents on their own ext4 and XFS file systems, through kills,
+ * full disks and power losses. A power loss is a shutdown of the file system, which
+ * discards its page cache and its unwritten journal.
+ */
+import assert from "node:assert/strict";
+import { existsSync, statfsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isProglogError } from "../../core/errors.ts";
+import { createClient } from "../../net/client/connect.ts";
+import { Cluster } from "../e2e/support/cluster.ts";
+import { clusterClientOptions } from "../e2e/support/cluster_client.ts";
+import { until, Workspace } from "../e2e/support/process.ts";
+import { readRetained } from "../e2e/support/read_node.ts";
+import { fillDisk, unmount } from "../e2e/support/small_disk.ts";
+import { SeededRandom } from "../sim/world/random.ts";
+import {
+  allOf,
+  ROOT_USER,
+  succeeds,
+  testWith,
+} from "../support/requirements.ts";
+import { SEED } from "../support/seed.ts";
+
+const FAULTS = ["kill", "power loss", "kill", "power loss", "full disk"];
+const ROUNDS = 2;
+/** The most bytes to write between two faults. */
+const PHASE_BYTES = 20_000_000;
+const TOOLS = {
+  name: "loop devices, ext4 and XFS",
+  isMet: existsSync("/dev/loop-control") && succeeds("mkfs.xfs", ["-V"]) &&
+    succeeds("mkfs.ext4", ["-V"]),
+  remedy: "apt-get install e2fsprogs xfsprogs",
+};
+
+for (const types of [["ext4"], ["xfs"], ["ext4", "xfs", "ext4"]]) {
+  testWith(
+    allOf(ROOT_USER, TOOLS),
+    `agents lose no acknowledged record on ${types.join(", ")}`,
+    () => Workspace.use((workspace) => runFaults(workspace, types)),
+  );
+}
+
+async function runFaults(workspace, types) {
+  await using stack = new AsyncDisposableStack();
+  const random = new SeededRandom(SEED);
+  const path = (name, suffix) => workspace.path(`${name}.${suffix}`);
+  const mount = (name) =>
+    run("mount", "-o", "loop", path(name, "image"), path(name, "disk"));
+  for (const [n, type] of types.entries()) {
+    const name = `node-${n + 1}`;
+    run("truncate", "--size=5G", path(name, "image"));
+    run(`mkfs.${type}`, "-q", path(name, "image"));
+    Deno.mkdirSync(path(name, "disk"));
+    mount(name);
+    stack.defer(() => unmount(path(name, "disk")));
+  }
+  const cluster = await Cluster.start(workspace, {
+    count: types.length,
+    dataDirectory: (name) => `${path(name, "disk")}/data`,
+    args: () => ["--segment-bytes-max", "8MiB"],
+  });
+  const { names } = cluster;
+  const kill = () =>
+    Promise.all(names.map((name) => cluster.agent(name).stop("SIGKILL")));
+  stack.defer(async () => void await kill());
+  const acknowledged = new Map();
+  for (const fault of Array(ROUNDS).fill(FAULTS).flat()) {
+    const load = startLoad(cluster, acknowledged, random);
+    const count = acknowledged.size;
+    await until("records are acknowledged", () => acknowledged.size > count);
+    await sleep(random.between({ from: 500, to: 900 }));
+    if (fault === "full disk") {
+      const ballast = names.map((name) => reserveAll(path(name, "disk")));
+      await sleep(1_500);
+      for (const file of ballast.flat()) Deno.removeSync(file);
+      const count = acknowledged.size;
+      load.allowMore();
+      await until("the same agents go on", () => acknowledged.size > count);
+      await load.stop();
+      continue;
+    }
+    if (fault === "power loss") {
+      for (const name of names) {
+        run("xfs_io", "-x", "-c", "shutdown", path(name, "disk"));
+      }
+    }
+    await kill();
+    await load.stop();
+    for (const name of fault === "power loss" ? names : []) {
+      run("umount", path(name, "disk"));
+      mount(name);
+    }
+    await Promise.all(names.map((name) => cluster.launch(name)));
+    for (const name of fault === "kill" ? names : []) {
+      assert.doesNotMatch(cluster.agent(name).log, /torn tail/);
+    }
+  }
+  for (const name of names) {
+    const { lowestOffset, values } = await readRetained(cluster, name);
+    assert.equal(lowestOffset, 0);
+    for (const [offset, describe] of acknowledged) {
+      assert(values[offset] === describe(), `${name} has lost ${offset}`);
+    }
+  }
+}
+
+/** Starts writers, which store a function for each acknowledged value by its offset. */
+function startLoad(cluster, acknowledged, random) {
+  const client = createClient({
+    ...clusterClientOptions(cluster, { timeoutMs: 5_000 }),
+  });
+  let [isStopped, remainingBytes] = [false, PHASE_BYTES];
+  const writers = Array.from({ length: 8 }, async () => {
+    while (!isStopped) {
+      const word = `${random.nextU32()} `;
+      const count = random.pick([1, 50, 500, 5_000, 20_000]);
+      const describe = () => word.repeat(count);
+      // Small records keep the disk busy once the large ones have used their share.
+      if (remainingBytes < 0 && count > 50) continue;
+      remainingBytes -= word.length * count;
+      try {
+        const { offset } = await client.produce([describe()]);
+        assert(!acknowledged.has(offset), `${offset} was acknowledged twice`);
+        acknowledged.set(offset, describe);
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        await sleep(20);
+      }
+    }
+  });
+  return {
+    allowMore: () => remainingBytes = PHASE_BYTES,
+    stop: async () => {
+      isStopped = true;
+      await client.close();
+      await Promise.all(writers);
+    },
+  };
+}
+
+/** Takes all free space of a file system, and returns the files that hold it. */
+function reserveAll(directory) {
+  const { bavail, bsize } = statfsSync(directory);
+  const path = `${directory}/allocated`;
+  run("fallocate", `--length=${bavail * bsize - 64 * 1024 * 1024}`, path);
+  return [path, fillDisk(directory)];
+}
+
+function run(command, ...args) {
+  const { success, stderr } = new Deno.Command(command, { args }).outputSync();
+  assert(success, `${command}: ${new TextDecoder().decode(stderr)}`);
+}

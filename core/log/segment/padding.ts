@@ -35,6 +35,9 @@ const FREE_BYTES_MIN = 64 * 1024 * 1024;
 /** The read size of `findPaddingStart`. */
 const CHUNK_BYTES = 16 * 1024;
 
+/** The bytes that all logs write as padding. They are allocated on first use. */
+let padding: Uint8Array | undefined;
+
 /** Writes and removes the padding of a log's active segment. */
 export class SegmentPadder {
   readonly #disk: Disk;
@@ -84,8 +87,8 @@ export class SegmentPadder {
     if (length <= 0) return;
     // Record the end first, because a failed write may leave a prefix.
     this.#paddingEnd = endPosition + length;
-    const padding = new Uint8Array(length).fill(PADDING_VALUE);
-    file.uncached.writeAt(padding, endPosition);
+    padding ??= new Uint8Array(PADDING_BYTES).fill(PADDING_VALUE);
+    file.uncached.writeAt(padding.subarray(0, length), endPosition);
   }
 
   /**

@@ -71,7 +71,10 @@ export const SHORT_ROWS = {
   "combined": versus(timed(ONE_NODE, `${MANY} -combine`, 800), ...PEERS),
   "full": versus(timed(ONE_NODE, "write -in-flight 256", 500)),
   "live": versus(live(ONE_NODE, 1_000), ...PEERS, "floor"),
-  "stream": versus(timed(ONE_NODE, STREAM, 500), ...PEERS),
+  "stream": versus(
+    { ...timed(ONE_NODE, STREAM, 500), writesInBulk: true },
+    ...PEERS,
+  ),
   "single": versus(timed(ONE_NODE, "stream -in-flight 8000", 500)),
   "read": versus(readBack({ sizeBytes: 128, records: 500_000 })),
   "many-with-users": versus(withManyUsers(timed(ONE_NODE, MANY, 500))),
@@ -169,6 +172,7 @@ export const ROWS = {
   ),
   "huge": versus({
     ...timed(ONE_NODE, `stream -size ${MIB} -in-flight 16`, 1_000),
+    writesInBulk: true,
     rounds: 3,
     isExclusive: true,
   }, ...PEERS),

@@ -120,6 +120,7 @@ export function javaLatency(
 export function kafkaWrites(load: LoadOptions, seconds = 1): Row {
   return {
     ...WRITES,
+    writesInBulk: true,
     metric: "records_per_s",
     burst: async (burst) => {
       await using topic = await createTopic(burst, load);

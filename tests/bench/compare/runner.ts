@@ -10,6 +10,7 @@ import { type Measurement, Recorder } from "../results.ts";
 import type { Rig } from "../rig/rig.ts";
 import { JavaTools } from "../versus_kafka/apache_kafka.ts";
 import type { LoadOptions } from "../versus_kafka/brokers.ts";
+import { warmFreePages } from "./free_pages.ts";
 import { addHistory } from "./history.ts";
 import { measurementName, type Metric, UNITS } from "./metrics.ts";
 import { isSaturated } from "./saturation.ts";
@@ -60,6 +61,8 @@ export interface Row<Data = unknown> {
    * Consecutive rows always share a Kafka broker, which warms up slowly.
    */
   readonly isExclusive?: true;
+  /** Whether a burst writes hundreds of megabytes. See free_pages.ts. */
+  readonly writesInBulk?: true;
   /** Whether each burst gets new servers. The row then has no warm-up round. */
   readonly startsEachBurstAnew?: true;
   /** Whether the row omits the warm-up round, because its code is warm after `prepare`. */
@@ -148,6 +151,7 @@ export class Runner {
     const burst = async (contender: Contender, round: number) => {
       await prepare(contender);
       const { context, data } = prepared.get(contender.system)!;
+      if (row.writesInBulk && round > 0) warmFreePages();
       try {
         const report = await context.deployment.watch(
           row.burst({ ...context, ...contender, round }, data),

@@ -13,8 +13,14 @@ export const BURST_MAX_MS = 1;
 export const SINGLE_BURSTS_MIN = 4;
 
 /**
+ * The number of such bursts after which one waits again. Without a poll, the requests of
+ * a burst are submitted as they are read, so they would look single forever.
+ */
+const PROBE_INTERVAL = 16;
+
+/**
  * Holds back proposals until a poll of the sockets has found no more. It never waits
- * for input, and does not poll while requests keep arriving one at a time.
+ * for input, and rarely polls while requests keep arriving one at a time.
  */
 export class BurstGate {
   readonly #scheduler: Scheduler;
@@ -45,7 +51,8 @@ export class BurstGate {
     this.#lastCount = count;
     const size = count - this.#releasedCount;
     if (size > 1) this.#singleBursts = 0;
-    const isSingle = this.#singleBursts >= SINGLE_BURSTS_MIN;
+    const isSingle = this.#singleBursts >= SINGLE_BURSTS_MIN &&
+      this.#singleBursts % PROBE_INTERVAL !== 0;
     if (!hasGrown || isSingle || nowMs >= (this.#deadlineMs ?? Infinity)) {
       if (size === 1) this.#singleBursts += 1;
       this.#releasedCount = count;

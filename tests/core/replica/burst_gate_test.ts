@@ -1,5 +1,6 @@
 /** Tests how long a burst of proposals is held back. */
 import assert from "node:assert/strict";
+import { VirtualTime } from "../../support/virtual_time.ts";
 import {
   BURST_MAX_MS,
   BurstGate,
@@ -49,4 +50,22 @@ Deno.test("BurstGate does not poll for single requests until several arrive toge
     ...singles.flatMap(() => [true, false]),
     ...[false, false, true, false, true],
   ]);
+});
+
+Deno.test("BurstGate combines requests again after a series of single ones", () => {
+  const time = new VirtualTime();
+  const gate = new BurstGate(time, () => {});
+  let count = 0;
+  // Only a poll reveals the requests that follow the first. Returns the size of the burst.
+  const submit = (followingCount) => {
+    const start = count++;
+    while (gate.shouldWait({ count, nowMs: 0 })) {
+      time.advance(1);
+      count = start + 1 + followingCount;
+    }
+    return count - start;
+  };
+  for (let n = 0; n < 100; n++) submit(0);
+  const sizes = Array(40).fill(4).map(submit);
+  assert.deepEqual(sizes.slice(20), Array(20).fill(5));
 });

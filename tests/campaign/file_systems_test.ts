@@ -7,9 +7,8 @@ import assert from "node:assert/strict";
 import { existsSync, statfsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isProglogError } from "../../core/errors.ts";
-import { createClient } from "../../net/client/connect.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
-import { clusterClientOptions } from "../e2e/support/cluster_client.ts";
+import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
 import { readRetained } from "../e2e/support/read_node.ts";
 import { fillDisk, unmount } from "../e2e/support/small_disk.ts";
@@ -107,9 +106,7 @@ async function runFaults(workspace, types) {
 
 /** Starts writers, which store a function for each acknowledged value by its offset. */
 function startLoad(cluster, acknowledged, random) {
-  const client = createClient({
-    ...clusterClientOptions(cluster, { timeoutMs: 5_000 }),
-  });
+  const client = clusterClient(cluster, { timeoutMs: 5_000 });
   let [isStopped, remainingBytes] = [false, PHASE_BYTES];
   const writers = Array.from({ length: 8 }, async () => {
     while (!isStopped) {

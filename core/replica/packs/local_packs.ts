@@ -49,6 +49,7 @@ export interface LocalPacksParts {
   readonly options: ReplicaOptions;
   readonly sections: Sections;
   readonly manifests: ManifestStore;
+  readonly installer: { readonly isResetting: boolean };
   readonly missing: { readonly mayExist: boolean };
   readonly storage: PackStorage;
   readonly peers: PeerFiles;
@@ -119,10 +120,15 @@ export class LocalPacks {
     return this.#usages;
   }
 
-  /** Measures the usage of the current manifest's packs. */
+  /**
+   * Measures the usage of the current manifest's packs. While a snapshot is being
+   * installed, it returns the last result: the manifest is replaced before the
+   * state, so the logs that only the snapshot has would count as deleted.
+   */
   async measure(): Promise<Usages> {
-    const { manifests } = this.#parts;
+    const { manifests, installer } = this.#parts;
     while (this.#measuring !== undefined) await this.#measuring;
+    if (installer.isResetting) return this.#usages;
     const { stored } = manifests;
     const key = this.#getUsageKey();
     if (key === this.#measuredKey) return this.#usages;

@@ -263,3 +263,43 @@ Deno.test("a repair removes a pack whose records were deleted while it was copie
   assert.deepEqual(listPacks(follower), []);
   await world.stopAll();
 });
+
+Deno.test("a follower keeps the packs of a snapshot if it frees space during the installation", async () => {
+  const { world, leader, follower } = await createPackedCluster();
+  world.isolate(follower.id);
+  const id = await world.time.settled(createLog(leader.replica, "later"));
+  await world.time.settled(
+    leader.replica.log(id).propose({
+      records: encodeValues(VALUES),
+      count: VALUES.length,
+    }),
+  );
+  await world.time.settled(leader.replica.trim(offset(VALUES.length)));
+  for (const value of VALUES) await world.produce(leader, [value]);
+  await packAll(world);
+  await world.time.run(600_000);
+
+  // Pause the installation when the manifest is replaced and the state is not.
+  const { disk, replica } = follower;
+  const before = replica.manifest.name;
+  const gate = Promise.withResolvers<void>();
+  let isPaused = false;
+  const syncDirectory = disk.syncDirectory.bind(disk);
+  disk.syncDirectory = async (path) => {
+    if (!isPaused && replica.manifest.name !== before) {
+      isPaused = true;
+      await gate.promise;
+    }
+    await syncDirectory(path);
+  };
+  world.heal();
+  await world.time.until(() => isPaused, 60_000);
+  assert.equal(replica.sections.logs.findId("later"), undefined);
+  const packs = listPacks(follower);
+  await world.time.settled(replica.reclaim());
+  assert.deepEqual(listPacks(follower), packs);
+  gate.resolve();
+  await world.converge();
+  assert.deepEqual(await world.readValues(replica.log(id)), VALUES);
+  await world.stopAll();
+});

@@ -70,6 +70,11 @@ const PACK_MUTANTS: readonly Mutant[] = [
     find: "storage.removedDead = names;\n    await this.#remove(added);",
     replace: "await this.#remove(added);\n    storage.removedDead = names;",
   }, `${REPLICA}/pack_recovery_test.ts`),
+  mutant("measure_the_packs_of_a_snapshot_against_the_older_state", {
+    file: "core/replica/packs/local_packs.ts",
+    find: "if (installer.isResetting) return this.#usages;",
+    replace: "",
+  }, `${REPLICA}/pack_recovery_test.ts`),
   mutant("keep_a_repaired_pack_that_has_become_obsolete", {
     file: "core/replica/packs/local_packs.ts",
     find: "if (isObsolete) await this.#remove([pack.name]);",

@@ -34,6 +34,7 @@ for (const [event, { startOffset, mark }] of Object.entries(DELETIONS)) {
         timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
       },
       sections: { logs },
+      installer: { isResetting: false },
       manifests: { current: fixture.manifest },
       storage: { limits: LIMITS },
       tasks: { add: () => undefined },

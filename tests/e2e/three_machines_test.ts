@@ -163,7 +163,7 @@ async function untilVoters(
     const status = await machines.run("log1", "proglog status --json || true");
     if (status === "") return false;
     const nodes: { name: string; role: string }[] = JSON.parse(status).nodes;
-    const found = nodes.filter(({ role }) => role !== "learner")
+    const found = nodes.filter(({ role }) => /^(leader|voter)$/.test(role))
       .map(({ name }) => name);
     return found.sort().join() === [...voters].sort().join();
   });

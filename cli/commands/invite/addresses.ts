@@ -14,7 +14,7 @@ import { findSourceAddress } from "../../../net/os/routes.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { formatCommand } from "../../text/command_line.ts";
 import type { UnsavedSettings } from "./node_settings.ts";
-import { SERVICE_PATHS } from "./service.ts";
+import { RESTART_SERVICE, SERVICE_PATHS } from "./service.ts";
 import { inviteError, type Survey, type SurveyedNode } from "./survey.ts";
 
 /** Matches wildcard and link-local addresses, which a node cannot advertise. */
@@ -139,7 +139,7 @@ export function planRestarts(
     const isMoved = Object.keys(flags).length > 0;
     if (isMoved && isLocal && local.configFile === SERVICE_PATHS.configFile) {
       const action = "as root, restart the service, which listens on loopback";
-      steps.push({ machine, action, command: "systemctl restart proglog" });
+      steps.push({ machine, action, command: RESTART_SERVICE });
     } else if (isMoved || connection === undefined) {
       steps.push({
         machine,

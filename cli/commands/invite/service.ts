@@ -18,6 +18,9 @@ export const SERVICE_PATHS = {
 } as const;
 /** The command that starts the service, now and at boot. */
 export const START_SERVICE = "systemctl enable --now proglog";
+/** The command that restarts the service, and waits until its agent serves again. */
+export const RESTART_SERVICE =
+  "systemctl restart proglog && proglog status --wait --timeout 60s";
 
 const UNIT_DIRECTORIES = ["/etc/systemd/system", "/usr/lib/systemd/system"];
 

@@ -17,8 +17,9 @@ start() {
     "/run/$(value RuntimeDirectory)"; do
     install -d -o "$user" -g "$user" "$directory"
   done
+  # systemctl returns before the agent serves. The delay makes the next command meet that.
   # shellcheck disable=SC2046 # Environment= and ExecStart= are lists of words.
-  setsid setpriv --reuid "$user" --regid "$user" --clear-groups \
+  setsid sh -c 'sleep 1; exec "$@"' start setpriv --reuid "$user" --regid "$user" --clear-groups \
     env -i PATH="$PATH" RUNTIME_DIRECTORY="/run/$(value RuntimeDirectory)" \
     $(value Environment) $(value ExecStart) < /dev/null >> /var/log/proglog 2>&1 &
   echo $! > $pid_file

@@ -17,14 +17,16 @@
  * - A fixed heap limit. Deno would derive it from the cgroup, and V8 would abort
  *   with half of the memory budget unused.
  * - An exposed `gc`, which net/os/memory.ts calls to free buffers early.
- * - Optimization after a quarter of the usual number of calls. A request calls
- *   hundreds of functions once each, so they would stay slow for many seconds.
+ * - The first optimizing tier after a quarter of the usual number of calls. A request
+ *   calls hundreds of functions once each, so they would stay slow for many seconds.
+ *   The last tier keeps its threshold, because compiling it early takes a core from
+ *   the first reads of a backlog.
  *
  * Deno refuses to start with a flag that its V8 does not know. The executable and
  * the npm package are not affected, because they fix the version of Deno.
  */
 export const V8_FLAGS =
-  "--v8-flags=--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc,--invocation-count-for-maglev=100,--invocation-count-for-turbofan=800";
+  "--v8-flags=--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc,--invocation-count-for-maglev=100";
 
 /**
  * The `--v8-flags` argument with which the launchers run all commands but `agent`.

@@ -79,6 +79,12 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "net/service",
   ],
   "net/gateway/kafka": ["net/protocol/kafka", "net/service", "net/transport"],
+  "net/kafka_client": [
+    "net/auth",
+    "net/os",
+    "net/protocol/kafka",
+    "net/transport",
+  ],
   "net/settings": ["net/auth", "net/os"],
   "net/client": [
     "net/auth",

@@ -29,10 +29,16 @@ export class MessageReader implements MessageVersion {
   readonly version: number;
   readonly isFlexible: boolean;
   readonly #bytes: Uint8Array;
+  readonly #elementsMax: number;
   #position = 0;
   #elementCount = 0;
 
-  constructor(bytes: Uint8Array, { version, isFlexible }: MessageVersion) {
+  constructor(
+    bytes: Uint8Array,
+    { version, isFlexible }: MessageVersion,
+    elementsMax: number = ELEMENTS_MAX,
+  ) {
+    this.#elementsMax = elementsMax;
     this.version = version;
     this.isFlexible = isFlexible;
     this.#bytes = bytes;
@@ -104,11 +110,11 @@ export class MessageReader implements MessageVersion {
     return this.isFlexible ? this.varint() - 1 : this.int32();
   }
 
-  /** Counts array elements against `ELEMENTS_MAX`. */
+  /** Counts array elements against their limit. */
   countElements(count: number): void {
     this.#elementCount += count;
-    if (this.#elementCount > ELEMENTS_MAX) {
-      this.fail(`it has more than ${ELEMENTS_MAX} array elements`);
+    if (this.#elementCount > this.#elementsMax) {
+      this.fail(`it has more than ${this.#elementsMax} array elements`);
     }
   }
 

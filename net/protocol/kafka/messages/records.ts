@@ -124,6 +124,10 @@ export const FETCH = {
         })),
         preferredReadReplica: since(11, optionalInt32),
         records: bytes,
+        divergingEpoch: tagged(
+          0,
+          struct({ epoch: optionalInt32, endOffset: optionalInt64 }),
+        ),
         currentLeader: tagged(
           1,
           struct({ leaderId: optionalInt32, leaderEpoch: optionalInt32 }),

@@ -79,6 +79,10 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // The slowest files start first, so that no core is idle at the end.
   {
     tier: "ci",
+    pattern: "tests/interop/{kafka_migration,mirror_maker}_test.ts",
+  },
+  {
+    tier: "ci",
     pattern:
       "tests/{compat,e2e,formats,interop}/{kafka_restarts,kubernetes,invite,join,upgrade,formats,three_machines,console,runbook}_test.ts",
   },

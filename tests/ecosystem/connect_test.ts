@@ -4,13 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { Workspace } from "../e2e/support/process.ts";
+import { ConnectWorker } from "../interop/connect/worker.ts";
 import { kafkaJars, mavenJars } from "../interop/jvm/maven.ts";
 import { KafkaCluster } from "../interop/kafka/cluster.ts";
 import { killLeaderThenRestartAll } from "../interop/kafka/disruptions.ts";
 import { postgresql, PostgresServer } from "../interop/postgres_server.ts";
 import { freePort } from "../support/free_port.ts";
 import { allOf, testWith } from "../support/requirements.ts";
-import { ConnectWorker } from "./connect/worker.ts";
 import { readValues } from "./support/topic_values.ts";
 
 const PLUGINS = [
@@ -65,13 +65,17 @@ testWith(
       const cluster = await KafkaCluster.start(workspace, 3, {
         args: () => ["--kafka-defaults"],
       });
-      await using worker = await ConnectWorker.prepare(cluster, PLUGINS);
+      await using worker = await ConnectWorker.prepare(
+        workspace,
+        cluster.withKeystore(),
+        PLUGINS,
+      );
       const untilCaughtUp = async (event: string) => {
         await database.run(INSERT);
         const count = await database.rows();
         await worker.waitUntil(
           `the sink has ${count} rows after ${event}`,
-          () => worker.delivered.size >= count,
+          () => new Set(worker.delivered).size >= count,
         );
       };
 
@@ -101,6 +105,6 @@ testWith(
         "\n",
       ).sort();
       assert.deepEqual((await readValues(cluster, TOPIC)).sort(), ids);
-      assert.deepEqual([...worker.delivered].sort(), ids);
+      assert.deepEqual([...new Set(worker.delivered)].sort(), ids);
     }),
 );

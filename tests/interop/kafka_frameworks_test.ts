@@ -9,7 +9,7 @@ import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { JavaProgram } from "./jvm/java_program.ts";
-import { kafkaJars, mavenJars } from "./jvm/maven.ts";
+import { flinkJars, kafkaJars } from "./jvm/maven.ts";
 import { KafkaCluster } from "./kafka/cluster.ts";
 import { killLeaderThenRestartAll } from "./kafka/disruptions.ts";
 import { LineProcess } from "./kafka/load.ts";
@@ -21,11 +21,7 @@ const HANG_TIMEOUT_MS = 300_000;
 /** The dependencies of each job, by its main class, which also names its output. */
 const JOBS = {
   StreamsCounter: kafkaJars(),
-  FlinkCounter: mavenJars([
-    "org.apache.flink:flink-clients:2.2.1",
-    "org.apache.flink:flink-connector-base:2.2.1",
-    "org.apache.flink:flink-connector-kafka:5.0.0-2.2",
-  ]),
+  FlinkCounter: flinkJars(),
 };
 
 testWith(

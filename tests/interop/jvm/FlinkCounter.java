@@ -1,3 +1,5 @@
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.Map;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.functions.RichMapFunction;
@@ -9,17 +11,26 @@ import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
  * Counts numbers by their last digit with Flink, and writes "NUMBER COUNT" for each. Its
  * arguments are the input topic, the output topic and a directory for its state.
+ *
+ * <p>With the further argument "savepoint", it injects no failure. It stops with a savepoint when
+ * its standard input is closed, and the next run starts from that savepoint.
  */
 public final class FlinkCounter {
-  /** The counting operator. It fails once, so that the sink must resume a transaction. */
+  /** The counting operator. It can fail once, so that the sink must resume a transaction. */
   public static final class Count extends RichMapFunction<String, String>
       implements CheckpointListener {
+    private final boolean injectsFailure;
     private boolean hasOutput;
+
+    Count(boolean injectsFailure) {
+      this.injectsFailure = injectsFailure;
+    }
 
     @Override
     public String map(String number) throws Exception {
@@ -31,18 +42,20 @@ public final class FlinkCounter {
 
     @Override
     public void notifyCheckpointComplete(long checkpointId) {
-      if (hasOutput && getRuntimeContext().getTaskInfo().getAttemptNumber() == 0) {
+      var isFirstAttempt = getRuntimeContext().getTaskInfo().getAttemptNumber() == 0;
+      if (injectsFailure && hasOutput && isFirstAttempt) {
         throw new IllegalStateException("Injected failure");
       }
     }
   }
 
   public static void main(String[] args) {
-    Harness.spawn(() -> run(args[0], args[1], args[2]));
-    Harness.runAndExit(Harness::awaitEndOfInput);
+    var usesSavepoint = args.length > 3 && args[3].equals("savepoint");
+    Harness.runAndExit(() -> run(args[0], args[1], args[2], usesSavepoint));
   }
 
-  private static void run(String input, String output, String directory) throws Exception {
+  private static void run(String input, String output, String directory, boolean usesSavepoint)
+      throws Exception {
     var configuration = Configuration.fromMap(Map.of(
         "execution.checkpointing.interval", "2s",
         "execution.checkpointing.dir", "file://" + directory,
@@ -52,7 +65,11 @@ public final class FlinkCounter {
         "rest.bind-port", "0",
         // Only the injected failure may restart the job.
         "restart-strategy.type", "fixed-delay",
-        "restart-strategy.fixed-delay.attempts", "1"));
+        "restart-strategy.fixed-delay.attempts", usesSavepoint ? "0" : "1"));
+    var savepointFile = Path.of(directory, "last-savepoint");
+    if (Files.exists(savepointFile)) {
+      configuration.setString("execution.state-recovery.path", Files.readString(savepointFile));
+    }
     var source = KafkaSource.<String>builder()
         .setProperties(Harness.settings("group.id=" + output))
         .setTopics(input)
@@ -70,8 +87,15 @@ public final class FlinkCounter {
     var environment = StreamExecutionEnvironment.createLocalEnvironment(1, configuration);
     environment.fromSource(source, WatermarkStrategy.noWatermarks(), input)
         .keyBy(number -> number.substring(number.length() - 1))
-        .map(new Count())
+        .map(new Count(!usesSavepoint))
         .sinkTo(sink);
-    environment.execute();
+    var job = environment.executeAsync();
+    Harness.spawn(() -> job.getJobExecutionResult().get());
+    Harness.awaitEndOfInput();
+    if (usesSavepoint) {
+      var savepoint =
+          job.stopWithSavepoint(false, "file://" + directory, SavepointFormatType.CANONICAL);
+      Files.writeString(savepointFile, savepoint.get());
+    }
   }
 }

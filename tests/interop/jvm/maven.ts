@@ -22,6 +22,23 @@ export function kafkaJars(): Jars {
   );
 }
 
+/** Requires MirrorMaker 2. */
+export function mirrorMakerJars(): Jars {
+  return mavenJars(
+    ["connect-mirror", "connect-runtime"]
+      .map((name) => `org.apache.kafka:${name}:3.9.1`),
+  );
+}
+
+/** Requires Flink with its Kafka connector. */
+export function flinkJars(): Jars {
+  return mavenJars([
+    "org.apache.flink:flink-clients:2.2.1",
+    "org.apache.flink:flink-connector-base:2.2.1",
+    "org.apache.flink:flink-connector-kafka:5.0.0-2.2",
+  ]);
+}
+
 /** Requires Java and artifacts of the form GROUP:NAME:VERSION. It adds a logger. */
 export function mavenJars(artifacts: readonly string[]): Jars {
   const pom = formatPom([...artifacts, "org.slf4j:slf4j-simple:1.7.36"]);

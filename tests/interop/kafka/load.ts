@@ -93,9 +93,9 @@ export class LineProcess implements AsyncDisposable {
   }
 
   /** Kills the process, unless it has exited. */
-  async kill(): Promise<void> {
+  async kill(signal: Deno.Signal = "SIGKILL"): Promise<void> {
     this.#isKilled = true;
-    if (!this.#hasExited) this.#child.kill("SIGKILL");
+    if (!this.#hasExited) this.#child.kill(signal);
     await this.#ended;
     await this.#stdin.abort();
   }

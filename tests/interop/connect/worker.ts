@@ -1,15 +1,11 @@
 /** Runs a distributed Kafka Connect worker, and calls its REST API. */
 import assert from "node:assert/strict";
 import { delimiter, join } from "node:path";
-import { until } from "../../e2e/support/process.ts";
-import { JavaProgram } from "../../interop/jvm/java_program.ts";
-import {
-  type Jars,
-  javaArguments,
-  kafkaJars,
-} from "../../interop/jvm/maven.ts";
-import type { KafkaCluster } from "../../interop/kafka/cluster.ts";
-import { LineProcess } from "../../interop/kafka/load.ts";
+import { until, type Workspace } from "../../e2e/support/process.ts";
+import { JavaProgram } from "../jvm/java_program.ts";
+import { type Jars, javaArguments, kafkaJars } from "../jvm/maven.ts";
+import type { ClientSettings } from "../kafka/cluster.ts";
+import { LineProcess } from "../kafka/load.ts";
 import { freePort } from "../../support/free_port.ts";
 
 const MAIN_CLASS = "org.apache.kafka.connect.cli.ConnectDistributed";
@@ -18,32 +14,34 @@ const HANG_TIMEOUT_MS = 180_000;
 
 /** A worker with exactly-once sources. Disposing of it kills the process. */
 export class ConnectWorker implements AsyncDisposable {
-  /** The values that the connector PrintSink has received at least once. */
-  readonly delivered = new Set<string>();
+  /** The values that the connector PrintSink has received, with any repetitions. */
+  readonly delivered: string[] = [];
   readonly #url: string;
   readonly #commandLine: readonly string[];
   #process: LineProcess | undefined;
 
   /** Writes the configuration of a worker, without starting it. */
   static async prepare(
-    cluster: KafkaCluster,
-    plugins: readonly Jars[],
+    workspace: Workspace,
+    settings: ClientSettings,
+    plugins: readonly Jars[] = [],
   ): Promise<ConnectWorker> {
-    const { workspace } = cluster.nodes;
     const url = `http://127.0.0.1:${await freePort()}`;
-    const pluginPath = workspace.path("plugins");
+    const directory = await Deno.makeTempDir({ dir: workspace.directory });
+    const pluginPath = join(directory, "plugins");
     await Deno.mkdir(pluginPath);
     for (const [index, { directory }] of plugins.entries()) {
       await Deno.symlink(directory, join(pluginPath, `${index}`));
     }
-    const client = Object.entries(cluster.withKeystore());
+    const client = Object.entries(settings);
     const lines = [
       ...["", "producer.", "consumer.", "admin."].flatMap((prefix) =>
         client.map(([key, value]) => `${prefix}${key}=${value}`)
       ),
-      ...["config", "offset", "status"].map((store) =>
-        `${store}.storage.topic=connect-${store}`
-      ),
+      ...["config", "offset", "status"].flatMap((store) => [
+        `${store}.storage.topic=connect-${store}`,
+        `${store}.storage.replication.factor=-1`,
+      ]),
       "group.id=connect",
       `listeners=${url}`,
       "exactly.once.source.support=enabled",
@@ -57,7 +55,7 @@ export class ConnectWorker implements AsyncDisposable {
       `key.converter=${CONVERTER}`,
       `value.converter=${CONVERTER}`,
     ];
-    const file = workspace.path("worker.properties");
+    const file = join(directory, "worker.properties");
     await Deno.writeTextFile(file, lines.join("\n"));
     const sink = await JavaProgram.compile(
       kafkaJars(),
@@ -84,7 +82,7 @@ export class ConnectWorker implements AsyncDisposable {
       "Connect",
       this.#commandLine,
       ([event, value]) => {
-        if (event === "delivered") this.delivered.add(value);
+        if (event === "delivered") this.delivered.push(value);
       },
     );
     this.#process = process;
@@ -122,6 +120,11 @@ export class ConnectWorker implements AsyncDisposable {
       assert.ok(!statuses.includes('"FAILED"'), statuses);
       return await condition();
     }, HANG_TIMEOUT_MS);
+  }
+
+  /** Stops the process gracefully, so that its sinks commit their offsets. */
+  async stop(): Promise<void> {
+    await this.#process?.kill("SIGTERM");
   }
 
   /** Sends SIGKILL to the process. */

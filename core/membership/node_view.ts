@@ -11,7 +11,7 @@ import { FEATURES, parseLevel } from "../cluster/features/feature_levels.ts";
 
 /** Gossip tag with the address at which the node serves clients and peers. */
 export const TAG_RPC_ADDRESS = "rpc_addr";
-/** Gossip tag with the address at which the node serves Kafka clients, if it does. */
+/** Gossip tag with the address of the node's primary Kafka listener, if it has one. */
 export const TAG_KAFKA_ADDRESS = "kafka_addr";
 /** Gossip tag with the node's --kafka-rack, if it has that flag. */
 export const TAG_KAFKA_RACK = "kafka_rack";

@@ -3,6 +3,7 @@
  * environment variables and the config file.
  */
 import type { Endpoint } from "../../core/address.ts";
+import type { KafkaListener } from "../../core/membership/kafka_tags.ts";
 import type { AclFiles } from "../auth/authorizer_reload.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { LimitRule } from "../service/limits/limit_rules.ts";
@@ -51,6 +52,11 @@ export type ReloadableOptions = Pick<
   "logLevel" | "limits" | "diskFreeMinBytes"
 >;
 
+/** An address of a Kafka listener. The name defaults to the protocol, and that to the agent's. */
+export type KafkaAddress =
+  & Endpoint
+  & Partial<Pick<KafkaListener, "name" | "protocol">>;
+
 /** The complete configuration of an agent. */
 export interface AgentOptions {
   readonly dataDirectory: string;
@@ -76,14 +82,14 @@ export interface AgentOptions {
    * disables the server.
    */
   readonly httpAddress: HttpAddress | undefined;
-  /** The address of the Kafka listener. Undefined disables the listener. */
-  readonly kafkaAddress?: Endpoint | undefined;
+  /** The addresses of the Kafka listeners. By default there are none. */
+  readonly kafkaAddress?: KafkaAddress | KafkaAddress[] | undefined;
   /**
-   * The address advertised to Kafka clients. Defaults to `kafkaAddress`, with
+   * The addresses advertised to Kafka clients. Each defaults to its listener's, with
    * the advertised RPC host if it has a wildcard host or that of `rpcAddress`.
    * Port 0 stands for the port that the agent listens on.
    */
-  readonly advertiseKafkaAddress?: Endpoint | undefined;
+  readonly advertiseKafkaAddress?: KafkaAddress | KafkaAddress[] | undefined;
   /**
    * The number of partitions of a topic whose creator does not choose one.
    * Defaults to 1.

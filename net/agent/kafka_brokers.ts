@@ -3,9 +3,12 @@
  * says which nodes there are, and gossip carries their Kafka addresses. A node that
  * is cut off from the leader describes nothing, so that clients ask another node.
  */
-import { type Endpoint, parseEndpoint } from "../../core/address.ts";
+import type { Endpoint } from "../../core/address.ts";
 import {
-  TAG_KAFKA_ADDRESS,
+  findListenerAddress,
+  type KafkaListener,
+} from "../../core/membership/kafka_tags.ts";
+import {
   TAG_KAFKA_RACK,
   TAG_NODE_ID,
 } from "../../core/membership/node_view.ts";
@@ -31,7 +34,9 @@ const BROKER_ID_MASK = 2 ** 24 - 1;
 /** The state of the cluster as this node knows it. */
 export interface BrokerSources {
   readonly nodeId: string;
-  /** The advertised Kafka address of this node. */
+  /** The listener by which brokers are named. */
+  readonly listener: KafkaListener;
+  /** The address that this node advertises for the listener. */
   readonly address: Endpoint;
   /** The rack of this node, if it has one. */
   readonly rack?: string | undefined;
@@ -57,12 +62,12 @@ export interface BrokerDirectoryOptions {
   readonly read: () => BrokerSources;
   /**
    * Called with the leader's name if a request cannot be served because the
-   * leader has no Kafka address.
+   * leader lacks the listener.
    */
   readonly onLeaderWithoutAddress: (name: string) => void;
 }
 
-/** Provides the view of the cluster to Kafka requests. */
+/** Provides the view of the cluster to the requests of one listener. */
 export class BrokerDirectory {
   readonly #options: BrokerDirectoryOptions;
   /** The next reading of the state, which all waiting requests share. */
@@ -179,7 +184,7 @@ export function toClusterView(sources: BrokerSources): ClusterView {
     if (id !== leaderId && sources.hasStopped?.(id)) continue;
     const tags = findTags(sources, id);
     const { address, rack } = id === nodeId ? sources : {
-      address: parseEndpoint(tags[TAG_KAFKA_ADDRESS] ?? ""),
+      address: findListenerAddress(tags, sources.listener),
       rack: tags[TAG_KAFKA_RACK],
     };
     if (address === undefined) continue;
@@ -209,13 +214,13 @@ function findTags(
   return member?.tags ?? {};
 }
 
-/** Returns the leader's name if gossip shows that it runs without a Kafka address. */
+/** Returns the leader's name if gossip shows that it runs without the listener. */
 function findLeaderWithoutAddress(
-  { leaderId, raftMembers, gossipMembers }: BrokerSources,
+  { leaderId, raftMembers, gossipMembers, listener }: BrokerSources,
 ): string | undefined {
   const lacksAddress = gossipMembers.some(({ tags, status }) =>
     status === "alive" && tags[TAG_NODE_ID] === leaderId &&
-    !tags[TAG_KAFKA_ADDRESS]
+    !findListenerAddress(tags, listener)
   );
   if (!lacksAddress) return undefined;
   return raftMembers.find(({ id }) => id === leaderId)?.name;

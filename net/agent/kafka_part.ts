@@ -1,20 +1,25 @@
 /**
- * Serves Kafka clients on a port of their own. Without a Kafka address it does
+ * Serves Kafka clients on listeners of their own. Without a Kafka address it does
  * nothing, and does not load the adapter.
  */
 import { identifyClient } from "../../certs/subject.ts";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import {
-  TAG_KAFKA_ADDRESS,
-  TAG_KAFKA_RACK,
-} from "../../core/membership/node_view.ts";
+  type AdvertisedListener,
+  AUDIENCES,
+  type KafkaListener,
+  readNamedListeners,
+  toListenerTags,
+} from "../../core/membership/kafka_tags.ts";
+import { TAG_KAFKA_RACK } from "../../core/membership/node_view.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
-import type { Tags } from "../../core/swim/wire/tags.ts";
+import { META_BYTES_MAX } from "../../core/swim/swim_limits.ts";
+import { encodeTags, type Tags } from "../../core/swim/wire/tags.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { RequestStats } from "../gateway/kafka/request_stats.ts";
-import type { KafkaContext } from "../gateway/kafka/route.ts";
+import type { KafkaConnection, KafkaContext } from "../gateway/kafka/route.ts";
 import type { KafkaServer } from "../gateway/kafka/server.ts";
 import type { ClientName } from "../gateway/kafka/session.ts";
 import type { Workarounds } from "../gateway/kafka/workarounds/workarounds.ts";
@@ -24,12 +29,18 @@ import { getStatusName } from "../rpc/error_status.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
 import type { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { Service } from "../service/service.ts";
-import { listenerLimits } from "../transport/listener.ts";
+import { Admission } from "../transport/admission.ts";
+import { type ConnectionPool, listenerLimits } from "../transport/listener.ts";
 import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
 import { BrokerDirectory, toBrokerId, toClusterView } from "./kafka_brokers.ts";
+import {
+  type ConfiguredListener,
+  isWildcardHost,
+  resolveKafkaListeners,
+} from "./kafka_listeners.ts";
 import { RackDirectory, type RackSources } from "./kafka_racks.ts";
 import { WaitTracker } from "./kafka_waits.ts";
 import type { Part } from "./parts.ts";
@@ -45,6 +56,16 @@ const DRAIN_TIMEOUT_MS = 3_000;
 const FIRST_BYTE_TIMEOUT_MS = 10 * MINUTE_MS;
 /** Maximum number of waits that the status lists. */
 const LISTED_WAITS_MAX = 10;
+
+/** The bytes reserved for gossip tags that may be set later: the cluster ID, and health. */
+const LATER_TAGS_BYTES = 80;
+
+/** The views of the cluster for the clients of one listener. */
+interface Directories {
+  readonly read: () => RackSources;
+  readonly brokers: BrokerDirectory;
+  readonly racks: RackDirectory;
+}
 
 /** The dependencies of a `KafkaPart`. */
 export interface KafkaPartOptions {
@@ -73,7 +94,8 @@ export class KafkaPart implements Part {
   /** The logger of waits. It is separate, so that they do not suppress other lines. */
   readonly #waitLogger: ThrottledLogger;
   readonly #waits: WaitTracker;
-  #listener: OpenPort | undefined;
+  readonly #ports = new Map<ConfiguredListener, OpenPort>();
+  readonly #directories = new Map<KafkaListener, Directories>();
   #workarounds: Workarounds | undefined;
 
   constructor(options: KafkaPartOptions) {
@@ -88,24 +110,29 @@ export class KafkaPart implements Part {
     this.stats = new RequestStats(options.host.clock);
   }
 
-  /** The listening port, or undefined if the part is not listening. */
+  /** The port of the first listener, or undefined if the part is not listening. */
   get port(): number | undefined {
-    return this.#listener?.port;
+    return this.#firstPort?.port;
   }
 
   /** The number of open connections, or undefined if the part is not listening. */
   get connectionCount(): number | undefined {
-    return this.#listener?.connectionCount;
+    return this.#firstPort?.connectionCount;
   }
 
-  /** The connections of clients, or undefined if the port is not open. */
+  /** The connections of clients, or undefined if the part is not listening. */
   get connections(): TableCounts | undefined {
-    return this.#listener?.clients;
+    return this.#firstPort?.clients;
+  }
+
+  /** The first port. It also counts the connections of the others, which share its pool. */
+  get #firstPort(): OpenPort | undefined {
+    return this.#ports.values().next().value;
   }
 
   /** The status of the port, or undefined if it is not open. */
   get status(): NodeStatus["kafka"] {
-    if (this.#listener === undefined) return undefined;
+    if (this.#ports.size === 0) return undefined;
     const waits = this.#waits.list();
     return {
       hasDefaults: this.#options.options.kafkaDefaults ?? false,
@@ -115,57 +142,93 @@ export class KafkaPart implements Part {
   }
 
   async start(): Promise<void> {
-    const { options, host, security, advertise } = this.#options;
-    const { kafkaAddress, kafkaRack } = options;
-    if (kafkaAddress === undefined) return;
-    if (security.tls === undefined && !isLoopback(kafkaAddress.host)) {
-      throw new ProglogError(
-        "invalid_argument",
-        `Cannot run with --insecure on ${
-          formatEndpoint(kafkaAddress)
-        }: it is not a loopback address`,
-      );
+    const { options, security } = this.#options;
+    const listeners = resolveKafkaListeners({
+      ...options,
+      isInsecure: !security.tls,
+    });
+    if (listeners.length === 0) return;
+    const server = await this.#createServer(this.#createContext());
+    const pool: ConnectionPool = {
+      admission: new Admission(kafkaListenerLimits()),
+      pending: new Map(),
+    };
+    for (const listener of listeners) {
+      this.#directories.set(listener, this.#createDirectories(listener));
+      this.#ports.set(listener, await this.#listen(listener, server, pool));
     }
-    const brokers = this.#createDirectory(kafkaAddress);
-    const racks = new RackDirectory({
-      clock: host.clock,
-      read: () => this.#readCluster(kafkaAddress),
-    });
-    const server = await this.#createServer(
-      this.#createContext(brokers, racks, kafkaAddress),
-      kafkaAddress,
-    );
-    const listener = await this.#listen(kafkaAddress, server, brokers);
-    this.#listener = listener;
-    security.onRotation((material) => listener.setSecureContext(material));
-    const advertised = this.#getAdvertisedAddress(kafkaAddress);
-    this.#warnIfHostNotCovered(advertised.host);
-    const address = formatEndpoint(advertised);
-    advertise({
-      [TAG_KAFKA_ADDRESS]: address,
-      ...(kafkaRack && { [TAG_KAFKA_RACK]: kafkaRack }),
-    });
-    host.logger.info("serving Kafka clients", { kafka_addr: address });
+    this.#advertise();
+    for (const listener of this.#listeners) this.#logListener(listener);
   }
 
   async stop(): Promise<void> {
-    await this.#listener?.close({ drainMs: DRAIN_TIMEOUT_MS });
+    await Promise.all(
+      this.#ports.values().map((port) =>
+        port.close({ drainMs: DRAIN_TIMEOUT_MS })
+      ),
+    );
     this.#workarounds?.stop();
     this.#throttledLogger.stop();
     this.#waitLogger.stop();
+  }
+
+  /** The open listeners, with their advertised addresses. */
+  get #listeners(): (ConfiguredListener & AdvertisedListener)[] {
+    return Array.from(this.#ports, ([listener, { port }]) => ({
+      ...listener,
+      bound: { ...listener.bound, port },
+      address: this.#getAdvertisedAddress(listener),
+    }));
+  }
+
+  /** Publishes the listeners through gossip. Throws if their tags are too large. */
+  #advertise(): void {
+    const { options: { kafkaRack }, node, advertise } = this.#options;
+    const others = node.cluster.tags();
+    const tags = {
+      ...toListenerTags(this.#listeners, others),
+      ...(kafkaRack && { [TAG_KAFKA_RACK]: kafkaRack }),
+    };
+    const reserved = "x".repeat(
+      LATER_TAGS_BYTES - node.identity.clusterId.length,
+    );
+    if (
+      readNamedListeners(tags).length > 0 &&
+      !encodeTags({ ...others, ...tags, reserved })
+    ) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot advertise the Kafka listeners: a node's gossip tags are limited to ${META_BYTES_MAX} bytes. Use fewer listeners, or shorter names and advertised hosts`,
+      );
+    }
+    advertise(tags);
+  }
+
+  #logListener(listener: ConfiguredListener & AdvertisedListener): void {
+    const { host: { logger }, security } = this.#options;
+    const { name, protocol, bound, address } = listener;
+    if (usesTls(listener)) this.#warnIfHostNotCovered(address.host);
+    const isExposed = !usesTls(listener) && !isLoopback(bound.host);
+    logger[isExposed ? "warn" : "info"]("serving Kafka clients", {
+      kafka_addr: formatEndpoint(address),
+      listener: name,
+      protocol,
+      bind_addr: formatEndpoint(bound),
+      open_to: security.tls ? AUDIENCES[protocol] : "anyone on this machine",
+    });
   }
 
   /**
    * Returns the address that is advertised to clients. A wildcard host is
    * replaced by the host at which they reach the RPC port.
    */
-  #getAdvertisedAddress(bound: Endpoint): Endpoint {
-    const { advertiseKafkaAddress, advertiseRpcAddress, rpcAddress } =
-      this.#options.options;
-    const port = advertiseKafkaAddress?.port || (this.port ?? bound.port);
+  #getAdvertisedAddress(listener: ConfiguredListener): Endpoint {
+    const { advertiseRpcAddress, rpcAddress } = this.#options.options;
+    const { bound, advertised } = listener;
+    const port = advertised?.port || (this.#ports.get(listener) ?? bound).port;
     const usesRpcHost = bound.host === rpcAddress.host ||
-      bound.host === "0.0.0.0" || bound.host === "::";
-    const { host } = advertiseKafkaAddress ??
+      isWildcardHost(bound.host);
+    const { host } = advertised ??
       (usesRpcHost ? advertiseRpcAddress ?? rpcAddress : bound);
     return { host, port };
   }
@@ -188,7 +251,6 @@ export class KafkaPart implements Part {
 
   async #createServer(
     context: KafkaContext,
-    bound: Endpoint,
   ): Promise<KafkaServer> {
     const { KafkaServer } = await import("../gateway/kafka/server.ts");
     const { kafkaRoutes } = await import("../gateway/kafka/routes.ts");
@@ -211,8 +273,10 @@ export class KafkaPart implements Part {
     this.#workarounds = new Workarounds({
       ...context,
       listConnections: () => server.sessions,
-      listStoppedIds: () => {
-        const { voterIds, brokers } = toClusterView(this.#readCluster(bound));
+      listStoppedIds: (connection) => {
+        const { voterIds, brokers } = toClusterView(
+          this.#getDirectories(connection).read(),
+        );
         return voterIds.filter((id) =>
           !brokers.some((broker) => broker.id === id)
         );
@@ -231,25 +295,30 @@ export class KafkaPart implements Part {
     return server;
   }
 
-  #createDirectory(bound: Endpoint): BrokerDirectory {
+  #createDirectories(listener: ConfiguredListener): Directories {
     const { clock, scheduler } = this.#options.host;
     const service = this.#options.service();
-    return new BrokerDirectory({
+    const read = (): RackSources => this.#readCluster(listener);
+    const brokers = new BrokerDirectory({
       clock,
       scheduler,
       read: () => {
         service.checkNotFenced();
-        return this.#readCluster(bound);
+        return read();
       },
-      onLeaderWithoutAddress: (name) => this.#logLeaderWithoutAddress(name),
+      onLeaderWithoutAddress: (leader) =>
+        this.#logLeaderWithoutListener(leader, listener),
     });
+    return { read, brokers, racks: new RackDirectory({ clock, read }) };
   }
 
-  #createContext(
-    brokers: BrokerDirectory,
-    racks: RackDirectory,
-    bound: Endpoint,
-  ): KafkaContext {
+  #getDirectories(
+    { listener }: Pick<KafkaConnection, "listener">,
+  ): Directories {
+    return this.#directories.get(listener)!;
+  }
+
+  #createContext(): KafkaContext {
     const { options, host: { clock, scheduler, random } } = this.#options;
     const service = this.#options.service();
     return {
@@ -265,15 +334,15 @@ export class KafkaPart implements Part {
       fetchSessionStats: this.stats.fetchSessions,
       recordBytesMax: options.recordBytesMax,
       onBytes: this.#options.onBytes,
-      viewCluster: (signal) => brokers.view(signal),
+      viewCluster: ({ connection, signal }) =>
+        this.#getDirectories(connection).brokers.view(signal),
       getClusterId: () => this.#options.node.identity.clusterId,
-      findRemoteLeader: () => {
-        const sources = this.#readCluster(bound);
+      findRemoteLeader: ({ connection }) => {
+        const sources = this.#getDirectories(connection).read();
         const isRemote = sources.isLeaderReachable &&
           sources.leaderId !== sources.nodeId;
         return isRemote ? toClusterView(sources).leader : undefined;
       },
-      listenerName: this.#options.security.tls ? "SSL" : "PLAINTEXT",
       getStorageSpace: () => tryGetStorageSpace(options.dataDirectory),
       toBrokerId,
       warn: ({ peer: { address }, clientId }, message, reason) =>
@@ -283,11 +352,12 @@ export class KafkaPart implements Part {
           source: address,
           fields: { ...toLogFields({ address, clientId }), reason },
         }),
-      viewRack: (rack) => racks.view(rack),
+      viewRack: ({ connection }, rack) =>
+        this.#getDirectories(connection).racks.view(rack),
     };
   }
 
-  #readCluster(bound: Endpoint): RackSources {
+  #readCluster(listener: ConfiguredListener): RackSources {
     const { identity, groups, gossip, cluster } = this.#options.node;
     const replica = groups.replica!;
     const { nodeId } = replica;
@@ -296,7 +366,8 @@ export class KafkaPart implements Part {
       cluster.links?.getConnectedAddress(leaderId ?? "") !== undefined;
     return {
       nodeId,
-      address: this.#getAdvertisedAddress(bound),
+      listener,
+      address: this.#getAdvertisedAddress(listener),
       rack: this.#options.options.kafkaRack,
       followers,
       impairedIds: [...replica.getLessHealthyFollowers().keys()],
@@ -312,26 +383,30 @@ export class KafkaPart implements Part {
     };
   }
 
-  #listen(
-    address: Endpoint,
+  async #listen(
+    listener: ConfiguredListener,
     server: KafkaServer,
-    brokers: BrokerDirectory,
+    pool: ConnectionPool,
   ): Promise<OpenPort> {
     const { host: { clock, scheduler, logger }, security } = this.#options;
     const { authenticator } = this.#options.service();
-    return this.#options.sockets.listen({
-      ...address,
-      tls: security.tls,
-      admitsAnonymous: () => authenticator?.admitsAnonymous ?? false,
+    const { brokers } = this.#getDirectories({ listener });
+    const port = await this.#options.sockets.listen({
+      ...listener.bound,
+      tls: usesTls(listener) ? security.tls : undefined,
+      admitsAnonymous: () =>
+        authenticator !== undefined &&
+        (listener.protocol !== "ssl" || authenticator.admitsAnonymous),
       identify: identifyClient,
       protocols: new Map([[
         PROTOCOL_KAFKA,
-        (connection) => server.accept(connection),
+        (connection) => server.accept(connection, listener),
       ]]),
       fixedProtocol: PROTOCOL_KAFKA,
       clock,
       scheduler,
       limits: kafkaListenerLimits(),
+      pool,
       onBytes: this.#options.onBytes,
       getRefusal: () =>
         brokers.refusesConnections()
@@ -340,17 +415,26 @@ export class KafkaPart implements Part {
       onRejected: (rejection) => this.#logRejection(rejection),
       onError: (reason) => logger.error("error on the Kafka port", { reason }),
     });
+    security.onRotation((material) => port.setSecureContext(material));
+    return port;
   }
 
-  #logLeaderWithoutAddress(leader: string): void {
+  #logLeaderWithoutListener(leader: string, listener: KafkaListener): void {
+    const { name, protocol, isPrimary } = listener;
+    const isDefault = isPrimary && name === protocol;
+    const needed = isDefault
+      ? "0.5.0 or later with --kafka-addr"
+      : `0.8.0 or later with ${name}=${protocol}://HOST:PORT in --kafka-addr`;
     this.#throttledLogger.log({
       level: "warn",
-      message: "cannot serve Kafka clients: the leader has no Kafka port",
+      message: `cannot serve Kafka clients: the leader has no Kafka ${
+        isDefault ? "port" : `listener "${name}"`
+      }`,
       source: leader,
       fields: {
         leader,
         remedy:
-          `run version 0.5.0 or later with --kafka-addr on ${leader}, or run \`proglog cluster transfer-leader --to ${this.#options.options.nodeName}\``,
+          `run version ${needed} on ${leader}, or run \`proglog cluster transfer-leader --to ${this.#options.options.nodeName}\``,
       },
     });
   }
@@ -386,6 +470,10 @@ export class KafkaPart implements Part {
         }),
     });
   }
+}
+
+function usesTls({ protocol }: KafkaListener): boolean {
+  return protocol === "ssl" || protocol === "sasl_ssl";
 }
 
 function toLogFields(

@@ -66,10 +66,16 @@ export interface WireProtocol {
   close(reason: ProglogError): void;
 }
 
+/** The identity of a client that was admitted without a certificate. */
+export const NO_CERTIFICATE: Identity = {
+  ok: false,
+  message: "no certificate",
+};
+
 /** An incoming connection whose protocol is known. */
 export interface AcceptedConnection {
   readonly socket: Socket;
-  /** The identity from the client's certificate; undefined without TLS. */
+  /** The identity from the client's certificate; undefined without access control. */
   readonly identity: Identity | undefined;
   /** The remote address for log lines, such as "127.0.0.1:50412". */
   readonly address: string;

@@ -3,11 +3,7 @@
  * and an invitation saves the settings that the agent was started with.
  */
 import { join, resolve } from "node:path";
-import {
-  formatEndpoint,
-  parseEndpoint,
-  requireEndpoint,
-} from "../../../core/address.ts";
+import { parseEndpoint, requireEndpoint } from "../../../core/address.ts";
 import {
   configDirectory,
   SECURITY_FILES,
@@ -18,6 +14,7 @@ import { readConfigOrEmpty } from "../../../net/settings/config_writer.ts";
 import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import type { Logger } from "../../../net/telemetry/logger.ts";
 import { optionSource, setOption } from "../../options/commander.ts";
+import { formatKafkaAddresses } from "../../options/kafka_addresses.ts";
 import { formatCommand } from "../../text/command_line.ts";
 import type { AgentCommand } from "./agent_options.ts";
 import { acceptNode, readSavedSeeds } from "../invite/accept_node.ts";
@@ -150,7 +147,9 @@ export function readNodeSettings(
     if (value === undefined || source === "default" || source === "config") {
       continue;
     }
-    const text = typeof value === "object" ? formatEndpoint(value) : `${value}`;
+    const text = typeof value === "object"
+      ? formatKafkaAddresses([value].flat())
+      : `${value}`;
     settings[key] = key === "data-dir" ? resolve(text) : text;
   }
   // The unit sets the directory of the service.

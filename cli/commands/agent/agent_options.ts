@@ -29,7 +29,14 @@ import type {
   AgentOptions,
   AgentSecurity,
   HttpAddress,
+  KafkaAddress,
 } from "../../../net/agent/agent_config.ts";
+import {
+  isWildcardHost,
+  resolveKafkaListeners,
+} from "../../../net/agent/kafka_listeners.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { parseKafkaAddresses } from "../../options/kafka_addresses.ts";
 import { isLoopback } from "../../../net/auth/loopback.ts";
 import {
   configDirectory,
@@ -168,15 +175,16 @@ function kafkaOptions() {
     .addOption(
       valueOption(
         "--kafka-addr <host:port>",
-        "listen address for Kafka clients; none disables it",
-        parseOptionalAddress,
+        "listen addresses for Kafka clients, as a comma-separated list of [NAME=][PROTOCOL://]HOST:PORT; PROTOCOL is ssl (the default), sasl_ssl, sasl_plaintext, or plaintext, whose clients are the subject *anonymous; none disables them",
+        (text): Parsed<KafkaAddress[] | typeof NONE> =>
+          text === NONE ? { ok: true, value: NONE } : parseKafkaAddresses(text),
       ).default(NONE, NONE),
     )
     .addOption(
       valueOption(
         "--advertise-kafka-addr <host:port>",
-        "address to advertise to Kafka clients, if it differs from --kafka-addr; a wildcard host defaults to the advertised RPC host",
-        parseHostPort,
+        "addresses to advertise to Kafka clients, as a list of [NAME=]HOST:PORT, if they differ from --kafka-addr; a wildcard host defaults to the advertised RPC host",
+        parseKafkaAddresses,
       ),
     )
     .addOption(
@@ -562,15 +570,26 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     requireLoopback(command, {
       "--bind-addr": bindAddress,
       "--rpc-addr": rpcAddress,
-      ...(kafkaAddress && { "--kafka-addr": kafkaAddress }),
     });
+    for (const address of kafkaAddress ?? []) {
+      requireLoopback(command, { "--kafka-addr": address });
+    }
   }
   rejectWildcardAddresses(command, {
     "--advertise-addr": advertiseAddress ?? bindAddress,
     "--advertise-rpc-addr": advertiseRpcAddress ?? rpcAddress,
-    ...(values.advertiseKafkaAddr &&
-      { "--advertise-kafka-addr": values.advertiseKafkaAddr }),
   });
+  const advertiseKafkaAddress = values.advertiseKafkaAddr;
+  for (const address of advertiseKafkaAddress ?? []) {
+    rejectWildcardAddresses(command, { "--advertise-kafka-addr": address });
+  }
+  try {
+    const isInsecure = values.insecure;
+    resolveKafkaListeners({ kafkaAddress, advertiseKafkaAddress, isInsecure });
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    command.error(error.message);
+  }
   return {
     dataDirectory: resolve(values.dataDir),
     nodeName: values.nodeName,
@@ -580,7 +599,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     advertiseRpcAddress,
     httpAddress: readHttpAddress(command),
     kafkaAddress,
-    advertiseKafkaAddress: values.advertiseKafkaAddr,
+    advertiseKafkaAddress,
     kafkaDefaults: values.kafkaDefaults,
     kafkaPartitions: values.kafkaPartitions,
     transactionTimeoutMaxMs: values.transactionTimeoutMax,
@@ -679,7 +698,7 @@ function rejectWildcardAddresses(
   addresses: Record<string, Endpoint>,
 ): void {
   for (const [flag, { host }] of Object.entries(addresses)) {
-    if (host !== "0.0.0.0" && host !== "::") continue;
+    if (!isWildcardHost(host)) continue;
     command.error(
       `${
         flag === "--advertise-kafka-addr" ? "Kafka clients" : "Other nodes"

@@ -4,6 +4,7 @@
  */
 import { isPlainName, normalizeName, quoteName } from "../../names.ts";
 import {
+  ANONYMOUS,
   type Grant,
   GRANT_ACTIONS,
   type NamePattern,
@@ -45,19 +46,24 @@ export function decodeName(text: string): string {
   });
 }
 
-/** Parses NAME or user:NAME, role:NAME, or * for everyone. */
+/** Parses NAME or user:NAME, role:NAME, *anonymous, or * for everyone. */
 export function parsePrincipal(text: string): Parsed<Principal> {
   if (text === "*") return { ok: true, value: { kind: "everyone", name: "" } };
   const kind = /^role:/i.test(text) ? "role" : "user";
   const name = normalizeName(decodeName(text.replace(/^(role|user):/i, "")));
-  return isPlainName(name) && !text.includes("*")
+  return isPlainName(name) && (!text.includes("*") || text === ANONYMOUS)
     ? { ok: true, value: { kind, name } }
-    : invalid("principal", text, "a user's name, role:NAME, or * for everyone");
+    : invalid(
+      "principal",
+      text,
+      "a user's name, role:NAME, *anonymous, or * for everyone",
+    );
 }
 
 /** Formats a principal as `parsePrincipal` reads it. */
 export function formatPrincipal({ kind, name }: Principal): string {
   if (kind === "everyone") return "*";
+  if (name === ANONYMOUS) return name;
   return `${kind === "role" ? "role:" : ""}${encodeName(name)}`;
 }
 

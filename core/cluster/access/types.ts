@@ -1,5 +1,11 @@
 /** The data model of the access that a cluster stores. docs/reference/access.md defines its meaning. */
 
+/**
+ * The subject of the clients of a plaintext Kafka listener. No user can have this name,
+ * because of its "*". Grants store it as the name of a user, so it is permanent.
+ */
+export const ANONYMOUS = "*anonymous";
+
 /** The recipient of a grant. The name is empty for "everyone". */
 export interface Principal {
   readonly kind: "user" | "role" | "everyone";

@@ -13,6 +13,7 @@ import { TABLE_NAMES } from "../tables.ts";
 import {
   type AccessChange,
   type AccessEntry,
+  ANONYMOUS,
   type Grant,
   GRANT_ACTIONS,
   GRANTS_ONLY,
@@ -125,7 +126,9 @@ function checkKey(entry: AccessEntry): string | undefined {
       return checkPlainName(entry.subject) ??
         checkSha256("key ID", entry.keyId);
     case "quota":
-      return (entry.subject === "*" ? undefined : checkName(entry.subject)) ??
+      return (entry.subject === "*"
+        ? undefined
+        : checkSubject(entry.subject)) ??
         checkChoice("resource", entry.resource, QUOTA_RESOURCES);
   }
 }
@@ -181,6 +184,8 @@ function checkGrant(
   }
   return (principal.kind === "everyone"
     ? undefined
+    : principal.kind === "user"
+    ? checkSubject(principal.name)
     : checkName(principal.name)) ??
     checkPattern(resource) ?? (log && checkPattern(log));
 }
@@ -209,6 +214,11 @@ function checkPassword(password: Password): string | undefined {
   const size = KEY_BYTES[mechanism];
   if (storedKey.length === size && serverKey.length === size) return undefined;
   return `the keys of ${mechanism} must have ${size} bytes`;
+}
+
+/** Checks a subject that needs no credential to receive a grant or a quota. */
+function checkSubject(name: string): string | undefined {
+  return name === ANONYMOUS ? undefined : checkName(name);
 }
 
 function checkName(name: string): string | undefined {

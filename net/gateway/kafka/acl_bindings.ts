@@ -2,7 +2,11 @@
  * Converts between Kafka's ACL bindings and grants, and matches filters. The conversion
  * is one to one: a grant has a binding only if creating that binding yields the grant.
  */
-import type { Grant, Principal } from "../../../core/cluster/access/types.ts";
+import {
+  ANONYMOUS,
+  type Grant,
+  type Principal,
+} from "../../../core/cluster/access/types.ts";
 import {
   isPlainName,
   NAME_CHARS_MAX,
@@ -110,6 +114,17 @@ const PERMISSION = { deny: 2, allow: 3 } as const;
 const WILDCARD = "*";
 const CLUSTER_NAME = "kafka-cluster";
 const USER_PREFIX = "User:";
+const KAFKA_ANONYMOUS = "ANONYMOUS";
+
+/** Returns the subject that Kafka's name for a user stands for. */
+export function fromKafkaUser(name: string): string {
+  return name === KAFKA_ANONYMOUS ? ANONYMOUS : name;
+}
+
+/** Returns Kafka's name for a subject. A user named ANONYMOUS is also listed under that name. */
+export function toKafkaUser(subject: string): string {
+  return subject === ANONYMOUS ? KAFKA_ANONYMOUS : subject;
+}
 
 /** Returns the grant that enforces a binding exactly, or the reason why there is none. */
 export function toGrant(binding: AclFilter): Grant | string {
@@ -166,7 +181,7 @@ export function toBinding(
     resourceType: RESOURCE_TYPES[kind].code,
     resourceName: kind === "cluster" ? CLUSTER_NAME : name || WILDCARD,
     patternType: isPrefix && name !== "" ? PATTERN.prefixed : PATTERN.literal,
-    principal: USER_PREFIX + (principal.name || WILDCARD),
+    principal: USER_PREFIX + (toKafkaUser(principal.name) || WILDCARD),
     host: WILDCARD,
     operation: OPERATIONS[action],
     permissionType: PERMISSION[effect],
@@ -202,7 +217,8 @@ export function findPrincipal(
   const text = filters[0]?.principal ?? "";
   if (filters.some(({ principal }) => principal !== text)) return undefined;
   const principal = toPrincipal(text);
-  return typeof principal === "string" ? undefined : principal;
+  const isOne = typeof principal !== "string" && principal.name !== ANONYMOUS;
+  return isOne ? principal : undefined;
 }
 
 function toPrincipal(text: string): Principal | string {
@@ -225,7 +241,7 @@ function toPrincipal(text: string): Principal | string {
       quoteName(name)
     }`;
   }
-  return { kind: "user", name };
+  return { kind: "user", name: fromKafkaUser(name) };
 }
 
 /** Replaces Kafka's names for the cluster and the wildcard, or returns why a name is invalid. */

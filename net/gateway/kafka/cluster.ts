@@ -67,7 +67,7 @@ async function findCoordinator(
       errorMessage: `Unsupported coordinator type ${keyType}`,
     };
   }
-  const { leader } = await context.viewCluster(call.signal);
+  const { leader } = await context.viewCluster(call);
   if (leader !== undefined) {
     return { nodeId: leader.id, host: leader.host, port: leader.port };
   }
@@ -82,7 +82,7 @@ async function describeCluster(
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_CLUSTER>,
 ): Promise<ResponseOf<typeof DESCRIBE_CLUSTER>> {
-  const view = await context.viewCluster(call.signal);
+  const view = await context.viewCluster(call);
   if (request.endpointType !== ENDPOINT_TYPE.broker) {
     return {
       errorCode: request.endpointType === ENDPOINT_TYPE.controller

@@ -132,7 +132,7 @@ async function describe(
     typeof DESCRIBE_CONFIGS
   >,
 ): Promise<LazyResponseOf<typeof DESCRIBE_CONFIGS>> {
-  const view = await context.viewCluster(call.signal);
+  const view = await context.viewCluster(call);
   // A repeated resource is described once, which bounds the size of the response.
   const { service } = context;
   const distinct = await service.runSteps(
@@ -262,7 +262,7 @@ async function listResources(
   if (!types.isSubsetOf(known)) {
     return { errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION };
   }
-  const { brokers } = await context.viewCluster(call.signal);
+  const { brokers } = await context.viewCluster(call);
   const topics = types.has(RESOURCE.topic)
     ? await context.service.topics.list(call)
     : [];

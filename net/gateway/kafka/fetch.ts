@@ -234,7 +234,7 @@ function toRequest(
         inFlightMs,
         needsDefaults: isUncommitted,
       }),
-    rack: request.rackId ? context.viewRack(request.rackId) : undefined,
+    rack: request.rackId ? context.viewRack(call, request.rackId) : undefined,
     encoder: createEncoder(call),
   };
 }
@@ -283,7 +283,7 @@ function addLeaderHints(
     ids === undefined || call.apiVersion < LEADER_HINT_VERSION_MIN ||
     !topics.some(({ partitions }) => partitions?.some(needsHint))
   ) return response;
-  const leader = context.findRemoteLeader();
+  const leader = context.findRemoteLeader(call);
   if (leader === undefined) return response;
   return {
     ...response,

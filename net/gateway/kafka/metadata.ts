@@ -63,13 +63,13 @@ async function describe(
   call: KafkaCall,
   request: Request,
 ): Promise<Response> {
-  const firstView = await context.viewCluster(call.signal);
+  const firstView = await context.viewCluster(call);
   const ids = new TopicIds(firstView.clusterId);
   const found = await findTopics(context, call, { request, ids });
   // The leader may have changed during the lookup.
   const view = firstView.leader === undefined
     ? firstView
-    : await context.viewCluster(call.signal);
+    : await context.viewCluster(call);
   const { errorCode, leaderId, replicaNodes, isrNodes, offlineReplicas } =
     describePlacement(view);
   const describeTopic = (

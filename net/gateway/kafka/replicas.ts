@@ -74,7 +74,7 @@ async function describeQuorum(
       })),
     };
   }
-  const { brokers } = await context.viewCluster(call.signal);
+  const { brokers } = await context.viewCluster(call);
   try {
     const status = await context.service.cluster.quorum(call);
     return {
@@ -84,7 +84,11 @@ async function describeQuorum(
       }],
       nodes: brokers.map(({ id, host, port }) => ({
         nodeId: id,
-        listeners: [{ name: context.listenerName, host, port }],
+        listeners: [{
+          name: call.connection.listener.name.toUpperCase(),
+          host,
+          port,
+        }],
       })),
     };
   } catch (error) {
@@ -131,7 +135,7 @@ async function elect(
   { topics }: RequestOf<typeof ELECT_LEADERS>,
 ): Promise<ResponseOf<typeof ELECT_LEADERS>> {
   // A node without a leader must not report that no election is needed.
-  await context.viewCluster(call.signal);
+  await context.viewCluster(call);
   // The response for all partitions omits those that need no election.
   if (topics === null) return { topics: [] };
   const found = await context.service.topics.find(

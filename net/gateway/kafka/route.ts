@@ -1,6 +1,7 @@
 /** The interface between a Kafka connection and the handlers of its requests. */
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import type { LogId } from "../../../core/ids.ts";
+import type { KafkaListener } from "../../../core/membership/kafka_tags.ts";
 import type { NodeBudget } from "../../../core/node_budget.ts";
 import type {
   Api,
@@ -29,6 +30,8 @@ export interface KafkaCall extends Call {
 
 /** The connection of a call. Handlers may use it as the key of a `WeakMap`. */
 export interface KafkaConnection extends ConnectionInput {
+  /** The listener that accepted the connection. Responses name brokers by it. */
+  readonly listener: KafkaListener;
   /** A number that is higher for a connection that was accepted later. */
   readonly arrival: number;
   /** Whether the socket has closed. Produce requests outlive it. */
@@ -49,14 +52,14 @@ export interface Broker {
   readonly rack?: string;
 }
 
-/** The cluster as one node sees it. */
+/** The cluster as one node sees it, for the clients of one listener. */
 export interface ClusterView {
   readonly clusterId: string;
-  /** The running nodes that serve Kafka clients. */
+  /** The running nodes that have the listener. */
   readonly brokers: readonly Broker[];
   /** The broker IDs of the Raft voters, including those that are down. */
   readonly voterIds: readonly number[];
-  /** The Raft leader. Undefined if there is none, or it has no Kafka listener. */
+  /** The Raft leader. Undefined if there is none, or it lacks the listener. */
   readonly leader: Broker | undefined;
 }
 
@@ -109,13 +112,11 @@ export interface KafkaContext {
    * ID, or is cut off from the leader. Handlers let that error close the connection,
    * because clients keep asking a broker that responds.
    */
-  viewCluster(signal: AbortSignal): Promise<ClusterView>;
+  viewCluster(call: KafkaCall): Promise<ClusterView>;
   /** Returns the ID of the cluster, which is empty until the node has joined one. */
   getClusterId(): string;
   /** Returns the leader if it is another node and is reachable, without waiting. */
-  findRemoteLeader(): Broker | undefined;
-  /** The name of the listener, which is that of its security protocol. */
-  readonly listenerName: "PLAINTEXT" | "SSL";
+  findRemoteLeader(call: KafkaCall): Broker | undefined;
   /** Returns the size and the free space of the data volume, if they are known. */
   getStorageSpace():
     | { readonly totalBytes: number; readonly freeBytes: number }
@@ -125,7 +126,7 @@ export interface KafkaContext {
   /** Logs a warning that names the client. Repetitions of a message are throttled. */
   warn(call: KafkaCall, message: string, reason: string): void;
   /** Returns the replicas that serve the consumers of a rack. */
-  viewRack(rack: string): RackReplicas;
+  viewRack(call: KafkaCall, rack: string): RackReplicas;
 }
 
 /**

@@ -83,6 +83,12 @@ export class SaslExchange {
       this.#options.onFailure(unexpectedError(SASL_HANDSHAKE.name));
       return { errorCode: KAFKA_ERROR.ILLEGAL_SASL_STATE, mechanisms };
     }
+    if (this.#caller.credential?.kind === "anonymous") {
+      this.#options.onFailure(authenticationError(
+        "Cannot log in on a plaintext listener: use one with the protocol sasl_plaintext",
+      ));
+      return { errorCode: KAFKA_ERROR.ILLEGAL_SASL_STATE, mechanisms: [] };
+    }
     if (!mechanisms.includes(mechanism)) {
       this.#options.onFailure(authenticationError(
         `Unsupported SASL mechanism ${quoteName(mechanism)}: use ${

@@ -1,10 +1,11 @@
 /**
- * Serves the Kafka protocol on the connections that a listener accepts, and
+ * Serves the Kafka protocol on the connections that the listeners accept, and
  * bounds the memory that they hold together.
  */
 import { TLSSocket } from "node:tls";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { KafkaListener } from "../../../core/membership/kafka_tags.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
 import {
   IDLE_TIMEOUT_MS,
@@ -52,7 +53,7 @@ export interface KafkaServerOptions
   readonly onConnection?: (peer: Caller) => () => void;
 }
 
-/** The handler of the connections of a Kafka port. */
+/** The handler of the connections of all Kafka listeners. */
 export class KafkaServer {
   readonly #options: KafkaServerOptions;
   readonly #host: SessionHost;
@@ -93,15 +94,19 @@ export class KafkaServer {
   }
 
   /** Takes ownership of a connection. */
-  accept(accepted: AcceptedConnection): ServedConnection {
-    const { socket, identity, address } = accepted;
+  accept(
+    accepted: AcceptedConnection,
+    listener: KafkaListener,
+  ): ServedConnection {
+    const { socket } = accepted;
     const { clock, scheduler, onBytes, onConnection } = this.#options;
-    const { subject, keyId, validity } = identity?.ok ? identity : {};
-    const peer: Caller = { subject, role: "client", address, keyId, validity };
+    const peer = this.#identify(accepted, listener);
     const readAdmission = this.#admissionQueue.join(() => socket.destroyed);
     const session: Session = new Session({ ...this.#host, readAdmission }, {
+      listener,
       peer,
-      requiresToken: identity?.ok === false,
+      requiresToken: listener.protocol !== "plaintext" &&
+        peer.subject === undefined,
       isDisconnected: () => connection.isDisconnected,
       getInput: () => connection,
       finish: () => connection.finish(),
@@ -151,6 +156,21 @@ export class KafkaServer {
     });
     pump.reader.push(accepted.firstBytes);
     return pump;
+  }
+
+  /** Returns the caller of a new connection. A SASL listener ignores certificates. */
+  #identify(
+    { identity, address }: AcceptedConnection,
+    { protocol }: KafkaListener,
+  ): Caller {
+    const { authenticator } = this.#options.service;
+    if (protocol === "plaintext" && authenticator !== undefined) {
+      return authenticator.createAnonymous(address);
+    }
+    const { subject, keyId, validity } = protocol === "ssl" && identity?.ok
+      ? identity
+      : {};
+    return { subject, role: "client", address, keyId, validity };
   }
 
   /** Closes the connection unless the client authenticates in time. */

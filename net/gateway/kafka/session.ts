@@ -5,6 +5,7 @@
  */
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { KafkaListener } from "../../../core/membership/kafka_tags.ts";
 import type {
   RequestHandler,
   Response,
@@ -112,7 +113,8 @@ export interface ClientName {
 
 /** The connection of a `Session`. */
 export interface SessionOptions {
-  /** The identity from the client's certificate, if it has one. */
+  readonly listener: KafkaListener;
+  /** The identity of the client before any login. */
   readonly peer: Caller;
   /** Whether the client must present a token or a password before it is served. */
   readonly requiresToken: boolean;
@@ -129,6 +131,7 @@ export interface SessionOptions {
 /** The state of one client above the framing. */
 export class Session implements RequestHandler, OpenConnection {
   readonly arrival: number;
+  readonly listener: KafkaListener;
   readonly #host: SessionHost;
   readonly #options: SessionOptions;
   readonly #sasl: SaslExchange;
@@ -140,6 +143,7 @@ export class Session implements RequestHandler, OpenConnection {
 
   constructor(host: SessionHost, options: SessionOptions) {
     this.arrival = host.service.transactions.nextArrival();
+    this.listener = options.listener;
     this.#host = host;
     this.#options = options;
     this.#sasl = new SaslExchange({
@@ -492,7 +496,8 @@ class SessionCall implements KafkaCall, IncomingCall {
     } catch (cause) {
       const lacksLogin = this.peer.subject === undefined &&
         isProglogError(cause, "unauthenticated");
-      throw this.abort(lacksLogin ? missingLoginError(cause) : cause);
+      const { listener } = this.connection;
+      throw this.abort(lacksLogin ? missingLoginError(listener, cause) : cause);
     }
   }
 
@@ -599,10 +604,14 @@ function malformedError(
   );
 }
 
-function missingLoginError(cause: unknown): ProglogError {
+function missingLoginError(
+  { protocol }: KafkaListener,
+  cause: unknown,
+): ProglogError {
+  const other = protocol === "ssl" ? "present a client certificate, or " : "";
   return new ProglogError(
     "unauthenticated",
-    "Authentication required: present a client certificate, or log in with SASL PLAIN or SCRAM",
+    `Authentication required: ${other}log in with SASL PLAIN or SCRAM`,
     { cause },
   );
 }

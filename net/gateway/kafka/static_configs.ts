@@ -10,6 +10,7 @@ import {
   SESSION_TIMEOUT_MAX_MS,
   SESSION_TIMEOUT_MIN_MS,
 } from "../../../core/kafka/limits.ts";
+import type { KafkaListener } from "../../../core/membership/kafka_tags.ts";
 import { quoteName } from "../../../core/names.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
 import type { ConfigKey } from "../../service/topics/config_keys.ts";
@@ -87,7 +88,7 @@ export async function readStaticConfigs(
     return invalidRequest(`There is no broker ${quoteName(resourceName)}`);
   }
   if (resourceType === RESOURCE.broker) {
-    return readBroker(context, view, broker);
+    return readBroker(context, { ...view, broker }, call.connection.listener);
   }
   try {
     // An empty level leaves the level unchanged.
@@ -102,12 +103,12 @@ export async function readStaticConfigs(
 
 function readBroker(
   context: KafkaContext,
-  { voterIds }: ClusterView,
-  broker: Broker,
+  { voterIds, broker }: ClusterView & { readonly broker: Broker },
+  { name, protocol }: KafkaListener,
 ): StaticConfig[] {
   const { bytesMax, ageMaxMs } = context.service.topics.defaultRetention();
   const limits = context.service.transactions.getTimeLimits();
-  const listener = `${context.listenerName}://${formatEndpoint(broker)}`;
+  const listener = `${name.toUpperCase()}://${formatEndpoint(broker)}`;
   return [
     ["advertised.listeners", "list", listener],
     ["auto.create.topics.enable", "boolean", context.createsTopics],
@@ -123,6 +124,11 @@ function readBroker(
     ["group.max.session.timeout.ms", "int", SESSION_TIMEOUT_MAX_MS],
     ["group.max.size", "int", MEMBERS_MAX],
     ["group.min.session.timeout.ms", "int", SESSION_TIMEOUT_MIN_MS],
+    [
+      "listener.security.protocol.map",
+      "string",
+      `${name}:${protocol}`.toUpperCase(),
+    ],
     ["log.cleanup.policy", "list", "delete"],
     ["log.message.timestamp.type", "string", "CreateTime"],
     ["log.retention.bytes", "long", formatLimit(bytesMax)],

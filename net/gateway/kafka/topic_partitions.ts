@@ -54,9 +54,9 @@ async function describePage(
     return { topics: request.topics.map(({ name }) => ({ name, errorCode })) };
   }
   // The first view waits for an election. The leader may change during the lookup.
-  const ids = new TopicIds((await context.viewCluster(call.signal)).clusterId);
+  const ids = new TopicIds((await context.viewCluster(call)).clusterId);
   const found = await findTopics(context, call, request);
-  const placement = describePlacement(await context.viewCluster(call.signal));
+  const placement = describePlacement(await context.viewCluster(call));
   return await context.service.runSteps(
     call,
     fillPage(context, call, { ...request, found, ids, placement }),

@@ -60,7 +60,7 @@ const NO_TOPIC_ID = new Uint8Array(16);
 /** Returns the routes that create, grow and delete topics. */
 export function topicRoutes(context: KafkaContext): readonly Route[] {
   const begin = async (call: KafkaCall, { validateOnly = false }) => {
-    const view = await context.viewCluster(call.signal);
+    const view = await context.viewCluster(call);
     const ids = new TopicIds(view.clusterId);
     return { context, call, view, ids, dryRun: validateOnly };
   };

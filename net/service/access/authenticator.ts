@@ -2,10 +2,11 @@
  * Authenticates callers against the cluster's state and the node's tokens file. Each
  * caller that it returns can be verified again for as long as its call lasts.
  */
-import type {
-  AccessView,
-  Password,
-  Token,
+import {
+  type AccessView,
+  ANONYMOUS,
+  type Password,
+  type Token,
 } from "../../../core/cluster/access/types.ts";
 import type { Clock } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -134,6 +135,18 @@ export class Authenticator {
     const credential = toPasswordCredential(password);
     const claim = { ...peer, subject, credential, connectionPeer: peer };
     this.admit({ ...claim, credential: undefined }, "current");
+    return { ...claim, verify: this.#createVerifier(claim, "current") };
+  }
+
+  /** Returns the caller of a connection to a plaintext Kafka listener. */
+  createAnonymous(address: string): Caller {
+    const credential = { kind: "anonymous", id: "" } as const;
+    const claim: Claim = {
+      subject: ANONYMOUS,
+      role: "client",
+      address,
+      credential,
+    };
     return { ...claim, verify: this.#createVerifier(claim, "current") };
   }
 

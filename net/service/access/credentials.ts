@@ -1,10 +1,11 @@
 /** The credentials of callers, and the rules by which the cluster's state rejects them. */
 import { createHash } from "node:crypto";
-import type {
-  AccessView,
-  Certificate,
-  Password,
-  Token,
+import {
+  type AccessView,
+  ANONYMOUS,
+  type Certificate,
+  type Password,
+  type Token,
 } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -16,13 +17,15 @@ const CREDENTIAL_KINDS = [
   "file-token",
   "password",
   "node",
+  "anonymous",
 ] as const;
 
 /** Identifies the credential of a caller. It is not sufficient to authenticate. */
 export interface Credential {
   /**
    * A "token" is in the cluster's state, and a "file-token" is in the tokens file of
-   * the node that received the request. "node" is a node's certificate.
+   * the node that received the request. "node" is a node's certificate. A leader
+   * before version 0.8.0 rejects "anonymous", and so never applies its rules for everyone.
    */
   readonly kind: typeof CREDENTIAL_KINDS[number];
   /** The key ID of a certificate, the hash of a token, or a digest of a password's keys. */
@@ -76,12 +79,16 @@ export function findRejection(
   subject: string,
   credential: Credential | undefined,
 ): string | undefined {
+  if ((subject === ANONYMOUS) !== (credential?.kind === "anonymous")) {
+    return `The subject "${ANONYMOUS}" is reserved for plaintext Kafka clients`;
+  }
   if (credential?.kind === "node") return undefined;
   const { state = "enabled", isRecreated = false } = access.findUser(subject) ??
     {};
   if (state !== "enabled") return `The user ${quoteName(subject)} was ${state}`;
   switch (credential?.kind) {
     case undefined:
+    case "anonymous":
       return undefined;
     case "certificate":
       return findCertificateRejection(access, {

@@ -9,6 +9,7 @@ import {
   type PolicyAction,
   type ResourceName,
 } from "../../../core/actions.ts";
+import { ANONYMOUS } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { ANY_LOG, checkCredential, type Guard } from "./guard.ts";
@@ -64,7 +65,7 @@ export function authorizeResource(
       decision.grant,
     );
   }
-  const summary = `${start} ${explainDenial(rules, resource, access)}`;
+  const summary = `${start} ${explainDenial(rules, subject, resource, access)}`;
   if (kind === "partition") {
     throw new ProglogError("permission_denied", summary);
   }
@@ -72,7 +73,7 @@ export function authorizeResource(
     { log: { name: topic, isPrefix: false } };
   throw missingGrantError(guard, summary, {
     subject,
-    action: access === "use" && needsGrant(rules, resource) &&
+    action: access === "use" && needsGrant(rules, subject, resource) &&
         !rules.isReserved(resource)
       ? getUseAction(kind)
       : getNeededAction(resource, access),
@@ -136,7 +137,7 @@ export function decideAccess(
   // creates the resource. The setting thus never gives anyone more access.
   const owned = decideByOwnership(subject, resource, access);
   const open = owned &&
-    (needsGrant(rules, resource)
+    (needsGrant(rules, subject, resource)
       ? isUsing(access) && (byGrant(use) ?? byFile(use))
       : owned);
   if (open) {
@@ -149,12 +150,14 @@ export function decideAccess(
     findOverride(rules, subject, resource) || NO_RULE;
 }
 
-/** Reports whether the setting "grants-only" is on, and applies to a resource. */
+/** Reports whether ownership gives no access, because of "grants-only" or an anonymous caller. */
 function needsGrant(
   rules: AccessRules,
+  subject: string,
   { kind, isImplied }: Resource,
 ): boolean {
-  return rules.view.isGrantsOnly && kind !== "partition" && !isImplied;
+  return (rules.view.isGrantsOnly || subject === ANONYMOUS) &&
+    kind !== "partition" && !isImplied;
 }
 
 /** Returns the action of the grant that gives a subject access, whoever the owner is. */
@@ -219,6 +222,7 @@ function findOverride(
 /** Returns the denied action, its reason, and the permissions that would allow it. */
 function explainDenial(
   rules: AccessRules,
+  subject: string,
   resource: Resource,
   access: Access,
 ): string {
@@ -234,7 +238,7 @@ function explainDenial(
   const [description, object] = kind === "group"
     ? [`consumer group ${quoteName(name)}`, quoteName(`group:${name}`)]
     : [`${kind} "${name}" of log "${log}"`, `"${kind}:${topic}:${name}"`];
-  if (needsGrant(rules, resource) && !rules.isReserved(resource)) {
+  if (needsGrant(rules, subject, resource) && !rules.isReserved(resource)) {
     return `${verb} ${description}: only a grant gives access to it`;
   }
   const reason = rules.isReserved(resource)

@@ -1,7 +1,11 @@
 /** Explains a decision, with the code that makes it for a request. */
 import { type Action, getUseAction } from "../../../core/actions.ts";
 import { formatGrant } from "../../../core/cluster/access/notation.ts";
-import type { Grant, GrantQuery } from "../../../core/cluster/access/types.ts";
+import {
+  ANONYMOUS,
+  type Grant,
+  type GrantQuery,
+} from "../../../core/cluster/access/types.ts";
 import { toGroupResource } from "../kafka/consumer_groups/group_store.ts";
 import { resolveNewQueue, resolveResources } from "../cursors/cursor_access.ts";
 import { ANY_LOG } from "../access/guard.ts";
@@ -82,6 +86,8 @@ export function explain(
     user: `the user is ${rules.view.findUser(subject)?.state}`,
     none: rules.getSubject(subject).usesFile
       ? `neither a grant nor ${file} allows it`
+      : subject === ANONYMOUS
+      ? `no grant to ${ANONYMOUS} allows it, and neither policy.csv nor grants to everyone apply`
       : "no grant allows it, and policy.csv does not apply to a recreated user",
   };
   return { ...decision, reason: reasons[decision.source] };

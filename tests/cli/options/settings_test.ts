@@ -142,11 +142,11 @@ Deno.test("readAgentOptions() enables Kafka only with an address", () => {
     args: ["--kafka-addr", "0.0.0.0:9092", "--kafka-partitions", "12"],
     env: { PROGLOG_ADVERTISE_KAFKA_ADDR: "broker.test:19092" },
   });
-  assert.deepEqual(options.kafkaAddress, { host: "0.0.0.0", port: 9092 });
-  assert.deepEqual(options.advertiseKafkaAddress, {
+  assert.deepEqual(options.kafkaAddress, [{ host: "0.0.0.0", port: 9092 }]);
+  assert.deepEqual(options.advertiseKafkaAddress, [{
     host: "broker.test",
     port: 19092,
-  });
+  }]);
   assert.equal(options.kafkaPartitions, 12);
 });
 

@@ -80,8 +80,8 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
   }),
   seedMutant("access_seed_grants_only_ignored", {
     file: "net/service/access/ownership.ts",
-    find: "return rules.view.isGrantsOnly &&",
-    replace: "return false &&",
+    find: "return (rules.view.isGrantsOnly ||",
+    replace: "return (false ||",
   }),
   seedMutant("access_seed_deletion_keeps_dependents", {
     file: "core/cluster/access/changes.ts",

@@ -117,7 +117,7 @@ export class KafkaJsWorkaround implements Workaround {
    */
   #needsMetadata({ connection }: KafkaCall): boolean {
     this.#recognized.add(connection);
-    const stoppedIds = this.#context.listStoppedIds();
+    const stoppedIds = this.#context.listStoppedIds(connection);
     const knownIds = this.#knownStoppedIds.get(connection) ?? [];
     this.#knownStoppedIds.set(connection, stoppedIds);
     return stoppedIds.join() !== knownIds.join();
@@ -133,7 +133,7 @@ export class KafkaJsWorkaround implements Workaround {
     if (clock.monotonicMs() >= this.#rejoinUntilMs) return false;
     if (this.#fetching.has(connection)) return false;
     this.#fetching.add(connection);
-    return listStoppedIds().length > 0;
+    return listStoppedIds(connection).length > 0;
   }
 }
 

@@ -14,8 +14,8 @@ export interface OpenConnection extends KafkaConnection {
 export interface WorkaroundContext
   extends Pick<KafkaContext, "service" | "scheduler" | "clock"> {
   readonly listConnections: () => Iterable<OpenConnection>;
-  /** Returns the broker IDs of the voters that Metadata omits. */
-  readonly listStoppedIds: () => readonly number[];
+  /** Returns the broker IDs of the voters that Metadata omits on a connection. */
+  readonly listStoppedIds: (connection: KafkaConnection) => readonly number[];
 }
 
 /** The measures that help one client library through a failover. */

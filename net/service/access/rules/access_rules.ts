@@ -11,12 +11,13 @@ import {
   type ResourceName,
 } from "../../../../core/actions.ts";
 import { matchesPattern } from "../../../../core/cluster/access/grant_index.ts";
-import type {
-  AccessView,
-  Grant,
-  GrantQuery,
-  GrantSet,
-  Principal,
+import {
+  type AccessView,
+  ANONYMOUS,
+  type Grant,
+  type GrantQuery,
+  type GrantSet,
+  type Principal,
 } from "../../../../core/cluster/access/types.ts";
 import {
   allowsAction,
@@ -108,10 +109,14 @@ export class AccessRules {
     return rules;
   }
 
-  /** Returns the rules that apply to a subject now. */
+  /**
+   * Returns the rules that apply to a subject now. Of the file and the rules for
+   * everyone, only the denials apply to the anonymous subject.
+   */
   getSubject(subject: string): SubjectRules {
     const { view } = this;
-    if (view.revision === 0) return FILE_ONLY;
+    const isAnonymous = subject === ANONYMOUS;
+    if (view.revision === 0 && !isAnonymous) return FILE_ONLY;
     if (view.generation !== this.#generation) this.#subjects.clear();
     this.#generation = view.generation;
     const cached = this.#subjects.get(subject);
@@ -119,12 +124,14 @@ export class AccessRules {
     const user = view.findUser(subject);
     const grants = this.#listPrincipals(subject)
       .flatMap((principal) => view.grantIndex.get(principal) ?? []);
-    const ignored = this.#ignoresDenialsForEveryone &&
-      view.grantIndex.get(EVERYONE);
+    const common = view.grantIndex.get(EVERYONE);
+    const ignored = this.#ignoresDenialsForEveryone && common;
     const rules = {
       isRejected: user !== undefined && user.state !== "enabled",
-      usesFile: !user?.isRecreated,
-      allow: grants.map(({ allow }) => allow),
+      usesFile: !user?.isRecreated && !isAnonymous,
+      allow: grants.filter((own) => !isAnonymous || own !== common).map((
+        { allow },
+      ) => allow),
       deny: grants.filter((own) => own !== ignored && own.deny.isUsed).map((
         { deny },
       ) => deny),

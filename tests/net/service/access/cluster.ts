@@ -242,7 +242,6 @@ export class AccessNode {
       service,
       random: new SeededRandom(1),
       getStorageSpace: () => undefined,
-      listenerName: "SSL",
       toBrokerId: () => broker.id,
       warn: () => undefined,
       partitionsDefault: 1,
@@ -280,6 +279,7 @@ export class AccessNode {
       getStatusName,
       onClientError: () => undefined,
     }, {
+      listener: { name: "ssl", protocol: "ssl", isPrimary: true },
       peer: toPeer(subject),
       requiresToken: subject === undefined,
       getInput: () => ({ hasBufferedInput: false, inputSinceMs: 0 }),

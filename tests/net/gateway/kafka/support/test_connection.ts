@@ -51,7 +51,7 @@ export class TestConnection {
       identity: { ok: true, subject },
       address: "test",
       firstBytes: new Uint8Array(0),
-    } as never);
+    } as never, { name: "ssl", protocol: "ssl", isPrimary: true });
   }
 
   /** The error code of each partition of each response. */

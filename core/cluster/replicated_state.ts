@@ -8,6 +8,7 @@ import type { ByteWriter } from "../bytes/byte_codec.ts";
 import type { ErrorCode, ErrorDetails } from "../errors.ts";
 import type { LogId, LogIndex, Term } from "../ids.ts";
 import type { Steps } from "../timing/steps.ts";
+import type { Proposal } from "./proposal.ts";
 
 /**
  * The permanent number, from 1 to 255, that identifies a section on disk and on
@@ -65,6 +66,8 @@ export interface CommittedEntry {
   readonly baseOffset: number;
   /** The length of the gap that ends at `baseOffset`, if there is one. */
   readonly skipCount?: number;
+  /** Set if the records were imported. */
+  readonly imported?: Proposal["imported"];
   readonly recordCount: number;
   /**
    * Whether the records were carried forward, that is, copied from an earlier

@@ -48,6 +48,10 @@ import {
   type Term,
 } from "../ids.ts";
 import { ENTRY_BYTES_MAX } from "../limits.ts";
+import {
+  decodeImportMarker,
+  type ImportMarker,
+} from "./record/import_marker.ts";
 
 /** The size of an entry header. */
 export const ENTRY_HEADER_BYTES = 68;
@@ -114,6 +118,8 @@ export interface EntryHeader {
    * if, and only if, the codec is "kafka". Without compression, it may be 0 or negative.
    */
   readonly expansionBytes?: number;
+  /** The decoded metadata, if the records were imported. */
+  readonly imported?: ImportMarker | undefined;
 }
 
 /** An entry without its records. */
@@ -189,7 +195,7 @@ export function encodeEntry(
     bytes.set(entry.records, at + ENTRY_HEADER_BYTES + metaLength);
   }
   view.setUint32(at + 4, crc32(bytes.subarray(at + 16, at + length)));
-  return identifyCodec(view, at, {
+  return completeHeader(view, at, {
     lengthBytes: length,
     kind,
     codec,
@@ -204,14 +210,17 @@ export function encodeEntry(
   });
 }
 
-/** Completes the header of the intact entry at `at` if it holds a compressed batch. */
-function identifyCodec(
+/** Completes the header of the intact entry at `at` if it is imported or compressed. */
+function completeHeader(
   view: DataView,
   at: number,
   header: EntryHeader,
 ): EntryHeader {
+  const metaAt = at + ENTRY_HEADER_BYTES;
+  const imported = decodeImportMarker(view, metaAt, header.metaLengthBytes);
+  if (imported !== undefined) header = { ...header, imported };
   if (header.codec === "none") return header;
-  const recordsAt = at + ENTRY_HEADER_BYTES + header.metaLengthBytes;
+  const recordsAt = metaAt + header.metaLengthBytes;
   const recordBytes = at + header.lengthBytes - recordsAt;
   if (
     recordBytes < BATCH_PREFIX_BYTES ||
@@ -348,7 +357,7 @@ export function checkEntry(
   const header = readHeader(view, at, length);
   return header === undefined
     ? { ok: false, reason: "field" }
-    : { ok: true, header: identifyCodec(view, at, header) };
+    : { ok: true, header: completeHeader(view, at, header) };
 }
 
 /** Validates an entry like `checkEntry` and also checks its location. */
@@ -402,7 +411,7 @@ export function peekLogId({ view }: ByteWindow, at: number): LogId {
 /** Returns the header of an entry that has already been validated. */
 export function peekHeader({ view }: ByteWindow, at: number): EntryHeader {
   const header = readHeader(view, at, view.getUint32(at + 16))!;
-  return identifyCodec(view, at, header);
+  return completeHeader(view, at, header);
 }
 
 function readHeader(

@@ -54,6 +54,10 @@ export interface ProduceRequest {
    * leaves gaps in a compacted log.
    */
   readonly offsetDeltas?: readonly number[] | undefined;
+  /** The concatenated Kafka batches to import, and the log's end after them. */
+  readonly kafkaImport?:
+    | { readonly batches: Uint8Array; readonly nextOffset: number }
+    | undefined;
   /** The gRPC message that the request came from, which a follower forwards as it is. */
   readonly encoded?: Uint8Array;
 }

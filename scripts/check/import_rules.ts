@@ -190,6 +190,10 @@ function checkRelativeImport(
   if (part === "net/service" && target.startsWith("net/rpc/gen/")) {
     return undefined;
   }
+  // An import carries Kafka's record batches in every protocol.
+  if (part === "net/service" && target.endsWith("/records/decode_import.ts")) {
+    return undefined;
+  }
   if (COMPOSITION_ROOTS.includes(part) || isInterfaceImport(target, imported)) {
     return undefined;
   }

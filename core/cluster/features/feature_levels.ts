@@ -155,6 +155,7 @@ export const FEATURES = {
     version: "0.8.0",
     name: "the shared topic lists of consumer groups",
   },
+  imports: { level: 14, version: "0.8.0", name: "imports from Kafka" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

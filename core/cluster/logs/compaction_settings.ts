@@ -18,6 +18,11 @@ export const COMPACTION_LABELS: Readonly<
   ...mapCompactionDurations(({ label }) => label),
 };
 
+/** The change of settings that allows gaps in a log without compacting it. */
+export const ALLOW_GAPS = {
+  labels: new Map([[COMPACTION_LABELS.mode, "off"]]),
+};
+
 /** The durations of a compacted log, in milliseconds. `LOG_SETTINGS` describes them. */
 export type Compaction = Readonly<Record<CompactionDuration["name"], number>>;
 

@@ -17,7 +17,7 @@ import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { LOG_COUNT_MAX } from "../../limits.ts";
 import { DEFAULT_LOG } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { mayHaveGaps } from "./compaction_settings.ts";
+import { ALLOW_GAPS, mayHaveGaps } from "./compaction_settings.ts";
 import {
   createRejection,
   type LogModification,
@@ -484,9 +484,17 @@ export class Logs implements TableSection {
         `Entry ${entry.index} of log ${logId} begins at ${baseOffset}, before ${next}`,
       );
     }
+    const { imported, skipCount } = entry;
+    if (
+      imported && (skipCount || imported.isPlaceholder) &&
+      !this.mayHaveGaps(logId)
+    ) {
+      // The entry cannot be rejected, so the limits on labels do not apply.
+      table.setSettings(row, applyLogChange(table.settings(row), ALLOW_GAPS));
+    }
     this.#locations.addEntry(row, {
       index: entry.index,
-      offset: baseOffset - (entry.skipCount ?? 0),
+      offset: baseOffset - (skipCount ?? 0),
       endOffset,
     });
     table.nextOffset[row] = Math.max(next, endOffset);

@@ -44,7 +44,7 @@ import {
 } from "../../limits.ts";
 import type { ReadonlyLinkedSet } from "../../collections/linked_map.ts";
 import type { Steps } from "../../timing/steps.ts";
-import { COMPACTION_LABELS } from "../logs/compaction_settings.ts";
+import { ALLOW_GAPS } from "../logs/compaction_settings.ts";
 import { type GroupCommit, utf8Bytes } from "../groups/consumer_group_codec.ts";
 import type { ConsumerGroups } from "../groups/consumer_groups.ts";
 import { FEATURES } from "../features/feature_levels.ts";
@@ -93,8 +93,6 @@ import { TRANSACTIONS } from "../section_tags.ts";
 const EVICTIONS_MAX = 10_000;
 
 const DONE: TransactionResult = { status: "done" };
-/** The change of settings that allows gaps in a log without compacting it. */
-const ALLOW_GAPS = { labels: new Map([[COMPACTION_LABELS.mode, "off"]]) };
 
 type CommandOf<Kind> = Extract<TransactionCommand, { kind: Kind }>;
 
@@ -129,7 +127,7 @@ export class Transactions implements TableSection {
     this.#parts = parts;
   }
 
-  /** Whether a transactional ID was ever initialized. */
+  /** Whether a transactional ID was ever initialized, or an import has ended in a gap. */
   get isInUse(): boolean {
     return this.#isInUse;
   }
@@ -309,10 +307,15 @@ export class Transactions implements TableSection {
     return logIds;
   }
 
-  /** Adds the transactional batches of an entry to their transactions. */
+  /** Adds an entry's transactional batches to their transactions, and aborts a placeholder. */
   apply(entry: CommittedEntry): void {
+    const { logId, baseOffset, skipCount = 0, marks } = entry;
+    if (entry.imported?.isPlaceholder && this.#parts.logs.mayHaveGaps(logId)) {
+      this.#isInUse = true;
+      const gap = { from: baseOffset - skipCount, end: baseOffset + 1 };
+      this.#ranges.addAborted(logId, [gap]);
+    }
     if (!this.#isInUse || entry.isCarried) return;
-    const { logId, baseOffset, marks } = entry;
     for (const mark of marks) {
       const transaction = this.#ids.byProducer.get(mark.producerId);
       if (transaction === undefined || mark.count === 0) continue;

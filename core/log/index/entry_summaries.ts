@@ -37,6 +37,7 @@ import {
   getEntrySourceBytes,
   KINDS,
 } from "../entry.ts";
+import { decodeImportMarker } from "../record/import_marker.ts";
 
 /** The constants of the format. They are permanent. */
 const SECTION_MAGIC = 0x706c6501;
@@ -251,6 +252,9 @@ export function decodeBlock(
     const lengthBytes = reader.varint();
     const metaLengthBytes = reader.varint();
     const codec = SUMMARY_CODECS[flags >> 2 & 3]!;
+    const sourceBytes = codec === "kafka" ? reader.varint() : 0;
+    const meta = reader.raw(metaLengthBytes);
+    const imported = decodeImportMarker(meta, 0, metaLengthBytes);
     summaries.push({
       lengthBytes,
       kind: KINDS[flags & 3]!,
@@ -263,8 +267,9 @@ export function decodeBlock(
       recordCount,
       isCarried: (flags & FLAG_CARRIED) !== 0,
       metaLengthBytes,
-      ...codec === "kafka" && { expansionBytes: reader.varint() - lengthBytes },
-      meta: reader.raw(metaLengthBytes),
+      ...codec === "kafka" && { expansionBytes: sourceBytes - lengthBytes },
+      ...imported && { imported },
+      meta,
     });
     baseOffset += recordCount;
   }

@@ -51,6 +51,8 @@ export interface TranscodeOptions {
   readonly keepsTimestamps: boolean;
   /** The inclusive range of the timestamps that may be stored. By default, all may. */
   readonly timestampRange?: { readonly minMs: number; readonly maxMs: number };
+  /** An array that receives the offset delta of each record. */
+  readonly offsetDeltas?: number[];
 }
 
 /** The properties of the valid records of a batch. */
@@ -220,6 +222,8 @@ class RecordDecoder implements RecordSummary {
       this.isPortable = false;
     }
     const offsetDelta = this.#readInt();
+    const { offsetDeltas } = this.#options;
+    if (offsetDeltas !== undefined) offsetDeltas[index] = offsetDelta;
     // Stored records have consecutive offsets, whatever their deltas.
     if (offsetDelta !== index) this.isPortable = false;
     if (!Number.isFinite(offsetDelta) || !Number.isFinite(deltaMs)) {

@@ -19,6 +19,7 @@ import {
   type SegmentBatch,
 } from "./record_run.ts";
 import { recordEnd } from "../record/record_walk.ts";
+import { getVisibleTimeMs } from "../record/import_marker.ts";
 
 type SuccessfulRead = ReadResult & { readonly ok: true };
 /** A read request with the offset at which it stops. */
@@ -123,8 +124,7 @@ export class BatchReader {
 
 /** Returns a copy of the records of an entry that a request selects. */
 function slice(entry: DecodedEntry, request: BoundedRequest): SuccessfulRead {
-  const { header: { baseOffset, recordCount, appendTimeMs, term }, positions } =
-    entry;
+  const { header: { baseOffset, recordCount, term }, positions } = entry;
   const bytesMax = maySplit(entry.header, request)
     ? request.bytesMax
     : Infinity;
@@ -141,7 +141,7 @@ function slice(entry: DecodedEntry, request: BoundedRequest): SuccessfulRead {
     count: end - first,
     records,
     codec: "none",
-    appendTimeMs,
+    appendTimeMs: getVisibleTimeMs(entry.header),
     term,
   };
 }

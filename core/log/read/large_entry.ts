@@ -12,6 +12,7 @@ import type { ScanStep } from "../segment/entry_scanner.ts";
 import type { ReadCursor } from "./read_cursor.ts";
 import type { ReadResult } from "./record_run.ts";
 import { recordEnd, skipRecords } from "../record/record_walk.ts";
+import { getVisibleTimeMs } from "../record/import_marker.ts";
 
 type SuccessfulRead = ReadResult & { readonly ok: true };
 type EntryStep = Extract<ScanStep, { kind: "entry" }>;
@@ -122,7 +123,8 @@ export class LargeEntry {
       const result = this.#tryRead(file, request, readBytes);
       if (result === undefined) return undefined;
       if (typeof result !== "number") {
-        const { appendTimeMs, term } = this.header;
+        const { term } = this.header;
+        const appendTimeMs = getVisibleTimeMs(this.header);
         const codec = "none";
         const { offset: baseOffset } = request;
         return { ok: true, baseOffset, ...result, codec, appendTimeMs, term };

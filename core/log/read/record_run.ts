@@ -16,6 +16,7 @@ import {
 } from "../entry.ts";
 import type { ScanStep } from "../segment/entry_scanner.ts";
 import { decodeGapMarker } from "../record/gap_marker.ts";
+import { getVisibleTimeMs } from "../record/import_marker.ts";
 import { recordEnd, skipRecords } from "../record/record_walk.ts";
 
 type EntryStep = Extract<ScanStep, { kind: "entry" }>;
@@ -124,7 +125,11 @@ export interface KeptBatch {
   /** The fields of the batch's entry. */
   readonly header: Pick<
     EntryHeader,
-    "baseOffset" | "recordCount" | "appendTimeMs" | "expansionBytes"
+    | "baseOffset"
+    | "recordCount"
+    | "appendTimeMs"
+    | "expansionBytes"
+    | "imported"
   >;
   /** The zero-based position in the result of the batch's first record. */
   readonly first: number;
@@ -346,7 +351,7 @@ export class RecordRun {
       ? Math.max(0, this.#limits.offset - header.baseOffset)
       : 0;
     const start = skipRecords(bytes, recordsAt, skipCount);
-    const { appendTimeMs, term } = header;
+    const [appendTimeMs, term] = [getVisibleTimeMs(header), header.term];
     const codec = header.codec === "zstd" ? "zstd" : "none";
     const baseOffset = header.baseOffset + skipCount as Offset;
     this.#firstEntry = { bytes, start, baseOffset, codec, appendTimeMs, term };
@@ -463,9 +468,10 @@ export class RecordRun {
   }
 
   #addAppendTime(
-    { appendTimeMs }: EntryHeader,
+    header: EntryHeader,
     firstEntry: FirstEntryInfo,
   ): void {
+    const appendTimeMs = getVisibleTimeMs(header);
     const last = this.#appendTimeChanges.at(-1) ?? firstEntry;
     if (appendTimeMs === last.appendTimeMs) return;
     this.#appendTimeChanges.push({ first: this.#count, appendTimeMs });

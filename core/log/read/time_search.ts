@@ -26,6 +26,8 @@ export interface TimeQuery {
    * all entries are searched. The name is part of the released API.
    */
   readonly places?: Iterable<IndexRange>;
+  /** Whether a record before these ranges is a candidate. */
+  readonly followsCandidate?: boolean;
 }
 
 /** A search restricted to one segment. */
@@ -169,17 +171,21 @@ function searchSegment(
     const { header } = step;
     if (header.index >= limitIndex) return { isFinal: false, offset };
     if (header.logId !== logId || header.index < fromIndex) continue;
-    const { appendTimeMs, baseOffset, recordCount } = header;
+    const { appendTimeMs, baseOffset, recordCount, imported } = header;
     // A carried entry is a copy of an old entry and keeps its append time, so
     // it may be older than the entries before it.
     const isTooEarly = !header.isCarried &&
       appendTimeMs < reliableTimeMs - CLOCK_SKEW_MAX_MS;
-    if (appendTimeMs < fromMs && !isTooEarly) offset = undefined;
-    else offset ??= baseOffset;
+    // An original time says nothing about the age of an earlier candidate.
+    const isBackdated = offset === undefined && !query.followsCandidate &&
+      (imported?.originalTimeMs || Infinity) < fromMs;
+    if (isBackdated || (appendTimeMs < fromMs && !isTooEarly)) {
+      offset = undefined;
+    } else offset ??= baseOffset - (imported?.skipCount ?? 0) as Offset;
     if (appendTimeMs <= nowMs) {
       reliableTimeMs = Math.max(reliableTimeMs, appendTimeMs);
     }
-    if (appendTimeMs >= fromMs && appendTimeMs <= nowMs) {
+    if (!isBackdated && appendTimeMs >= fromMs && appendTimeMs <= nowMs) {
       return { isFinal: true, offset };
     }
     nextOffset = baseOffset + recordCount as Offset;

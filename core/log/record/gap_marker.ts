@@ -11,6 +11,7 @@
  * damage omits the damaged entries.
  */
 import { varintLength, writeVarint } from "../../bytes/bytes.ts";
+import { decodeImportMarker } from "./import_marker.ts";
 
 /** Maximum size of a marker. A safe integer takes up to 8 bytes as a varint. */
 const MARKER_BYTES_MAX = 9;
@@ -24,10 +25,13 @@ export function encodeGapMarker(skipCount: number): Uint8Array {
 
 /**
  * Returns the number of offsets that a data entry skips, or 0 if its metadata
- * is not a gap marker.
+ * is neither a gap marker nor an import marker.
  */
 export function decodeGapMarker(meta: Uint8Array): number {
-  if (meta[0] !== 0 || meta.length > MARKER_BYTES_MAX) return 0;
+  if (meta[0] !== 0) return 0;
+  if (meta.length > MARKER_BYTES_MAX) {
+    return decodeImportMarker(meta, 0, meta.length)?.skipCount ?? 0;
+  }
   let skipCount = 0;
   for (let position = meta.length - 1; position > 0; position--) {
     skipCount = skipCount * 128 + (meta[position]! & 0x7f);

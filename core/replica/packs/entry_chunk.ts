@@ -7,6 +7,7 @@ import type { LogId } from "../../ids.ts";
 import { decodeEntryRecords } from "../../log/compressed_batch.ts";
 import { decodeEntries, type Entry } from "../../log/entry.ts";
 import { decodeGapMarker } from "../../log/record/gap_marker.ts";
+import { getVisibleTimeMs } from "../../log/record/import_marker.ts";
 import { replaceAborted } from "../../pack/abort_marker.ts";
 import {
   clipRun,
@@ -57,7 +58,7 @@ function toRun(entry: Entry, searchTimeMs: number): Run {
     fromOffset: baseOffset - decodeGapMarker(entry.meta),
     baseOffset,
     count,
-    appendTimeMs: entry.appendTimeMs,
+    appendTimeMs: getVisibleTimeMs(entry),
     searchTimeMs,
     overheadBytes: entry.lengthBytes - records.length,
     records: entry.codec === "kafka" ? records : decodeEntryRecords(entry),

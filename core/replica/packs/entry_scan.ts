@@ -62,6 +62,8 @@ type ReadPlan =
 export class EntryScan {
   readonly #options: EntryScanOptions;
   readonly #logTimesMs = new Map<LogId, number>();
+  /** The search time of the last entry of each log. */
+  readonly #searchTimesMs = new Map<LogId, number>();
   #reliableTimeMs: number;
 
   constructor(options: EntryScanOptions) {
@@ -226,17 +228,24 @@ export class EntryScan {
    * retention must not treat the records as old. The current time, which is an
    * upper bound on the true time, is used instead. An entry that was carried
    * forward also has an early timestamp, but that is its correct, original
-   * time.
+   * time. Imported records are never older than those before them in their log.
    */
   #getSearchTimeMs(entry: EntryHeader): number {
-    const { isRestored, nowMs } = this.#options;
-    const { appendTimeMs, isCarried } = entry;
+    const { isRestored, nowMs, manifest } = this.#options;
+    const { logId, appendTimeMs, isCarried, imported } = entry;
     const previousMs = isRestored
       ? this.#advanceLogTime(entry)
       : this.#reliableTimeMs;
     const isTooEarly = !isCarried &&
       appendTimeMs < previousMs - CLOCK_SKEW_MAX_MS;
-    return isTooEarly ? Math.floor(nowMs) : appendTimeMs;
+    let timeMs = isTooEarly ? Math.floor(nowMs) : appendTimeMs;
+    if (imported?.originalTimeMs) {
+      const lastMs = this.#searchTimesMs.get(logId) ??
+        manifest.logs.get(logId)?.extents.last?.timeMaxMs ?? 0;
+      timeMs = Math.max(imported.originalTimeMs, lastMs);
+    }
+    this.#searchTimesMs.set(logId, timeMs);
+    return timeMs;
   }
 
   /**

@@ -27,6 +27,7 @@ import {
 import { BATCH_BYTES_TARGET } from "../../limits.ts";
 import { type Codec, ENTRY_HEADER_BYTES } from "../../log/entry.ts";
 import { encodeGapMarker } from "../../log/record/gap_marker.ts";
+import { encodeImportMarker } from "../../log/record/import_marker.ts";
 import { rejectedError } from "../errors.ts";
 import type { EntryWaiter, PendingEntry } from "../stored/entries.ts";
 import type { TracedRequest } from "./entry_traces.ts";
@@ -86,6 +87,7 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   readonly configuration = undefined;
   /** The number of offsets that the entry skips before its first record. */
   skipCount = 0;
+  imported: Proposal["imported"];
   /**
    * The object to notify of the outcome. It is the entry itself until
    * `PendingEntries` starts tracking the waiter by log index, for example after
@@ -262,7 +264,10 @@ export class Batch extends LocalEntry {
     if (skipCount || (this.skipCount > 0 && producer !== undefined)) {
       return false;
     }
+    const { imported } = proposal;
+    if (imported?.isPlaceholder || this.imported?.isPlaceholder) return false;
     return appendTimeMs === this.#originalTimeMs &&
+      imported?.originalTimeMs === this.imported?.originalTimeMs &&
       this.#payloadBytes + records.length <= BATCH_BYTES_TARGET;
   }
 
@@ -275,6 +280,7 @@ export class Batch extends LocalEntry {
     const relativeOffset = this.#recordCount;
     const { count, producer, trace, records } = proposal;
     if (relativeOffset === 0) this.skipCount = proposal.skipCount ?? 0;
+    this.imported = proposal.imported;
     if (trace !== undefined) {
       const queue = trace.begin("queue");
       this.#traced = [...this.#traced, { request: trace, queue }];
@@ -321,7 +327,9 @@ export class Batch extends LocalEntry {
     if (this.#records === EMPTY_BYTES) {
       this.#records = this.#buffer.subarray(0, this.#payloadBytes);
     }
-    if (this.skipCount > 0) this.#meta = encodeGapMarker(this.skipCount);
+    const { imported, skipCount } = this;
+    if (imported) this.#meta = encodeImportMarker({ ...imported, skipCount });
+    else if (skipCount > 0) this.#meta = encodeGapMarker(skipCount);
     else if (this.#marks.length === 0) this.#meta = EMPTY_BYTES;
     else this.#meta = encodeMarks(this.#marks);
   }

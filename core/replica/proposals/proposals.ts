@@ -274,14 +274,20 @@ export class Proposals {
   /** Returns an error if a proposal skips offsets and is not allowed to. */
   #checkSkip(proposal: Proposal, logId: LogId): ProglogError | undefined {
     const { skipCount = 0, expectedOffset, producer } = proposal;
+    const { logs, features, transactions } = this.#parts.sections;
+    if (proposal.imported?.isPlaceholder && transactions.isAtRangeLimit) {
+      const message = "Cannot append a gap now: too many await their packing";
+      return new ProglogError("overloaded", message);
+    }
     if (skipCount === 0) return undefined;
-    const { logs, features } = this.#parts.sections;
     const reject = (reason: string): ProglogError =>
       new ProglogError(
         "invalid_argument",
         `Cannot skip ${skipCount} offsets: ${reason}`,
       );
-    if (!logs.mayHaveGaps(logId)) return reject("the log is not compacted");
+    if (!proposal.imported && !logs.mayHaveGaps(logId)) {
+      return reject("the log is not compacted");
+    }
     if (features.current.level < FEATURES.packs.level) {
       return reject(`it requires feature level ${FEATURES.packs.level}`);
     }

@@ -489,9 +489,11 @@ export class ReplicaReader {
     const packedOffset = packed.offset ?? Infinity;
     if (places.length === 0) return packed.offset;
     if (packed.isFinal && packedOffset < firstUnpacked) return packedOffset;
-    const unpacked = log.records.offsetAtTime({ logId, fromMs, nowMs, places });
+    const followsCandidate = packedOffset < firstUnpacked;
+    const query = { logId, fromMs, nowMs, places, followsCandidate };
+    const unpacked = log.records.offsetAtTime(query);
     // An older record after a candidate shows that the candidate is too old.
-    const isCandidateTooOld = !packed.isFinal && packedOffset < firstUnpacked &&
+    const isCandidateTooOld = followsCandidate &&
       (unpacked ?? Infinity) > firstUnpacked;
     return isCandidateTooOld
       ? unpacked

@@ -143,7 +143,8 @@ export interface EntryWaiter {
 export function toPendingEntry(entry: EntrySummary): PendingEntry {
   const { index, term, kind, meta } = entry;
   const skipCount = kind === "data" ? decodeGapMarker(meta) : 0;
-  const hasMarks = kind === "data" && meta.length > 0 && skipCount === 0;
+  const hasMarks = kind === "data" && meta.length > 0 && skipCount === 0 &&
+    entry.imported === undefined;
   return {
     index,
     term,
@@ -151,6 +152,7 @@ export function toPendingEntry(entry: EntrySummary): PendingEntry {
     logId: entry.logId,
     baseOffset: entry.baseOffset,
     skipCount,
+    imported: entry.imported,
     recordCount: entry.recordCount,
     isCarried: entry.isCarried,
     appendTimeMs: entry.appendTimeMs,

@@ -89,7 +89,7 @@ export async function appendSparse(
  * append comes between them. It stops at the first one that is not queued,
  * because a later one might match the end of the log by coincidence.
  */
-function proposeInOrder(
+export function proposeInOrder(
   log: ServedLog,
   proposals: readonly RunProposal[],
 ): Promise<Accepted>[] {

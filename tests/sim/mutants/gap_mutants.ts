@@ -23,7 +23,7 @@ export const GAP_MUTANTS: readonly Mutant[] = [
   }),
   mutant("skip_offsets_in_any_log", CORE, {
     file: "core/replica/proposals/proposals.ts",
-    find: "if (!logs.mayHaveGaps(logId))",
+    find: "if (!proposal.imported && !logs.mayHaveGaps(logId))",
     replace: "if (false)",
   }),
   mutant("send_gaps_to_any_reader", SERVICE, {

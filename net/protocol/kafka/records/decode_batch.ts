@@ -129,6 +129,15 @@ function decodeBatch(bytes: Uint8Array, options: DecodeOptions): DecodedBatch {
   if (isTransactional && producer === undefined) {
     throw invalidBatchError("it is transactional but has no producer ID");
   }
+  const converted = convertRecords(bytes, options);
+  return { ok: true, count, isTransactional, producer, ...converted };
+}
+
+/** Validates the records of an intact batch, and keeps or transcodes it. */
+export function convertRecords(
+  bytes: Uint8Array,
+  options: DecodeOptions,
+): Pick<DecodedBatch, "records" | "longestBytes" | "expansionBytes"> {
   const codec = getCodec(bytes);
   const { bytes: body, isPortable } = decompress(
     codec,
@@ -142,7 +151,7 @@ function decodeBatch(bytes: Uint8Array, options: DecodeOptions): DecodedBatch {
   const kept = mayKeep ? keepBatch(opened, options) : undefined;
   const converted = kept ?? transcodeRecords(opened, options);
   releaseDecompressed(codec, body);
-  return { ok: true, count, isTransactional, producer, ...converted };
+  return converted;
 }
 
 /**
@@ -170,6 +179,8 @@ function keepBatch(
     view.setBigInt64(BASE_OFFSET_AT, 0n);
     view.setInt32(LEADER_EPOCH_AT, -1);
     view.setInt16(ATTRIBUTES_AT, getCodec(batch) | timestampType);
+    // Compaction may have removed the last records of an imported batch.
+    view.setInt32(LAST_OFFSET_DELTA_AT, view.getInt32(RECORD_COUNT_AT) - 1);
     // Some producers leave this field at -1.
     view.setBigInt64(MAX_TIMESTAMP_AT, BigInt(timeMaxMs));
     bytes.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
@@ -178,7 +189,7 @@ function keepBatch(
 }
 
 /** Checks the message format, the length and the CRC. */
-function checkEnvelope(bytes: Uint8Array, view: DataView): void {
+export function checkEnvelope(bytes: Uint8Array, view: DataView): void {
   const magic = bytes[MAGIC_AT];
   if (magic === 0 || magic === 1) {
     throw new BatchError(

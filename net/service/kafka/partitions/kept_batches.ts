@@ -4,6 +4,7 @@ import { sliceOffsets } from "../../../../core/log/record/batch_offsets.ts";
 import { BATCH_PREFIX_BYTES } from "../../../../core/log/entry.ts";
 import { skipRecords } from "../../../../core/log/record/record_walk.ts";
 import type { RecordBatch } from "../../types.ts";
+import { getVisibleTimeMs } from "../../../../core/log/record/import_marker.ts";
 
 /** A Kafka batch as core/log/compressed_batch.ts stores it, with its entry's fields. */
 export interface CompressedBatch {
@@ -33,7 +34,8 @@ export function splitKeptBatches(
         sliceRecords(read, { from, to: { number: first, position: start } }),
       );
     }
-    const { baseOffset, recordCount: count, appendTimeMs } = header;
+    const { baseOffset, recordCount: count } = header;
+    const appendTimeMs = getVisibleTimeMs(header);
     const bytes = records.subarray(start + BATCH_PREFIX_BYTES, end);
     const batch = { bytes, baseOffset, count, appendTimeMs };
     const last = parts.at(-1);

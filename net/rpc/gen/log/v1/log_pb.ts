@@ -7,7 +7,7 @@ import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_log_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEirAEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0SFAoMcHJlX2Vwb2NoX21zGA4gASgEIjYKBkhlYWRlchIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB2lzX251bGwYAyABKAgi+AEKDlByb2R1Y2VSZXF1ZXN0Eh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSCwoDbG9nGAogASgJEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEhMKC3Byb2R1Y2VyX2lkGAwgASgGEhAKCHNlcXVlbmNlGA0gASgEEhYKDnByb2R1Y2VyX2Vwb2NoGA4gASgEEhwKEmV4cGVjdF9uZXh0X29mZnNldBgPIAEoBEgAEhUKDWV4cGVjdF9sb2dfaWQYECABKA0SFQoNb2Zmc2V0X2RlbHRhcxgRIAMoBEINCgtleHBlY3RhdGlvbiIwCg9Qcm9kdWNlUmVzcG9uc2USDgoGb2Zmc2V0GAEgASgEEg0KBWNvdW50GAogASgNIoYCCg5Db25zdW1lUmVxdWVzdBIOCgZvZmZzZXQYASABKAQSCwoDbG9nGAogASgJEhcKD2JhdGNoX2J5dGVzX21heBgLIAEoDRIdCgZhdF9lbmQYDCABKA4yDS5sb2cudjEuQXRFbmQSHAoFc3RhcnQYDSABKA4yDS5sb2cudjEuU3RhcnQSKAoLY29uc2lzdGVuY3kYDiABKA4yEy5sb2cudjEuQ29uc2lzdGVuY3kSGAoQYWxsX2FwcGVuZF90aW1lcxgPIAEoCBIOCgZsb2dfaWQYECABKA0SDQoDa2V5GBEgASgMSAASFAoMYWNjZXB0c19nYXBzGBIgASgIQggKBmZpbHRlciKHAgoPQ29uc3VtZVJlc3BvbnNlEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSEwoLYmFzZV9vZmZzZXQYCiABKAQSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSDQoFY291bnQYDCABKA0SFgoOYXBwZW5kX3RpbWVfbXMYDSABKAQSEwoLbmV4dF9vZmZzZXQYDiABKAQSDgoGbG9nX2lkGA8gASgNEhUKDW9mZnNldF9kZWx0YXMYECADKA0SFQoNcmVzdW1lX29mZnNldBgRIAEoBBIYCg53aXRoaGVsZF9jb3VudBgSIAEoBEgAQgoKCHdpdGhoZWxkIlAKCkdldFJlcXVlc3QSCwoDbG9nGAEgASgJEgsKA2tleRgCIAEoDBIoCgtjb25zaXN0ZW5jeRgDIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeSKKAQoLR2V0UmVzcG9uc2USHgoGcmVjb3JkGAEgASgLMg4ubG9nLnYxLlJlY29yZBIWCg5hcHBlbmRfdGltZV9tcxgCIAEoBBITCglwYXJ0aXRpb24YAyABKA1IABIiCgh3aXRoaGVsZBgEIAEoCzIQLmxvZy52MS5XaXRoaGVsZEIKCghsb2NhdGlvbiItCghXaXRoaGVsZBINCgVjb3VudBgBIAEoBBISCgplbmRfb2Zmc2V0GAIgASgEIhMKEUdldFNlcnZlcnNSZXF1ZXN0IkkKEkdldFNlcnZlcnNSZXNwb25zZRIfCgdzZXJ2ZXJzGAEgAygLMg4ubG9nLnYxLlNlcnZlchISCgpjbHVzdGVyX2lkGAogASgJIjkKBlNlcnZlchIKCgJpZBgBIAEoCRIQCghycGNfYWRkchgCIAEoCRIRCglpc19sZWFkZXIYAyABKAgqLAoFQXRFbmQSEgoOQVRfRU5EX0RFRkFVTFQQABIPCgtBVF9FTkRfU1RPUBABKl8KBVN0YXJ0EhAKDFNUQVJUX09GRlNFVBAAEhIKDlNUQVJUX0VBUkxJRVNUEAESEAoMU1RBUlRfTEFURVNUEAISDgoKU1RBUlRfVEFJTBADEg4KClNUQVJUX1RJTUUQBCpaCgtDb25zaXN0ZW5jeRIVChFDT05TSVNURU5DWV9MT0NBTBAAEhYKEkNPTlNJU1RFTkNZX0xFQURFUhABEhwKGENPTlNJU1RFTkNZX0xJTkVBUklaQUJMRRACMvwCCgNMb2cSOgoHUHJvZHVjZRIWLmxvZy52MS5Qcm9kdWNlUmVxdWVzdBoXLmxvZy52MS5Qcm9kdWNlUmVzcG9uc2USOgoHQ29uc3VtZRIWLmxvZy52MS5Db25zdW1lUmVxdWVzdBoXLmxvZy52MS5Db25zdW1lUmVzcG9uc2USQgoNQ29uc3VtZVN0cmVhbRIWLmxvZy52MS5Db25zdW1lUmVxdWVzdBoXLmxvZy52MS5Db25zdW1lUmVzcG9uc2UwARJECg1Qcm9kdWNlU3RyZWFtEhYubG9nLnYxLlByb2R1Y2VSZXF1ZXN0GhcubG9nLnYxLlByb2R1Y2VSZXNwb25zZSgBMAESLgoDR2V0EhIubG9nLnYxLkdldFJlcXVlc3QaEy5sb2cudjEuR2V0UmVzcG9uc2USQwoKR2V0U2VydmVycxIZLmxvZy52MS5HZXRTZXJ2ZXJzUmVxdWVzdBoaLmxvZy52MS5HZXRTZXJ2ZXJzUmVzcG9uc2VCFloUcHJvZ2xvZy9sb2cvdjE7bG9ndjFiBnByb3RvMw");
+  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEirAEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0SFAoMcHJlX2Vwb2NoX21zGA4gASgEIjYKBkhlYWRlchIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgMEg8KB2lzX251bGwYAyABKAgiowIKDlByb2R1Y2VSZXF1ZXN0Eh4KBnJlY29yZBgBIAEoCzIOLmxvZy52MS5SZWNvcmQSCwoDbG9nGAogASgJEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkEhMKC3Byb2R1Y2VyX2lkGAwgASgGEhAKCHNlcXVlbmNlGA0gASgEEhYKDnByb2R1Y2VyX2Vwb2NoGA4gASgEEhwKEmV4cGVjdF9uZXh0X29mZnNldBgPIAEoBEgAEhUKDWV4cGVjdF9sb2dfaWQYECABKA0SFQoNb2Zmc2V0X2RlbHRhcxgRIAMoBBIpCgxrYWZrYV9pbXBvcnQYEiABKAsyEy5sb2cudjEuS2Fma2FJbXBvcnRCDQoLZXhwZWN0YXRpb24iMwoLS2Fma2FJbXBvcnQSDwoHYmF0Y2hlcxgBIAEoDBITCgtuZXh0X29mZnNldBgCIAEoBCIwCg9Qcm9kdWNlUmVzcG9uc2USDgoGb2Zmc2V0GAEgASgEEg0KBWNvdW50GAogASgNIoYCCg5Db25zdW1lUmVxdWVzdBIOCgZvZmZzZXQYASABKAQSCwoDbG9nGAogASgJEhcKD2JhdGNoX2J5dGVzX21heBgLIAEoDRIdCgZhdF9lbmQYDCABKA4yDS5sb2cudjEuQXRFbmQSHAoFc3RhcnQYDSABKA4yDS5sb2cudjEuU3RhcnQSKAoLY29uc2lzdGVuY3kYDiABKA4yEy5sb2cudjEuQ29uc2lzdGVuY3kSGAoQYWxsX2FwcGVuZF90aW1lcxgPIAEoCBIOCgZsb2dfaWQYECABKA0SDQoDa2V5GBEgASgMSAASFAoMYWNjZXB0c19nYXBzGBIgASgIQggKBmZpbHRlciKHAgoPQ29uc3VtZVJlc3BvbnNlEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSEwoLYmFzZV9vZmZzZXQYCiABKAQSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSDQoFY291bnQYDCABKA0SFgoOYXBwZW5kX3RpbWVfbXMYDSABKAQSEwoLbmV4dF9vZmZzZXQYDiABKAQSDgoGbG9nX2lkGA8gASgNEhUKDW9mZnNldF9kZWx0YXMYECADKA0SFQoNcmVzdW1lX29mZnNldBgRIAEoBBIYCg53aXRoaGVsZF9jb3VudBgSIAEoBEgAQgoKCHdpdGhoZWxkIlAKCkdldFJlcXVlc3QSCwoDbG9nGAEgASgJEgsKA2tleRgCIAEoDBIoCgtjb25zaXN0ZW5jeRgDIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeSKKAQoLR2V0UmVzcG9uc2USHgoGcmVjb3JkGAEgASgLMg4ubG9nLnYxLlJlY29yZBIWCg5hcHBlbmRfdGltZV9tcxgCIAEoBBITCglwYXJ0aXRpb24YAyABKA1IABIiCgh3aXRoaGVsZBgEIAEoCzIQLmxvZy52MS5XaXRoaGVsZEIKCghsb2NhdGlvbiItCghXaXRoaGVsZBINCgVjb3VudBgBIAEoBBISCgplbmRfb2Zmc2V0GAIgASgEIhMKEUdldFNlcnZlcnNSZXF1ZXN0IkkKEkdldFNlcnZlcnNSZXNwb25zZRIfCgdzZXJ2ZXJzGAEgAygLMg4ubG9nLnYxLlNlcnZlchISCgpjbHVzdGVyX2lkGAogASgJIjkKBlNlcnZlchIKCgJpZBgBIAEoCRIQCghycGNfYWRkchgCIAEoCRIRCglpc19sZWFkZXIYAyABKAgqLAoFQXRFbmQSEgoOQVRfRU5EX0RFRkFVTFQQABIPCgtBVF9FTkRfU1RPUBABKl8KBVN0YXJ0EhAKDFNUQVJUX09GRlNFVBAAEhIKDlNUQVJUX0VBUkxJRVNUEAESEAoMU1RBUlRfTEFURVNUEAISDgoKU1RBUlRfVEFJTBADEg4KClNUQVJUX1RJTUUQBCpaCgtDb25zaXN0ZW5jeRIVChFDT05TSVNURU5DWV9MT0NBTBAAEhYKEkNPTlNJU1RFTkNZX0xFQURFUhABEhwKGENPTlNJU1RFTkNZX0xJTkVBUklaQUJMRRACMvwCCgNMb2cSOgoHUHJvZHVjZRIWLmxvZy52MS5Qcm9kdWNlUmVxdWVzdBoXLmxvZy52MS5Qcm9kdWNlUmVzcG9uc2USOgoHQ29uc3VtZRIWLmxvZy52MS5Db25zdW1lUmVxdWVzdBoXLmxvZy52MS5Db25zdW1lUmVzcG9uc2USQgoNQ29uc3VtZVN0cmVhbRIWLmxvZy52MS5Db25zdW1lUmVxdWVzdBoXLmxvZy52MS5Db25zdW1lUmVzcG9uc2UwARJECg1Qcm9kdWNlU3RyZWFtEhYubG9nLnYxLlByb2R1Y2VSZXF1ZXN0GhcubG9nLnYxLlByb2R1Y2VSZXNwb25zZSgBMAESLgoDR2V0EhIubG9nLnYxLkdldFJlcXVlc3QaEy5sb2cudjEuR2V0UmVzcG9uc2USQwoKR2V0U2VydmVycxIZLmxvZy52MS5HZXRTZXJ2ZXJzUmVxdWVzdBoaLmxvZy52MS5HZXRTZXJ2ZXJzUmVzcG9uc2VCFloUcHJvZ2xvZy9sb2cvdjE7bG9ndjFiBnByb3RvMw");
 
 export type Record = Message<"log.v1.Record"> & {
   value: Uint8Array;
@@ -106,10 +106,35 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
    * may have any prefix of the records.
    */
   offsetDeltas: bigint[];
+  /**
+   * Appends the records of another Kafka cluster in place of `records`. It requires
+   * `expect_next_offset`, the permissions to produce and to trim, and feature level 14.
+   * ProduceStream and agents older than 0.8.0 fail with INVALID_ARGUMENT.
+   */
+  kafkaImport?: KafkaImport | undefined;
 };
 
 export const ProduceRequestSchema: GenMessage<ProduceRequest> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 2);
+
+/**
+ * A range of a Kafka partition, from `expect_next_offset` up to `next_offset`. Its
+ * records keep their offsets, timestamps and age. The request is not atomic: the
+ * response's `offset` is the log's new end, and the caller sends the rest again if that
+ * is below `next_offset`. After an unknown outcome, the log may have any prefix.
+ */
+export type KafkaImport = Message<"log.v1.KafkaImport"> & {
+  /**
+   * Whole record batches of message format 2, in offset order, without control batches
+   * and aborted ones. Records outside the range are ignored.
+   */
+  batches: Uint8Array;
+  /** The end of the range. The offsets before it need not have a record. */
+  nextOffset: bigint;
+};
+
+export const KafkaImportSchema: GenMessage<KafkaImport> = /*@__PURE__*/
+  messageDesc(file_log_v1_log, 3);
 
 export type ProduceResponse = Message<"log.v1.ProduceResponse"> & {
   /** Offset of the (first) record. */
@@ -122,7 +147,7 @@ export type ProduceResponse = Message<"log.v1.ProduceResponse"> & {
 };
 
 export const ProduceResponseSchema: GenMessage<ProduceResponse> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 3);
+  messageDesc(file_log_v1_log, 4);
 
 export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
   offset: bigint;
@@ -165,7 +190,7 @@ export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
 };
 
 export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 4);
+  messageDesc(file_log_v1_log, 5);
 
 export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
   record?: Record | undefined;
@@ -210,7 +235,7 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
 };
 
 export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 5);
+  messageDesc(file_log_v1_log, 6);
 
 export type GetRequest = Message<"log.v1.GetRequest"> & {
   /**
@@ -224,7 +249,7 @@ export type GetRequest = Message<"log.v1.GetRequest"> & {
 };
 
 export const GetRequestSchema: GenMessage<GetRequest> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 6);
+  messageDesc(file_log_v1_log, 7);
 
 export type GetResponse = Message<"log.v1.GetResponse"> & {
   /** The newest record of the key, with its offset. */
@@ -245,7 +270,7 @@ export type GetResponse = Message<"log.v1.GetResponse"> & {
 };
 
 export const GetResponseSchema: GenMessage<GetResponse> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 7);
+  messageDesc(file_log_v1_log, 8);
 
 /** The records that open Kafka transactions withheld from a lookup. */
 export type Withheld = Message<"log.v1.Withheld"> & {
@@ -256,13 +281,13 @@ export type Withheld = Message<"log.v1.Withheld"> & {
 };
 
 export const WithheldSchema: GenMessage<Withheld> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 8);
+  messageDesc(file_log_v1_log, 9);
 
 export type GetServersRequest = Message<"log.v1.GetServersRequest"> & {
 };
 
 export const GetServersRequestSchema: GenMessage<GetServersRequest> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 9);
+  messageDesc(file_log_v1_log, 10);
 
 /** The members of the Raft configuration. */
 export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
@@ -276,7 +301,7 @@ export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
 };
 
 export const GetServersResponseSchema: GenMessage<GetServersResponse> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 10);
+  messageDesc(file_log_v1_log, 11);
 
 /** A member of the cluster. */
 export type Server = Message<"log.v1.Server"> & {
@@ -286,7 +311,7 @@ export type Server = Message<"log.v1.Server"> & {
 };
 
 export const ServerSchema: GenMessage<Server> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 11);
+  messageDesc(file_log_v1_log, 12);
 
 export enum AtEnd {
   /** Consume: OUT_OF_RANGE. ConsumeStream: wait for more. */

@@ -21,7 +21,6 @@ import {
 } from "../../protocol/kafka/records/decode_import.ts";
 import { parseLogName } from "../access/guard.ts";
 import { leaderBarrier } from "../barriers.ts";
-import { chargePartition } from "../kafka/partitions/transcode_cost.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import {
   confirmAccess,
@@ -142,7 +141,7 @@ async function* decodeRuns(
       keepsUncompressed: settings.keepsCompression && !needsKeys,
     });
     const decompressedBytes = PROPOSAL_BYTES_MAX - budget.remainingBytes;
-    chargePartition(timeSlicer, Math.max(bytes.length, decompressedBytes));
+    timeSlicer.charge("transcode", bytes.length + decompressedBytes);
     quota.chargeExpansion(call.peer, decompressedBytes - bytes.length);
     if (batch === undefined) continue;
     const { records, runs, expansionBytes } = batch;

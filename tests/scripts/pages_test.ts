@@ -282,7 +282,7 @@ const VERSION_PINS: Record<string, readonly [file: string, prefix: string]> = {
   "franz-go": ["interop/restarts/go/go.mod", "franz-go v"],
   "kafka-go": ["ecosystem/suites/suites.ts", 'kafka-go", "v'],
   "kafka-python": ["ecosystem/suites/suites.ts", 'pythonSuite("'],
-  "Flink": ["interop/kafka_frameworks_test.ts", "flink-clients:"],
+  "Flink": ["interop/jvm/maven.ts", "flink-clients:"],
   "Quix": ["ecosystem/quix_test.ts", "quixstreams=="],
   "Spring": ["ecosystem/spring_test.ts", "spring-kafka:"],
   "Debezium": ["ecosystem/connect_test.ts", "debezium-connector-postgres:"],

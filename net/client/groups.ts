@@ -18,10 +18,13 @@ import {
   type GroupMember as WireMember,
   type GroupPartition as WirePartition,
   Groups as Service,
+  type ImportOffsetsRequestSchema,
+  type ImportOffsetsResponse,
   type Lag as WireLag,
   type ResetGroupResponse,
 } from "../rpc/gen/proglog/v1/groups_pb.ts";
 import { STARTS } from "../rpc/log_messages.ts";
+import type { MessageInitShape } from "../rpc/protobuf.ts";
 import { checkShift, type CursorPosition } from "./cursors.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
@@ -357,6 +360,16 @@ export class Groups {
       { filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) }, dryRun },
     );
     return { deletedCount, deleted, activeCount, active };
+  }
+
+  /**
+   * Stores the offsets of another cluster for `proglog copy`.
+   * @internal
+   */
+  importOffsets(
+    request: MessageInitShape<typeof ImportOffsetsRequestSchema>,
+  ): Promise<ImportOffsetsResponse> {
+    return this.#callLeader(Service.method.importOffsets, request);
   }
 }
 

@@ -308,7 +308,7 @@ export class Cursors implements TableSection {
     return SUCCESS;
   }
 
-  /** Sets fields of a cursor in place of a lost command, creating it if necessary. */
+  /** Sets fields of a cursor for an import or a lost command, creating it if necessary. */
   overwrite({ logId, name }: CursorRef, fields: Partial<CursorState>): void {
     const put = { kind: "put", logId, name, offset: 0 } as const;
     const { ok } = this.#put(put, this.get(put), { appendTimeMs: 0 });

@@ -150,6 +150,7 @@ export const FEATURES = {
     section: STREAM_BASES,
   },
   grantsOnly: { level: 14, version: "0.8.0", name: "access by grants alone" },
+  importedOffsets: { level: 14, version: "0.8.0", name: "imported offsets" },
   sharedTopicLists: {
     level: 14,
     version: "0.8.0",

@@ -180,6 +180,8 @@ const COMMAND = union({
     idleBeforeMs: varint,
     cursorNames: listToEnd(STRING),
   }),
+  /** Like "commit", but only for groups that are unused. It needs feature level 14. */
+  import: variant(7, { commits: listToEnd(GROUP_COMMIT) }),
 });
 
 /** The start of a stored group. The members of its generation and its offsets follow. */

@@ -8,6 +8,7 @@
  * 1. A group has an entry in `offsets` only for a log on which its cursor exists.
  * 2. No two groups have the same cursor name.
  * 3. A generation changes in one step, however many entries carry it.
+ * 4. An import changes only an unused group, and every other write makes it used.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { concatBytes } from "../../bytes/bytes.ts";
@@ -180,8 +181,27 @@ export class ConsumerGroups implements TableSection, CursorObserver {
   }
 
   /**
+   * Reports whether anything but an import has joined a group or moved its cursors.
+   * An import leaves no commit time, and a native reset or lease leaves an epoch.
+   */
+  isUsed(groupId: string): boolean {
+    if (this.#parts.transactions.hasPendingOffset(groupId)) return true;
+    const group = this.#groups.get(groupId);
+    if (group === undefined) return false;
+    return group.generation !== undefined ||
+      group.offsets.keys().some((logId) =>
+        this.#isCursorUsed({ logId, name: group.cursorName })
+      );
+  }
+
+  #isCursorUsed(ref: CursorRef): boolean {
+    const { committedMs = 0, epoch = 0 } = this.#parts.cursors.get(ref) ?? {};
+    return committedMs !== 0 || epoch !== 0;
+  }
+
+  /**
    * Executes a command. The response is one `OffsetResult` byte per offset for
-   * "commit", and empty otherwise.
+   * "commit" and "import", and empty otherwise.
    */
   execute(bytes: Uint8Array, entry: CommittedEntry): CommandResult {
     try {
@@ -199,6 +219,8 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     switch (command.kind) {
       case "commit":
         return this.commitAll(command.commits, entry);
+      case "import":
+        return this.#importAll(command.commits, entry);
       case "part":
         return this.#addPart(command);
       case "save":
@@ -270,6 +292,27 @@ export class ConsumerGroups implements TableSection, CursorObserver {
         OFFSET_RESULTS.indexOf(this.#commit(group, offset, entry))
       )
     );
+    return { ok: true, response: Uint8Array.from(codes) };
+  }
+
+  /** Stores the offsets of unused groups. The others have the result "group_taken". */
+  #importAll(
+    commits: readonly GroupCommit[],
+    entry: CommittedEntry,
+  ): CommandResult {
+    const codes = commits.flatMap(({ group, offsets }) => {
+      const isUsed = this.isUsed(group.id);
+      return offsets.map((offset) => {
+        const cursor = { logId: offset.logId, name: group.cursorName };
+        const result = isUsed || this.#isCursorUsed(cursor)
+          ? "group_taken"
+          : this.#commit(group, offset, entry);
+        if (result === "done") {
+          this.#parts.cursors.overwrite(cursor, { committedMs: 0 });
+        }
+        return OFFSET_RESULTS.indexOf(result);
+      });
+    });
     return { ok: true, response: Uint8Array.from(codes) };
   }
 

@@ -208,6 +208,7 @@ function groupMethods(binder: Binder, { groupAdmin }: Service): MethodEntry[] {
     binder.unary(method.reset, groupAdmin.reset),
     binder.unary(method.shift, groupAdmin.shift),
     binder.unary(method.delete, groupAdmin.delete),
+    binder.unary(method.importOffsets, groupAdmin.importOffsets),
   ];
 }
 

@@ -109,8 +109,10 @@ const OPERATION_NAMES = [
 /** The code that matches every value of an enumeration in a filter. */
 const ANY = 1;
 const RESOURCE_TYPE_MAX = 7;
-const PATTERN = { match: 2, literal: 3, prefixed: 4 } as const;
-const PERMISSION = { deny: 2, allow: 3 } as const;
+/** The codes of the pattern types. */
+export const PATTERN = { match: 2, literal: 3, prefixed: 4 } as const;
+/** The codes of the permission types. */
+export const PERMISSION = { deny: 2, allow: 3 } as const;
 const WILDCARD = "*";
 const CLUSTER_NAME = "kafka-cluster";
 const USER_PREFIX = "User:";
@@ -187,6 +189,17 @@ export function toBinding(
     permissionType: PERMISSION[effect],
   };
   return typeof toGrant(binding) === "string" ? undefined : binding;
+}
+
+/** Formats a binding, as in "DENY User:bob Read Topic:orders* from *". */
+export function formatBinding(binding: Binding): string {
+  const { resourceType: code, resourceName, principal, host } = binding;
+  const type = Object.values(RESOURCE_TYPES).find((type) => type.code === code);
+  const effect = binding.permissionType === PERMISSION.deny ? "DENY" : "ALLOW";
+  const operation = OPERATION_NAMES[binding.operation];
+  const end = binding.patternType === PATTERN.prefixed ? WILDCARD : "";
+  const resource = `${type?.name ?? code}:${resourceName}${end}`;
+  return `${effect} ${principal} ${operation} ${resource} from ${host}`;
 }
 
 /** Reports whether Kafka defines all codes of a filter. */

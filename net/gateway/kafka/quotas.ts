@@ -34,7 +34,7 @@ type Filter = RequestOf<typeof DESCRIBE_CLIENT_QUOTAS>;
 const MATCH = { exact: 0, default: 1, any: 2 } as const;
 const ENTITY_TYPES: readonly string[] = ["user", "client-id", "ip"];
 /** The quota keys and their resources. Kafka has no key for a rate of requests. */
-const RESOURCES_BY_KEY: ReadonlyMap<string, string> = new Map([
+export const RESOURCES_BY_KEY: ReadonlyMap<string, string> = new Map([
   ["consumer_byte_rate", "consume-bytes"],
   ["producer_byte_rate", "produce-bytes"],
   ["request_rate", "requests"],
@@ -107,7 +107,10 @@ async function alterQuotas(
   }
 }
 
-function findEntityProblem({ entity }: Alteration): string | undefined {
+/** Returns the reason why an entity cannot have a quota, if there is one. */
+export function findEntityProblem(
+  { entity }: Pick<Alteration, "entity">,
+): string | undefined {
   const other = entity.find(({ entityType }) => entityType !== "user");
   if (other !== undefined) {
     return `Cannot enforce a quota for the entity type ${

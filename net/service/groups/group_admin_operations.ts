@@ -9,6 +9,7 @@ import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import { deleteGroups } from "../kafka/consumer_groups/deletions.ts";
 import { inspectGroup, listGroupPage } from "./group_listing.ts";
+import { importOffsets } from "./import_offsets.ts";
 import { resetGroup, shiftGroup } from "./reset_group.ts";
 
 /** The operations that manage consumer groups. A follower forwards them to the leader. */
@@ -20,6 +21,10 @@ export interface GroupAdminOperations {
   readonly delete: ApiOperation<
     api.DeleteGroupsRequest,
     api.DeleteGroupsResponse
+  >;
+  readonly importOffsets: ApiOperation<
+    api.ImportOffsetsRequest,
+    api.ImportOffsetsResponse
   >;
 }
 
@@ -50,6 +55,9 @@ export function groupAdminOperations(
     ),
     delete: dispatcher.onLeader(
       { ...change, method: method.delete, execute: deleteGroups },
+    ),
+    importOffsets: dispatcher.onLeader(
+      { authorize, method: method.importOffsets, execute: importOffsets },
     ),
   };
 }

@@ -247,6 +247,10 @@ testLayout(encodeGroupCommand, decodeGroupCommand, [
     idleBeforeMs: 5,
     cursorNames: ["a", "b"],
   }],
+  ["0701670163016f01ac020005016d", {
+    kind: "import",
+    commits: [{ group, offsets: [{ logId: id, offset: 5, metadata: "m" }] }],
+  }],
 ]);
 
 testLayout(encodeGeneration, decodeGeneration, [
@@ -355,7 +359,7 @@ Deno.test("the decoders reject a malformed command with the reason and the posit
       "0201000006",
       "an outcome has an unknown kind at byte 5",
     ],
-    [decodeGroupCommand, "07", "its kind is unknown at byte 1"],
+    [decodeGroupCommand, "7f", "its kind is unknown at byte 1"],
     [
       decodeGroupCommand,
       "01000000010100ffffffffffffff7f00",

@@ -171,12 +171,15 @@ function omitUnchanged(
   if (isDue || offsetWriter.pending(id) !== undefined) return offsets;
   return offsets.filter(({ logId, offset, metadata }) => {
     const stored = consumerGroups.getOffset(id, logId);
+    const cursor = cursors.get({ logId, name });
+    // The first commit after an import must be recorded, because it ends the imports.
     return stored?.offset !== offset || stored.metadata !== metadata ||
-      cursors.get({ logId, name })?.holder !== "";
+      cursor?.holder !== "" || cursor.committedMs === 0;
   });
 }
 
-function toFailure(
+/** Returns the failure that the result of a write stands for, if any. */
+export function toFailure(
   result: WriteResult,
   { groupId, resolver }: {
     readonly groupId: string;

@@ -205,6 +205,8 @@ export async function expireGroups(
     leaderTerm.throwIfAborted();
     const idle = chunk.filter((stored) =>
       consumerGroups.isIdle(stored, idleBeforeMs) &&
+      // Imported offsets wait for their consumers, which may still run elsewhere.
+      (stored.offsets.size === 0 || consumerGroups.isUsed(stored.id)) &&
       currentMembers(raftGroup, stored.id).length === 0
     );
     if (idle.length === 0) continue;

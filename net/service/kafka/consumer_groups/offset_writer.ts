@@ -43,6 +43,7 @@ interface Slice extends GroupCommit {
 }
 
 interface QueuedSlice extends Slice {
+  readonly kind: "commit" | "import";
   /** The leadership under which the commit was accepted. */
   readonly leaderTerm: AbortSignal;
   readonly written: PromiseWithResolvers<readonly WriteResult[]>;
@@ -86,6 +87,7 @@ export class OffsetWriter {
   write(
     { group, offsets }: GroupCommit,
     leaderTerm: AbortSignal,
+    kind: QueuedSlice["kind"] = "commit",
   ): Promise<readonly WriteResult[]> {
     if (this.#queuedBytes >= QUEUED_BYTES_MAX) {
       throw new ProglogError(
@@ -95,7 +97,7 @@ export class OffsetWriter {
     }
     const writes = splitOffsets(group, offsets).map((slice) => {
       const written = Promise.withResolvers<readonly WriteResult[]>();
-      this.#queue.push({ ...slice, leaderTerm, written });
+      this.#queue.push({ ...slice, kind, leaderTerm, written });
       this.#queuedBytes += slice.sizeBytes;
       return written.promise;
     });
@@ -124,7 +126,8 @@ export class OffsetWriter {
   #takeBatch(): QueuedSlice[] {
     let count = 0;
     let bytes = 0;
-    for (const { sizeBytes } of this.#queue) {
+    for (const { kind, sizeBytes } of this.#queue) {
+      if (kind !== this.#queue[0]!.kind) break;
       if (count > 0 && bytes + sizeBytes > PAYLOAD_BYTES_MAX) break;
       count += 1;
       bytes += sizeBytes;
@@ -166,7 +169,7 @@ export class OffsetWriter {
     const commits = admitted.filter(({ offsets }) => offsets.length > 0);
     const codes = commits.length === 0
       ? []
-      : await changeGroups(this.#replica, { kind: "commit", commits });
+      : await changeGroups(this.#replica, { kind: batch[0]!.kind, commits });
     let position = 0;
     for (const [index, { offsets, written, limitError }] of slices.entries()) {
       const proposed = new Set(limitError && admitted[index]!.offsets);

@@ -596,6 +596,13 @@ function groupOperations(
       "leader",
       DRY_RUN,
     ),
+    row(
+      rpc(method.importOffsets, {
+        groups: [{ name, offsets: [{ topic: log, offset: 1_000 }] }],
+      }),
+      allOf(mayUse, ADMIN),
+      "leader",
+    ),
     row(rpc(method.delete, byPrefix), mayDelete, "leader", {
       variant: "by prefix",
       lists: name,

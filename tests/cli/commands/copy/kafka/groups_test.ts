@@ -1,0 +1,113 @@
+/** Tests the copy of consumer groups, with an agent as the Kafka source. */
+import assert from "node:assert/strict";
+import { copyGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import { withSides } from "./sides.ts";
+
+/** Defines a test with the topic "orders", which has 10 records on the source. */
+function testGroups(
+  name: string,
+  run: (context) => Promise<void>,
+  options = {},
+): void {
+  Deno.test(name, () =>
+    withSides(async ({ clusters, source, target }) => {
+      for (const { client } of [source, target]) {
+        await client.topics.create("orders", { partitionCount: 1 });
+      }
+      await source.client.produce(Array(10).fill("x"), { log: "orders" });
+      const history = new Map();
+      const copy = async (nextOffset = 10, options = {}) => {
+        const { groups, problems } = await copyGroups(
+          clusters,
+          [{ name: "orders", nextOffsets: [nextOffset] }],
+          { isDryRun: false, history, ...options },
+        );
+        return [
+          ...groups.map(({ name, state }) => `${name} ${state}`),
+          ...problems.map(({ name, message }) => `${name}: ${message}`),
+        ];
+      };
+      const [there, here] = [source, target].map(({ kafka }) =>
+        new GroupClient(kafka, "g")
+      );
+      await run({ copy, there, here, source, target });
+    }, options));
+}
+
+const DIVERGED =
+  "g: It has moved, but is still used on the source; stop its consumers there";
+
+testGroups(
+  "copyGroups() follows the source once the records are copied",
+  async ({ copy, there, here }) => {
+    await there.commit("orders", 5);
+    assert.deepEqual(await copy(10, { isDryRun: true }), ["g current"]);
+    assert.deepEqual(await copy(4), ["g behind"]);
+    assert.equal(await here.fetch("orders"), -1);
+    await there.commit("orders", 9);
+    assert.deepEqual(await copy(7), ["g behind"]);
+    assert.equal(await here.fetch("orders"), 5);
+    // The last offset is beyond the source's end, so no records will come for it.
+    for (const offset of [9, 2, 99]) {
+      await there.commit("orders", offset);
+      assert.deepEqual(await copy(), ["g current"]);
+      assert.equal(await here.fetch("orders"), offset);
+    }
+  },
+);
+
+for (
+  const [event, move] of Object.entries({
+    "a commit of the same offset": ({ here }) => here.commit("orders", 5),
+    "a member that has left": async ({ here }) =>
+      here.leave(await here.join("orders")),
+    "a native reset": ({ target }) =>
+      target.client.cursors.shift({ log: "orders", cursor: "kafka/g", by: 0 }),
+  })
+) {
+  testGroups(
+    `copyGroups() leaves a group alone after ${event}`,
+    async (context) => {
+      const { copy, there, here, target } = context;
+      await target.client.produce(Array(10).fill("x"), { log: "orders" });
+      await there.commit("orders", 5);
+      await copy();
+      await move(context);
+      assert.deepEqual(await copy(), ["g moved"]);
+      await there.commit("orders", 8);
+      assert.deepEqual(await copy(10, { history: new Map() }), [
+        "g moved",
+        DIVERGED,
+      ]);
+      assert.equal(await here.fetch("orders"), 5);
+    },
+  );
+}
+
+testGroups(
+  "copyGroups() copies many groups with any name",
+  async ({ copy, source, target }) => {
+    const names = [
+      "a/b",
+      "é *",
+      "x".repeat(300),
+      ...Array.from({ length: 120 }, (_, n) => `g${n}`),
+    ];
+    await Promise.all(
+      names.map((name) =>
+        new GroupClient(source.kafka, name).commit("orders", name.length % 10)
+      ),
+    );
+    assert.deepEqual(
+      await copy(),
+      names.sort().map((name) => `${name} current`),
+    );
+    for (const name of names) {
+      assert.equal(
+        await new GroupClient(target.kafka, name).fetch("orders"),
+        name.length % 10,
+      );
+    }
+  },
+);

@@ -290,7 +290,10 @@ const VERSION_PINS: Record<string, readonly [file: string, prefix: string]> = {
 };
 
 Deno.test("the table of tested Kafka applications has the pinned versions", () => {
-  const rows = readSection("docs/kafka.md", "Tested applications").split("\n");
+  const rows = readSection(
+    "docs/reference/kafka_behavior.md",
+    "Tested applications",
+  ).split("\n");
   for (const [name, [file, prefix]] of Object.entries(VERSION_PINS)) {
     const version = read(`tests/${file}`).split(prefix)[1]?.match(
       /^\d+\.\d+\.\d+/,

@@ -6,236 +6,241 @@
  * 2. Each request lists the partitions that were served least recently first. A broker
  *    sends the first batch of a response whatever its size, so no partition starves.
  */
-import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import { byteWindow } from "../../core/bytes/bytes.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import * as format from "../../core/log/kafka/batch_format.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { createScheduler } from "../os/clock.ts";
-import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
 import { FETCH } from "../protocol/kafka/messages/records.ts";
-import { type FetchedPartition, selectCommitted } from "./committed_batches.ts";
+import { crc32c } from "../protocol/kafka/records/crc32c.ts";
+import type { ValueOf } from "../protocol/kafka/schema.ts";
 import { toSourceError } from "./errors.ts";
-import {
-  formatPartition,
-  partitionError,
-  requestFromLeaders,
-} from "./leaders.ts";
-import { listEnds } from "./list_ends.ts";
-import type {
-  ClusterMetadata,
-  CommittedRange,
-  KafkaClient,
-  TopicPartition,
-} from "./types.ts";
+import { formatPartition, sendToLeaders } from "./leaders.ts";
+import { listEnds, READ_COMMITTED } from "./list_ends.ts";
+import type * as kafka from "./types.ts";
 
 /** The offset from which a partition is read. */
-export interface Position extends TopicPartition {
-  readonly offset: number;
-}
+export type Position = kafka.TopicPartition & { readonly offset: number };
+type FetchedTopic = ValueOf<typeof FETCH.response>["topics"][number];
+type Result = kafka.CommittedRange | ProglogError;
 
-/** The options of `CommittedReader.fetch`. */
-export interface FetchOptions {
-  /** The time for which the brokers wait for records if every partition is at its end. */
-  readonly waitMs: number;
-  /** The limit on the size of all responses. Each may exceed its share by one batch. */
-  readonly bytesMax: number;
-  readonly signal: AbortSignal;
-}
-
-/** The result of the last fetch of a partition. */
-interface PartitionState {
-  nextOffset: number;
-  /** The leader epoch of the batch that ends at `nextOffset`, or -1. */
+/** A position, and what earlier fetches have shown about its partition. */
+interface State extends Position {
+  readonly topicId: string;
+  offset: number;
+  /** The leader epoch of the batch that ends at `offset`, or -1. */
   epoch: number;
   stableOffset: number;
   /** The last round that returned a batch. */
   servedRound: number;
-  /** The number of consecutive empty responses, although it has unread offsets. */
+  /** The number of consecutive empty rounds while it had unread offsets. */
   stallCount: number;
 }
 
-/** The least that a request asks of a partition, unless `bytesMax` is lower. */
+const NEW_STATE = {
+  epoch: -1,
+  stableOffset: -1,
+  servedRound: 0,
+  stallCount: 0,
+};
 const PARTITION_BYTES_MIN = 1024 * 1024;
 const STALL_COUNT_MAX = 10;
-const READ_COMMITTED = 1;
 /** The last version of Fetch that names topics instead of their IDs. */
 const NAMED_VERSION_MAX = 12;
 
 /** A reader with the isolation level `read_committed`. */
 export class CommittedReader {
-  readonly #client: KafkaClient;
-  readonly #states = new Map<string, PartitionState>();
+  readonly #client: kafka.KafkaClient;
+  readonly #states = new Map<string, State>();
   #round = 0;
 
-  constructor(client: KafkaClient) {
+  constructor(client: kafka.KafkaClient) {
     this.#client = client;
   }
 
   /**
    * Sends one Fetch request to each leader, and returns a range or an error for each
-   * position, in order. After `unavailable`, retry with new metadata. The code is
-   * `offset_out_of_range` if retention has passed the position, and `conflict` if the
-   * source has lost records before it.
+   * position, in order. Each response may exceed its share of `bytesMax` by one batch.
+   * After `unavailable`, retry with new metadata. The code is `offset_out_of_range` if
+   * retention has passed a position, and `conflict` if the source was truncated.
    */
-  fetch(
-    metadata: ClusterMetadata,
+  async fetch(
+    metadata: kafka.ClusterMetadata,
     positions: readonly Position[],
-    { waitMs, bytesMax, signal }: FetchOptions,
-  ): Promise<(CommittedRange | ProglogError)[]> {
-    this.#round++;
-    // An idle broker must not delay the round while another has records.
-    const isBehind = positions.some((p) =>
-      p.offset < this.#getState(metadata, p).stableOffset
-    );
-    return requestFromLeaders(metadata, positions, async (id, led, count) => {
-      const fetched = await this.#send(metadata, id, led, {
-        waitMs: isBehind ? 0 : waitMs,
-        bytesMax: Math.ceil(bytesMax / count),
-        signal,
-      });
-      const isIdle = fetched.every(([, { records }]) => records.length === 0);
-      const results = new Map(fetched.map(([p, response]) => {
-        const state = this.#getState(metadata, p);
-        const isStalled = isIdle && p.offset < response.lastStableOffset;
-        state.stallCount = isStalled ? state.stallCount + 1 : 0;
-        return [p, this.#toRange(p, response, state)];
-      }));
-      const outside = fetched.flatMap(([p, { errorCode }]) =>
-        errorCode === KAFKA_ERROR.OFFSET_OUT_OF_RANGE ? [p] : []
-      );
-      const ends = await listEnds(this.#client, metadata, outside, { signal });
-      outside.forEach((p, n) => {
-        const end = ends[n]!;
-        results.set(p, isProglogError(end) ? end : outOfRangeError(p, end));
-      });
-      return results;
+    options: { waitMs: number; bytesMax: number; signal: AbortSignal },
+  ): Promise<Result[]> {
+    const { waitMs, bytesMax, signal } = options;
+    const states = positions.map(({ topic, partition, offset }) => {
+      const topicId = metadata.topics.get(topic)?.id ?? "";
+      const state = { ...NEW_STATE, topic, topicId, partition, offset };
+      const key = `${topicId}/${formatPartition(state)}`;
+      const known = this.#states.getOrInsert(key, state);
+      if (known.offset !== offset) Object.assign(known, { offset, epoch: -1 });
+      return known;
     });
-  }
-
-  #getState({ topics }: ClusterMetadata, p: Position): PartitionState {
-    const key = `${topics.get(p.topic)?.id}/${formatPartition(p)}`;
-    return this.#states.getOrInsertComputed(key, () => ({
-      nextOffset: -1,
-      epoch: -1,
-      stableOffset: -1,
-      servedRound: 0,
-      stallCount: 0,
-    }));
+    // An idle broker must not delay the round while another has records.
+    const maxWaitMs = states.some((p) => p.offset < p.stableOffset)
+      ? 0
+      : waitMs;
+    const rows = await sendToLeaders(metadata, states, (id, led, count) => {
+      const maxBytes = Math.ceil(bytesMax / count);
+      return this.#send(id, led, { maxWaitMs, maxBytes }, signal);
+    });
+    const isIdle = rows.every((r) => isProglogError(r) || !r.records.length);
+    const round = ++this.#round;
+    const results = states.map((state, n): Result => {
+      const row = rows[n]!;
+      state.stableOffset = -1;
+      if (isProglogError(row)) return row;
+      const isStalled = isIdle && state.offset < row.lastStableOffset;
+      state.stallCount = isStalled ? state.stallCount + 1 : 0;
+      return selectCommitted(row, state, round);
+    });
+    const isOutside = (n: number) =>
+      isProglogError(rows[n], "offset_out_of_range");
+    const outside = states.filter((_, n) => isOutside(n));
+    const ends = await listEnds(this.#client, metadata, outside, { signal });
+    return results.map((result, n) =>
+      isOutside(n) ? outOfRangeError(states[n]!, ends.shift()!) : result
+    );
   }
 
   /** Fetches from one broker, and waits for as long as it throttles the client. */
   async #send(
-    metadata: ClusterMetadata,
     brokerId: number,
-    positions: readonly Position[],
-    options: FetchOptions,
-  ): Promise<[Position, FetchedPartition][]> {
-    const { waitMs, bytesMax, signal } = options;
-    const getId = (p: Position): string => metadata.topics.get(p.topic)!.id;
-    const partitionMaxBytes = Math.min(
-      bytesMax,
-      Math.max(PARTITION_BYTES_MIN, Math.ceil(bytesMax / positions.length)),
+    states: State[],
+    limits: { maxWaitMs: number; maxBytes: number },
+    signal: AbortSignal,
+  ): Promise<FetchedTopic[]> {
+    const share = Math.max(
+      PARTITION_BYTES_MIN,
+      limits.maxBytes / states.length,
     );
+    states.sort((a, b) => a.servedRound - b.servedRound);
     // The order matters (2), so a topic has an element for each of its partitions.
-    const topics = positions
-      .map((p) => ({ p, state: this.#getState(metadata, p) }))
-      .sort((a, b) => a.state.servedRound - b.state.servedRound)
-      .map(({ p, state }) => ({
-        name: p.topic,
-        topicId: Uint8Array.fromHex(getId(p)),
-        partitions: [{
-          partitionIndex: p.partition,
-          fetchOffset: p.offset,
-          lastFetchedEpoch: p.offset === state.nextOffset ? state.epoch : -1,
-          partitionMaxBytes,
-        }],
-      }));
-    const response = await this.#client.send(FETCH, {
-      maxWaitMs: waitMs,
-      minBytes: 1,
-      maxBytes: bytesMax,
-      isolationLevel: READ_COMMITTED,
-      topics,
-    }, {
-      brokerId,
-      versionMax: positions.every(getId) ? FETCH.versionMax : NAMED_VERSION_MAX,
-      signal,
-    });
+    const topics = states.map((state) => ({
+      name: state.topic,
+      topicId: Uint8Array.fromHex(state.topicId),
+      partitions: [{
+        partitionIndex: state.partition,
+        fetchOffset: state.offset,
+        lastFetchedEpoch: state.epoch,
+        partitionMaxBytes: Math.min(Math.ceil(share), limits.maxBytes),
+      }],
+    }));
+    const names = new Map(states.map((p) => [p.topicId, p.topic]));
+    const versionMax = names.has("") ? NAMED_VERSION_MAX : FETCH.versionMax;
+    const response = await this.#client.send(
+      FETCH,
+      { ...limits, minBytes: 1, isolationLevel: READ_COMMITTED, topics },
+      { brokerId, versionMax, signal },
+    );
+    if (response.errorCode !== 0) {
+      throw toSourceError(response.errorCode, "fetch");
+    }
     if (response.throttleTimeMs > 0) {
       await sleep(createScheduler(), response.throttleTimeMs, signal);
-      if (response.topics.length === 0) {
-        return await this.#send(metadata, brokerId, positions, options);
-      }
+      const isEmpty = response.topics.length === 0;
+      if (isEmpty) return this.#send(brokerId, states, limits, signal);
     }
-    if (response.errorCode !== 0) {
-      throw toSourceError(response.errorCode, `fetch from broker ${brokerId}`);
-    }
-    const names = new Map(positions.map((p) => [getId(p), p.topic]));
-    const byName = new Map(positions.map((p) => [formatPartition(p), p]));
-    return response.topics.flatMap(({ name, topicId, partitions }) => {
-      const topic = name || (names.get(topicId.toHex()) ?? "");
-      return partitions.flatMap((fetched): [Position, FetchedPartition][] => {
-        const partition = fetched.partitionIndex;
-        const p = byName.get(formatPartition({ topic, partition }));
-        return p ? [[p, fetched]] : [];
-      });
-    });
-  }
-
-  #toRange(
-    p: Position,
-    fetched: FetchedPartition,
-    state: PartitionState,
-  ): CommittedRange | ProglogError {
-    const { errorCode, divergingEpoch, highWatermark: endOffset } = fetched;
-    state.stableOffset = -1;
-    if (errorCode !== 0) {
-      return toSourceError(errorCode, `read ${formatPartition(p)}`);
-    }
-    if (divergingEpoch.endOffset >= 0) {
-      return truncatedError(p, `diverges at ${divergingEpoch.endOffset}`);
-    }
-    if (state.stallCount >= STALL_COUNT_MAX) {
-      const reason = `it sends nothing from offset ${p.offset} to ${endOffset}`;
-      return partitionError("unavailable", p, reason);
-    }
-    const { fault, epoch, ...range } = selectCommitted(fetched, p.offset);
-    if (range.nextOffset > p.offset) {
-      state.nextOffset = range.nextOffset;
-      state.epoch = epoch;
-      state.servedRound = this.#round;
-    } else if (fault !== undefined) {
-      state.servedRound = this.#round;
-      const reason = fault === "corrupt"
-        ? "fails its CRC check"
-        : "has message format 0 or 1, from before Kafka 0.11; delete the old records, or copy this topic with MirrorMaker";
-      const code = fault === "corrupt" ? fault : "invalid_argument";
-      return partitionError(
-        code,
-        p,
-        `the batch at offset ${p.offset} ${reason}`,
-      );
-    }
-    const { lastStableOffset, logStartOffset } = fetched;
-    const stableOffset = lastStableOffset < 0 ? endOffset : lastStableOffset;
-    state.stableOffset = stableOffset;
-    const startOffset = Math.max(0, logStartOffset);
-    const ends = { startOffset, stableOffset, endOffset };
-    return { fromOffset: p.offset, ...range, ends };
+    return response.topics.map((topic) => ({
+      ...topic,
+      name: topic.name || (names.get(topic.topicId.toHex()) ?? ""),
+    }));
   }
 }
 
-/** Returns the error for a position that the leader has rejected as out of range. */
+/** Returns the committed batches before the first bad one, and advances `state`. */
+function selectCommitted(
+  row: FetchedTopic["partitions"][number],
+  state: State,
+  round: number,
+): Result {
+  const { records, highWatermark: endOffset, divergingEpoch } = row;
+  if (divergingEpoch.endOffset >= 0) {
+    return truncatedError(state, divergingEpoch);
+  }
+  if (state.stallCount >= STALL_COUNT_MAX) {
+    return readError("unavailable", state, "the broker sends no records");
+  }
+  const stableOffset = row.lastStableOffset < 0
+    ? endOffset
+    : row.lastStableOffset;
+  const { view } = byteWindow(records);
+  const aborted = [...row.abortedTransactions ?? []];
+  aborted.sort((a, b) => b.firstOffset - a.firstOffset);
+  const abortedProducers = new Set<bigint>();
+  const [fromOffset, batches] = [state.offset, [] as Uint8Array[]];
+  for (let at = 0, end; at + format.MAGIC_AT < records.length; at = end) {
+    end = at + format.LEADER_EPOCH_AT + view.getInt32(at + format.LENGTH_AT);
+    if (end > records.length) break;
+    state.servedRound = round;
+    const batch = records.subarray(at, Math.max(end, at + format.CRC_AT));
+    const error = checkBatch(batch, state);
+    if (error && state.offset === fromOffset) return error;
+    if (error) break;
+    // Compaction removes records, but keeps the last offset of their batch.
+    const lastOffset = Number(view.getBigInt64(at + format.BASE_OFFSET_AT)) +
+      view.getInt32(at + format.LAST_OFFSET_DELTA_AT);
+    if (lastOffset >= stableOffset) break;
+    // A transaction that began before `fromOffset` is in the list too.
+    while (aborted.length > 0 && aborted.at(-1)!.firstOffset <= lastOffset) {
+      abortedProducers.add(aborted.pop()!.producerId);
+    }
+    const attributes = view.getUint16(at + format.ATTRIBUTES_AT);
+    const producerId = view.getBigInt64(at + format.PRODUCER_ID_AT);
+    const isControl = (attributes & format.CONTROL_BIT) !== 0;
+    if (isControl && isAbortMarker(batch)) abortedProducers.delete(producerId);
+    if (lastOffset < state.offset) continue;
+    state.offset = lastOffset + 1;
+    state.epoch = view.getInt32(at + format.LEADER_EPOCH_AT);
+    const isAborted = (attributes & format.TRANSACTIONAL_BIT) !== 0 &&
+      abortedProducers.has(producerId);
+    const isEmpty = view.getInt32(at + format.RECORD_COUNT_AT) === 0;
+    if (!isControl && !isAborted && !isEmpty) batches.push(batch);
+  }
+  state.stableOffset = stableOffset;
+  const startOffset = Math.max(0, row.logStartOffset);
+  const ends = { startOffset, stableOffset, endOffset };
+  return { fromOffset, nextOffset: state.offset, batches, ends };
+}
+
+function checkBatch(batch: Uint8Array, p: Position): ProglogError | undefined {
+  if (batch[format.MAGIC_AT]! < format.MAGIC) {
+    const reason = "message formats 0 and 1 are not supported; use MirrorMaker";
+    return readError("invalid_argument", p, reason);
+  }
+  const crc = crc32c(batch.subarray(format.ATTRIBUTES_AT));
+  const isValid = batch.length >= format.BATCH_HEADER_BYTES &&
+    crc === byteWindow(batch).view.getInt32(format.CRC_AT);
+  if (!isValid) return readError("corrupt", p, "the batch fails its CRC check");
+  return undefined;
+}
+
+/** Reports whether the key of a control batch, a version and a type, has type 0. */
+function isAbortMarker(batch: Uint8Array): boolean {
+  let at = format.BATCH_HEADER_BYTES;
+  // The length, attributes, two deltas and key length precede the key.
+  for (let field = 0; field < 5; field++, at++) while (batch[at]! >= 0x80) at++;
+  return batch[at + 2] === 0 && batch[at + 3] === 0;
+}
+
 function outOfRangeError(
   p: Position,
-  { startOffset, endOffset }: CommittedRange["ends"],
-): ProglogError {
-  if (p.offset >= startOffset) return truncatedError(p, `ends at ${endOffset}`);
-  const range = `${p.offset} to ${startOffset - 1}`;
-  const reason = `retention has deleted offsets ${range} before they were read`;
-  return partitionError("offset_out_of_range", p, reason);
+  ends: kafka.PartitionEnds | ProglogError,
+) {
+  if (isProglogError(ends)) return ends;
+  if (p.offset >= ends.startOffset) return truncatedError(p, ends);
+  const reason = `retention has deleted the records before ${ends.startOffset}`;
+  return readError("offset_out_of_range", p, reason);
 }
 
-function truncatedError(p: Position, evidence: string): ProglogError {
-  const reason =
-    `it was truncated or recreated: it was read up to offset ${p.offset}, but now ${evidence}`;
-  return partitionError("conflict", p, reason);
+function truncatedError(p: Position, { endOffset }: { endOffset: number }) {
+  const reason = `it was truncated to offset ${endOffset}, or recreated`;
+  return readError("conflict", p, reason);
+}
+
+function readError(code: ProglogError["code"], p: Position, reason: string) {
+  const subject = `${formatPartition(p)} of the source at offset ${p.offset}`;
+  return new ProglogError(code, `Cannot read ${subject}: ${reason}`);
 }

@@ -1,7 +1,6 @@
 /** Sends requests about partitions to the brokers that lead them. */
-import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
-import { toSourceError } from "./errors.ts";
+import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import { SOURCE_ERROR, toSourceError } from "./errors.ts";
 import type { ClusterMetadata, TopicPartition } from "./types.ts";
 
 /** Returns the name of a partition in messages, such as `orders/3`. */
@@ -10,48 +9,40 @@ export function formatPartition({ topic, partition }: TopicPartition): string {
 }
 
 /**
- * Calls `request` for each leader of `partitions`, in parallel, and returns the results
- * in the order of `partitions`. A failed request fails only the partitions in it.
+ * Calls `send` for each leader, in parallel, and returns the response or the error of
+ * each partition, in order. A failed request fails only the partitions in it.
  */
-export async function requestFromLeaders<P extends TopicPartition, R>(
-  metadata: ClusterMetadata,
+export async function sendToLeaders<
+  P extends TopicPartition,
+  R extends { readonly partitionIndex: number; readonly errorCode: number },
+>(
+  { topics }: ClusterMetadata,
   partitions: readonly P[],
-  request: (
-    brokerId: number,
-    partitions: readonly P[],
-    leaderCount: number,
-  ) => Promise<ReadonlyMap<P, R | ProglogError>>,
+  send: (brokerId: number, led: P[], leaderCount: number) => Topics<R>,
 ): Promise<(R | ProglogError)[]> {
-  const results = new Map<P, R | ProglogError>();
-  const byLeader = Map.groupBy(
-    partitions,
-    (p) => metadata.topics.get(p.topic)?.leaderIds[p.partition] ?? -1,
-  );
+  const results = new Map<string, R | ProglogError>();
+  const getLeader = (p: P) => topics.get(p.topic)?.leaderIds[p.partition] ?? -1;
+  const byLeader = Map.groupBy(partitions, getLeader);
   byLeader.delete(-1);
   await Promise.all([...byLeader].map(async ([brokerId, led]) => {
     try {
-      const responses = await request(brokerId, led, byLeader.size);
-      for (const [p, result] of responses) results.set(p, result);
+      for (const topic of await send(brokerId, led, byLeader.size)) {
+        for (const row of topic.partitions) {
+          results.set(`${topic.name}/${row.partitionIndex}`, row);
+        }
+      }
     } catch (error) {
       if (!isProglogError(error) || error.code === "cancelled") throw error;
-      for (const p of led) results.set(p, error);
+      for (const p of led) results.set(formatPartition(p), error);
     }
   }));
-  return partitions.map((p) =>
-    results.get(p) ?? toSourceError(
-      metadata.topics.get(p.topic)?.errorCode ||
-        KAFKA_ERROR.LEADER_NOT_AVAILABLE,
-      `read ${formatPartition(p)}`,
-    )
-  );
+  return partitions.map((p) => {
+    const row = results.get(formatPartition(p));
+    if (isProglogError(row) || row?.errorCode === 0) return row;
+    const code = row?.errorCode || topics.get(p.topic)?.errorCode ||
+      SOURCE_ERROR.LEADER_NOT_AVAILABLE;
+    return toSourceError(code, `read ${formatPartition(p)}`);
+  });
 }
 
-/** Returns the error for a partition that the source cannot provide. */
-export function partitionError(
-  code: ProglogError["code"],
-  partition: TopicPartition,
-  reason: string,
-): ProglogError {
-  const name = formatPartition(partition);
-  return new ProglogError(code, `Cannot read ${name} of the source: ${reason}`);
-}
+type Topics<R> = Promise<readonly { name: string; partitions: readonly R[] }[]>;

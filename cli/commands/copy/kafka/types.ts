@@ -25,4 +25,6 @@ export interface CopiedTopic {
   readonly name: string;
   /** The first offset that is not copied yet, for each partition. */
   readonly nextOffsets: readonly number[];
+  /** The offset from which each partition is verified. The default is its start. */
+  readonly fromOffsets?: readonly number[];
 }

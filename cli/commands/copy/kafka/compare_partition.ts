@@ -1,0 +1,144 @@
+/**
+ * Compares one partition of both sides. A record that only one side has is an orphan.
+ * It is a difference unless one of these rules explains it:
+ *
+ * 1. It is below the source's start, or below the target's and expired there.
+ * 2. The topic is compacted, and either side has a later record of its key.
+ * 3. It is a tombstone of such a topic, and the other side has no value for its key.
+ */
+import { ProglogError } from "../../../../core/errors.ts";
+import { RecordScan, type Sides } from "./record_scan.ts";
+
+/** The initial totals of a partition. Counts and checksums omit explained orphans. */
+export const NO_TOTALS = {
+  /** The offset below which both sides are equal. */
+  nextOffset: 0,
+  sourceCount: 0,
+  targetCount: 0,
+  sourceChecksum: 0,
+  targetChecksum: 0,
+  /** The number of records that retention or compaction has removed on one side. */
+  removedCount: 0,
+};
+
+type Totals = typeof NO_TOTALS;
+type Side = RecordScan["side"];
+type Orphan = { side: Side; offset: number; isTombstone: boolean };
+
+/** The limits of a window, which bound the memory and the work that a retry repeats. */
+const [ORPHANS_MAX, OFFSETS_MAX] = [2 ** 17, 2 ** 24];
+const CLOCK_SKEW_MS = 60_000;
+
+/** Advances `totals` to the offset `end`. Throws `conflict` at the first difference. */
+export async function comparePartition(
+  sides: Sides,
+  totals: Totals,
+  end: number,
+): Promise<void> {
+  const { startOffset, endOffset } = sides.ends;
+  const targetEnd = sides.info.partitions[sides.partition]?.nextOffset ?? 0;
+  if (endOffset < end) throw differ(sides, endOffset, "the source ends there");
+  if (targetEnd < Math.max(end, startOffset)) {
+    throw differ(sides, targetEnd, "the target ends there");
+  }
+  totals.nextOffset = Math.max(totals.nextOffset, Math.min(startOffset, end));
+  while (totals.nextOffset < end) await compareWindow(sides, totals, end);
+}
+
+async function compareWindow(sides: Sides, row: Totals, limit: number) {
+  const { configs, partitions } = sides.info;
+  const isCompacted = configs["cleanup.policy"]?.includes("compact");
+  const { lowestOffset } = partitions[sides.partition]!;
+  const expiredMs = getExpiredMs(configs);
+  const totals = { ...row };
+  const from = totals.nextOffset;
+  const end = Math.min(limit, from + OFFSETS_MAX);
+  await using source = new RecordScan(sides, "source", { from, end });
+  await using target = new RecordScan(sides, "target", { from, end });
+  await Promise.all([source.load(), target.load()]);
+  const orphans = new Map<number, Orphan>();
+  let reason: string | undefined;
+  while (reason === undefined) {
+    const first = source.offset <= target.offset ? source : target;
+    const { side, offset, record: { hasKey, isTombstone } } = first;
+    totals.nextOffset = Math.min(offset, end);
+    if (offset >= end || orphans.size >= ORPHANS_MAX) break;
+    const isOrphan = source.offset !== target.offset;
+    if (isOrphan && offset < lowestOffset && first.timeMs <= expiredMs) {
+      totals.removedCount++;
+    } else if (isOrphan && isCompacted && hasKey) {
+      totals.removedCount++;
+      orphans.set(first.hashKey(), { side, offset, isTombstone });
+    } else {
+      if (orphans.size > 0) orphans.delete(first.hashKey());
+      if (source.offset === offset) {
+        totals.sourceCount++;
+        totals.sourceChecksum = (totals.sourceChecksum + source.hash()) >>> 0;
+      }
+      if (target.offset === offset) {
+        totals.targetCount++;
+        totals.targetChecksum = (totals.targetChecksum + target.hash()) >>> 0;
+      }
+      if (isOrphan) reason = `only the ${side} has a record`;
+      else if (totals.sourceChecksum !== totals.targetChecksum) {
+        reason = "the records are not equal";
+      }
+    }
+    if (source.offset === offset && !source.step()) await source.load();
+    if (target.offset === offset && !target.step()) await target.load();
+  }
+  await explain(sides, orphans, { from: totals.nextOffset, end: limit });
+  Object.assign(row, totals);
+  if (reason !== undefined) throw differ(sides, totals.nextOffset, reason);
+}
+
+/** Applies rules 2 and 3 to the orphans before `rest`, and throws if one remains. */
+async function explain(
+  sides: Sides,
+  orphans: Map<number, Orphan>,
+  rest: RecordScan["range"],
+): Promise<void> {
+  // Compaction may since have removed an orphan, so a proof needs a second read.
+  const earlier = { from: sides.ends.startOffset, end: rest.from };
+  let proven: Orphan | undefined;
+  for (
+    const [side, range] of [
+      ["source", { ...rest, end: Infinity }],
+      ["target", rest],
+      ["source", earlier],
+      ["target", earlier],
+    ] as const
+  ) {
+    if (orphans.size === 0) return;
+    await using scan = new RecordScan(sides, side, range);
+    while (orphans.size > 0) {
+      if (!scan.step()) await scan.load();
+      if (scan.offset === Infinity) break;
+      if (range !== earlier) orphans.delete(scan.hashKey());
+      const orphan = range === earlier && orphans.get(scan.hashKey());
+      if (!orphan || scan.record.isTombstone) continue;
+      const isProof = side === orphan.side
+        ? scan.offset === orphan.offset
+        : orphan.isTombstone;
+      if (isProof && orphan.offset < (proven?.offset ?? Infinity)) {
+        proven = orphan;
+      }
+    }
+  }
+  if (proven === undefined) return;
+  const reason = `only the ${proven.side} has a record that is not superseded`;
+  throw differ(sides, proven.offset, reason);
+}
+
+/** Returns the latest timestamp that the target's retention may have deleted. */
+function getExpiredMs(configs: Readonly<Record<string, string>>): number {
+  if (Number(configs["retention.bytes"]) >= 0) return Infinity;
+  const ageMs = Number(configs["retention.ms"]);
+  return ageMs >= 0 ? Date.now() - ageMs + CLOCK_SKEW_MS : -Infinity;
+}
+
+function differ({ topic, partition }: Sides, offset: number, reason: string) {
+  const message =
+    `${topic}/${partition} differs at offset ${offset}: ${reason}`;
+  return new ProglogError("conflict", message, { details: { offset } });
+}

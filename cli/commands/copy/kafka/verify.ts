@@ -1,0 +1,102 @@
+/** Compares the records of the source and the target of a copy. */
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { BatchError } from "../../../../core/log/kafka/batch_format.ts";
+import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
+import { sleep } from "../../../../core/timing/time.ts";
+import type { TopicInfo } from "../../../../net/client/mod.ts";
+import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
+import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
+import { createScheduler } from "../../../../net/os/clock.ts";
+import { toPlainJson } from "../../../terminal/output.ts";
+import { formatRecordCount } from "../../../text/units.ts";
+import { comparePartition, NO_TOTALS } from "./compare_partition.ts";
+import type { Clusters, CopiedTopic } from "./types.ts";
+
+/** The result for a partition. The error is `conflict` if its sides differ. */
+type Row = TopicPartition & typeof NO_TOTALS & { error?: ProglogError };
+/** The result of `verifyCopy`. A partition without an error is equal. */
+export type Verdict = readonly Row[];
+
+const PARTITIONS_IN_FLIGHT = 4;
+/** The delay before each attempt. Leaders change, and retention overtakes reads. */
+const DELAYS_MS = [0, 0, 500, 1000, 2000, 4000, 8000];
+const RETRIED = new Set([
+  "unavailable",
+  "deadline_exceeded",
+  "offset_out_of_range",
+]);
+
+/**
+ * Compares each partition up to its `nextOffsets`. With `previous`, it reads only the
+ * offsets that were not verified then, and the counts and checksums accumulate.
+ */
+export async function verifyCopy(
+  clusters: Clusters,
+  topics: readonly CopiedTopic[],
+  { previous = [], onProgress }: {
+    readonly previous?: Verdict | undefined;
+    readonly onProgress?: (doneCount: number, totalCount: number) => void;
+  } = {},
+): Promise<Verdict> {
+  const { source, target, signal } = clusters;
+  const known = Map.groupBy(previous, ({ topic }) => topic);
+  const tasks = topics.flatMap(({ name: topic, fromOffsets, nextOffsets }) =>
+    nextOffsets.map((end, partition) => {
+      const nextOffset = fromOffsets?.[partition] ?? 0;
+      const row: Row = { topic, partition, ...NO_TOTALS, nextOffset };
+      Object.assign(row, known.get(topic)?.[partition]);
+      return { topic, partition, end, row };
+    })
+  );
+  let pending = tasks.filter(({ row, end }) =>
+    row.nextOffset < end && row.error?.code !== "conflict"
+  );
+  let doneCount = tasks.length - pending.length;
+  const fail = (failed: typeof tasks) => (error: unknown) => {
+    if (error instanceof BatchError) {
+      error = new ProglogError("corrupt", error.message);
+    }
+    if (signal.aborted || !isProglogError(error)) throw error;
+    for (const { row } of failed) row.error = error;
+  };
+  const attempt = async () => {
+    const metadata = await source.fetchMetadata(signal);
+    const allEnds = await listEnds(source, metadata, pending, { signal });
+    const infos = new Map<string, Promise<TopicInfo>>();
+    const compare = async (n: number) => {
+      const [{ topic, partition, end, row }, ends] = [pending[n]!, allEnds[n]!];
+      if (isProglogError(ends)) throw ends;
+      const describe = () =>
+        target.topics.describe(topic, { partitions: true });
+      const info = await infos.getOrInsertComputed(topic, describe);
+      const sides = { ...clusters, topic, partition, metadata, ends, info };
+      await comparePartition(sides, row, end);
+      delete row.error;
+      onProgress?.(++doneCount, tasks.length);
+    };
+    const run = (n: number) => compare(n).catch(fail([pending[n]!]));
+    await forEachConcurrently(pending.keys(), PARTITIONS_IN_FLIGHT, run);
+  };
+  for (const delayMs of DELAYS_MS) {
+    if (pending.length === 0) break;
+    await sleep(createScheduler(), delayMs, signal);
+    await attempt().catch(fail(pending));
+    pending = pending.filter(({ row }) => RETRIED.has(row.error?.code ?? ""));
+  }
+  return tasks.map(({ row }) => row);
+}
+
+/** Returns the line of totals. The caller prints the errors of the partitions. */
+export function formatVerdict(verdict: Verdict): string {
+  const equal = verdict.filter(({ error }) => error === undefined);
+  const count = equal.reduce((sum, row) => sum + row.sourceCount, 0);
+  const share = `${equal.length} of ${verdict.length} partitions`;
+  return `Verified ${formatRecordCount(count)}: ${share} are equal`;
+}
+
+/** Returns the rows of a verdict for `--json`. */
+export function toVerdictJson(verdict: Verdict): unknown {
+  return verdict.map((row) =>
+    toPlainJson({ ...row, error: row.error?.message })
+  );
+}

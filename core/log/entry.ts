@@ -119,7 +119,7 @@ export interface EntryHeader {
    */
   readonly expansionBytes?: number;
   /** The decoded metadata, if the records were imported. */
-  readonly imported?: ImportMarker | undefined;
+  readonly imported?: ImportMarker;
 }
 
 /** An entry without its records. */

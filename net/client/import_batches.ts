@@ -1,34 +1,17 @@
 /** Implements `ProglogClient.importBatches`. */
-import {
-  byteWindow,
-  concatBytes,
-  EMPTY_BYTES,
-} from "../../core/bytes/bytes.ts";
+import { byteWindow, concatBytes, readU64 } from "../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import {
-  BASE_OFFSET_AT,
-  LAST_OFFSET_DELTA_AT,
-} from "../../core/log/kafka/batch_format.ts";
-import {
-  decodeProduceResponse,
-  encodeProduceRequest,
-} from "../rpc/log_messages.ts";
+import * as messages from "../rpc/log_messages.ts";
 
 /** Maximum size of the batches in one request, unless a single batch is larger. */
 const REQUEST_BYTES_MAX = 2 * 1024 * 1024;
 
-/**
- * A range of a Kafka partition's offsets, and the log that receives it.
- * @internal
- */
+/** A range of a Kafka partition, as in `log.v1.KafkaImport`, and the log that gets it. */
 export interface BatchImport {
   readonly log: string;
   readonly expectLogId: number;
-  /** The offset at which the log must end. */
   readonly fromOffset: number;
-  /** The offset at which the log ends afterwards, even if no record precedes it. */
   readonly nextOffset: number;
-  /** Whole record batches in offset order. Records outside the range are ignored. */
   readonly batches: readonly Uint8Array[];
 }
 
@@ -37,45 +20,30 @@ export async function importBatches(
   send: (request: Uint8Array) => Promise<Uint8Array>,
   { log, expectLogId, fromOffset, nextOffset, batches }: BatchImport,
 ): Promise<void> {
-  for (let [from, first] = [fromOffset, 0]; from < nextOffset;) {
-    while (first < batches.length && getEnd(batches[first]!) <= from) first++;
-    let [end, sizeBytes] = [first, 0];
-    for (; end < batches.length; end++) {
-      sizeBytes += batches[end]!.length;
-      if (sizeBytes > REQUEST_BYTES_MAX && end > first) break;
+  let [from, first, sizeBytes] = [fromOffset, 0, 0];
+  for (const [index, next] of [...batches, undefined].entries()) {
+    sizeBytes += next?.length ?? 0;
+    if (next && (index === 0 || sizeBytes <= REQUEST_BYTES_MAX)) continue;
+    const nextBaseOffset = next ? readU64(byteWindow(next).view, 0) : Infinity;
+    const kafkaImport = {
+      batches: concatBytes(batches.slice(first, index)),
+      nextOffset: Math.min(nextBaseOffset, nextOffset),
+    };
+    while (from < kafkaImport.nextOffset) {
+      const fields = { log, expectLogId, expectNextOffset: from, kafkaImport };
+      const request = messages.encodeProduceRequest(fields);
+      const response = await send(request).catch(explainOlderAgent);
+      from = messages.decodeProduceResponse(response).offset;
     }
-    const limit = end < batches.length ? getEnd(batches[end - 1]!) : Infinity;
-    const response = await send(encodeProduceRequest({
-      log,
-      expectLogId,
-      expectNextOffset: from,
-      kafkaImport: {
-        batches: concatBytes(batches.slice(first, end)),
-        nextOffset: Math.min(limit, nextOffset),
-      },
-      records: EMPTY_BYTES,
-      producerId: 0n,
-      sequence: 0,
-    })).catch(explainOlderAgent);
-    from = decodeProduceResponse(response).offset;
+    [first, sizeBytes] = [index, next?.length ?? 0];
   }
-}
-
-/** Returns the offset after the last one that a batch covers. */
-function getEnd(batch: Uint8Array): number {
-  const { view } = byteWindow(batch);
-  return Number(view.getBigInt64(BASE_OFFSET_AT)) +
-    view.getInt32(LAST_OFFSET_DELTA_AT) + 1;
 }
 
 /** Rethrows an error. An older agent ignores the batches, and finds the request empty. */
 function explainOlderAgent(cause: unknown): never {
-  const isEmpty = isProglogError(cause, "invalid_argument") &&
-    cause.message.includes("the request has no record");
-  if (!isEmpty) throw cause;
-  throw new ProglogError(
-    "invalid_argument",
-    "Cannot import records from Kafka: upgrade every agent to version 0.8.0 or later",
-    { cause },
-  );
+  if (!isProglogError(cause) || !/has no record$/.test(cause.message)) {
+    throw cause;
+  }
+  const message = "Cannot import records: upgrade every agent to version 0.8.0";
+  throw new ProglogError("invalid_argument", message, { cause });
 }

@@ -55,9 +55,7 @@ export interface ProduceRequest {
    */
   readonly offsetDeltas?: readonly number[] | undefined;
   /** The concatenated Kafka batches to import, and the log's end after them. */
-  readonly kafkaImport?:
-    | { readonly batches: Uint8Array; readonly nextOffset: number }
-    | undefined;
+  readonly kafkaImport?: Readonly<{ batches: Uint8Array; nextOffset: number }>;
   /** The gRPC message that the request came from, which a follower forwards as it is. */
   readonly encoded?: Uint8Array;
 }

@@ -485,10 +485,8 @@ export class Logs implements TableSection {
       );
     }
     const { imported, skipCount } = entry;
-    if (
-      imported && (skipCount || imported.isPlaceholder) &&
-      !this.mayHaveGaps(logId)
-    ) {
+    const leavesGap = imported && (skipCount || imported.isPlaceholder);
+    if (leavesGap && !this.mayHaveGaps(logId)) {
       // The entry cannot be rejected, so the limits on labels do not apply.
       table.setSettings(row, applyLogChange(table.settings(row), ALLOW_GAPS));
     }

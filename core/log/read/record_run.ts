@@ -123,14 +123,9 @@ export interface AppendTimeChange {
 /** A compressed batch (compressed_batch.ts) among the records of a read. */
 export interface KeptBatch {
   /** The fields of the batch's entry. */
-  readonly header: Pick<
-    EntryHeader,
-    | "baseOffset"
-    | "recordCount"
-    | "appendTimeMs"
-    | "expansionBytes"
-    | "imported"
-  >;
+  readonly header:
+    & Pick<EntryHeader, "baseOffset" | "recordCount" | "expansionBytes">
+    & Pick<EntryHeader, "appendTimeMs" | "imported">;
   /** The zero-based position in the result of the batch's first record. */
   readonly first: number;
   /** The range of the result's bytes that the batch occupies. */
@@ -467,10 +462,7 @@ export class RecordRun {
     }
   }
 
-  #addAppendTime(
-    header: EntryHeader,
-    firstEntry: FirstEntryInfo,
-  ): void {
+  #addAppendTime(header: EntryHeader, firstEntry: FirstEntryInfo): void {
     const appendTimeMs = getVisibleTimeMs(header);
     const last = this.#appendTimeChanges.at(-1) ?? firstEntry;
     if (appendTimeMs === last.appendTimeMs) return;

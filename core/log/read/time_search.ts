@@ -28,6 +28,8 @@ export interface TimeQuery {
   readonly places?: Iterable<IndexRange>;
   /** Whether a record before these ranges is a candidate. */
   readonly followsCandidate?: boolean;
+  /** Called when imported entries up to an index have proved too old. It may throw. */
+  readonly onProgress?: (index: number, scannedBytes: number) => void;
 }
 
 /** A search restricted to one segment. */
@@ -156,9 +158,16 @@ function searchSegment(
     firstSample.position < start.position;
   let offset = hasOlderRecords ? undefined : candidate;
   let nextOffset = firstSample?.offset;
+  let isBackdated = false;
   while (true) {
     const step = nextLogHeader(segments, scanState, { segment, scanner });
-    if (step.kind === "end") return { isFinal: false, offset };
+    if (step.kind === "end") {
+      const index = Math.min(scanner.point.index, limitIndex - 1);
+      if (isBackdated && offset === undefined) {
+        query.onProgress?.(index, scanner.position);
+      }
+      return { isFinal: false, offset };
+    }
     if (!matchesSample(segments, scanState, { segment, step })) {
       segments.rebuildIndex(segment);
       return searchSegment(segments, query);
@@ -177,7 +186,7 @@ function searchSegment(
     const isTooEarly = !header.isCarried &&
       appendTimeMs < reliableTimeMs - CLOCK_SKEW_MAX_MS;
     // An original time says nothing about the age of an earlier candidate.
-    const isBackdated = offset === undefined && !query.followsCandidate &&
+    isBackdated = offset === undefined && !query.followsCandidate &&
       (imported?.originalTimeMs || Infinity) < fromMs;
     if (isBackdated || (appendTimeMs < fromMs && !isTooEarly)) {
       offset = undefined;

@@ -1,17 +1,10 @@
 /**
  * Encodes the import marker: the metadata of an entry whose records were imported
- * from another system. It takes the place of a gap marker. The layout is permanent:
+ * from another system. docs/contributing/formats.md has the layout. Invariants:
  *
- *    0  4  magic: zero, "pli"
- *    4  1  1 if the entry is a placeholder, else 0
- *    5  8  number of offsets skipped before the base offset
- *   13  8  original time, or 0
- *
- * Invariants:
  * 1. The entry's header has the leader's clock. Everything that relates entries to
  *    each other, such as time indexes, restore points and expiry, uses only the header.
- * 2. The original time is the append time that readers and packs see.
- * 3. An original time can expire only the records of its own entry, and only after
+ * 2. An original time can expire only the records of its own entry, and only after
  *    all earlier records of its log have expired by their own times.
  */
 import { allocateWindow, readU64, writeU64 } from "../../bytes/bytes.ts";
@@ -23,12 +16,9 @@ const MARKER_BYTES = 21;
 export interface ImportMarker {
   /** The number of offsets without a record before the entry's base offset. */
   readonly skipCount: number;
-  /** The time from which the records age, or 0 if that is the entry's append time. */
+  /** The append time that readers and packs see, or 0 if that is the header's. */
   readonly originalTimeMs: number;
-  /**
-   * Whether the entry's only record stands for the end of a gap, because no entry can
-   * end in one. The record counts as aborted, so no reader returns it.
-   */
+  /** Whether the entry only ends a gap. Its one record counts as aborted. */
   readonly isPlaceholder: boolean;
 }
 
@@ -42,7 +32,7 @@ export function encodeImportMarker(marker: ImportMarker): Uint8Array {
   return bytes;
 }
 
-/** Decodes the metadata of a data entry. Returns undefined if it is no import marker. */
+/** Decodes the metadata at `at`. Returns undefined if it is no import marker. */
 export function decodeImportMarker(
   bytes: Uint8Array | DataView,
   at: number,
@@ -51,19 +41,13 @@ export function decodeImportMarker(
   if (length !== MARKER_BYTES) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, length);
   if (view.getUint32(0) !== MARKER_MAGIC) return undefined;
-  return {
-    isPlaceholder: view.getUint8(4) === 1,
-    skipCount: readU64(view, 5),
-    originalTimeMs: readU64(view, 13),
-  };
+  const [skipCount, originalTimeMs] = [readU64(view, 5), readU64(view, 13)];
+  return { skipCount, originalTimeMs, isPlaceholder: view.getUint8(4) === 1 };
 }
 
 /** Returns the append time that readers see for the records of an entry. */
 export function getVisibleTimeMs(
-  { appendTimeMs, imported }: {
-    readonly appendTimeMs: number;
-    readonly imported?: ImportMarker | undefined;
-  },
+  header: { readonly appendTimeMs: number; readonly imported?: ImportMarker },
 ): number {
-  return imported?.originalTimeMs || appendTimeMs;
+  return header.imported?.originalTimeMs || header.appendTimeMs;
 }

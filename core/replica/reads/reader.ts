@@ -16,6 +16,7 @@ import type { Clock, Scheduler } from "../../env.ts";
 import { type LogId, logIndex, type Offset, offset } from "../../ids.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
+import { LruCache } from "../../log/lru_cache.ts";
 import type { CommittedReadRequest } from "../../log/read/record_run.ts";
 import type { RecordSpan } from "../../log/read/size_search.ts";
 import type { PackedBatch } from "../../pack/batch_builder.ts";
@@ -84,6 +85,10 @@ export class ReplicaReader {
   readonly #waiting = new Map<LogId, Waiters>();
   readonly #watchers = new CommitWatchers();
   readonly #gate: ReadGate;
+  /** The indexes up to which recent searches by time have found no match. */
+  readonly #searches = new LruCache<string, { fromMs: number; index: number }>(
+    4_096,
+  );
   #closeError: Error | undefined;
 
   constructor(parts: ReaderParts) {
@@ -450,7 +455,8 @@ export class ReplicaReader {
    */
   offsetAtTime(logId: LogId, timeMs: number): Offset | Cold {
     const { log } = this.#parts;
-    return log.withoutBlocking(() => this.#offsetAtTime(logId, timeMs));
+    const search = () => this.#offsetAtTime(logId, timeMs);
+    return this.#gate.run(() => log.withoutBlocking(search));
   }
 
   #offsetAtTime(logId: LogId, timeMs: number): Offset | Cold {
@@ -490,8 +496,24 @@ export class ReplicaReader {
     if (places.length === 0) return packed.offset;
     if (packed.isFinal && packedOffset < firstUnpacked) return packedOffset;
     const followsCandidate = packedOffset < firstUnpacked;
-    const query = { logId, fromMs, nowMs, places, followsCandidate };
-    const unpacked = log.records.offsetAtTime(query);
+    // No index has the times of imported entries, so their scan takes several turns.
+    const [searches, key] = [
+      this.#searches,
+      `${log.records.generation} ${logId}`,
+    ];
+    const last = searches.get(`${key} ${fromMs}`) ?? searches.get(key);
+    const resumeIndex = last && last.fromMs <= fromMs ? last.index + 1 : 0;
+    const unpacked = log.records.offsetAtTime({
+      ...{ logId, fromMs, nowMs, followsCandidate },
+      places: places.map(({ fromIndex = 0, limitIndex = Infinity }) => (
+        { fromIndex: Math.max(fromIndex, resumeIndex), limitIndex }
+      )),
+      onProgress: (index, scannedBytes) => {
+        searches.set(key, { fromMs, index });
+        searches.set(`${key} ${fromMs}`, { fromMs, index });
+        this.#gate.beforeDecode(scannedBytes);
+      },
+    });
     // An older record after a candidate shows that the candidate is too old.
     const isCandidateTooOld = followsCandidate &&
       (unpacked ?? Infinity) > firstUnpacked;

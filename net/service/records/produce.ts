@@ -15,6 +15,7 @@ import type { LeaderTask } from "../requests/forward.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
+import type { ServedLog } from "../replica.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { admitAppend } from "./admit_append.ts";
 import { appendSparse } from "./sparse_append.ts";
@@ -43,6 +44,10 @@ export interface AppendOptions {
   /** The validated records, or a request that `append` must validate first. */
   readonly input: ProduceRequest | ValidatedRecords;
   readonly trace?: Trace | undefined;
+  /** The function that writes to the log in place of `input`, for an import. */
+  readonly write?:
+    | ((log: ServedLog, trace?: Trace) => Promise<ProduceResponse>)
+    | undefined;
 }
 
 /**
@@ -53,11 +58,13 @@ export function authorizeProduce(
   node: Node,
   call: CallContext,
   request: ProduceRequest,
+  write?: AppendOptions["write"],
 ): ProduceTask {
   const { raftGroup } = node;
   const planned = raftGroup.plan.findLog(call.peer, request.log, "produce");
   const log = planned?.name ?? parseLogName(request.log);
   if (planned === undefined) node.guard.authorize(call.peer, log, "produce");
+  const input = request;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
     raftGroup,
@@ -65,7 +72,7 @@ export function authorizeProduce(
     request,
     isRepeatable,
     execute: (trace) =>
-      append(raftGroup, call, { log, isRepeatable, input: request, trace }),
+      append(raftGroup, call, { log, isRepeatable, input, trace, write }),
   };
 }
 
@@ -84,7 +91,7 @@ export function append(
 async function appendNow(
   raftGroup: RaftGroup,
   call: CallContext,
-  { log: name, isRepeatable, input, trace }: AppendOptions,
+  { log: name, isRepeatable, input, trace, write }: AppendOptions,
 ): Promise<ProduceResponse> {
   try {
     // Do not append for a caller that could never receive the response.
@@ -107,6 +114,7 @@ async function appendNow(
     const logId = getLogId(log);
     // An expired log may have been replaced during the barrier.
     if (id !== undefined && logId !== id) throw wrongLogIdError(name, id);
+    if (write !== undefined) return await write(log, trace);
     const proposal: Proposal = "count" in input ? input : toProposal(
       input,
       planned?.recordBytesMax ?? raftGroup.getRecordBytesMax(logId),

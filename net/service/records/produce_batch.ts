@@ -30,7 +30,7 @@ export function batchableRecords(
   const { records, producerId, expectNextOffset } = request;
   if (producerId !== 0n || expectNextOffset !== undefined) return undefined;
   if (request.expectLogId !== undefined) return undefined;
-  if (request.offsetDeltas !== undefined) return undefined;
+  if (request.offsetDeltas || request.kafkaImport) return undefined;
   if (records.length > PRODUCE_BATCH_BYTES_MAX) return undefined;
   const validation = checkRecords(records);
   if (!validation.ok || validation.count === 0) return undefined;

@@ -20,9 +20,9 @@ import { fetchStream } from "./fetch_stream.ts";
 import { follow, type FollowRequest } from "./follow.ts";
 import { ForwardBatcher, forwardProduce } from "./forward_batcher.ts";
 import { getRecord } from "./get.ts";
-import { authorizeImport } from "./import_batches.ts";
+import { importBatches } from "./import_batches.ts";
 import { LogTails } from "./log_tails.ts";
-import { authorizeProduce } from "./produce.ts";
+import { type AppendOptions, authorizeProduce } from "./produce.ts";
 import { produceStream } from "./produce_stream.ts";
 
 /** The operations on records. */
@@ -62,13 +62,10 @@ export function recordOperations(
     produce: dispatcher.unary(
       { ...writeSpec, method: method.produce },
       (call, request) => {
-        if (request.kafkaImport !== undefined) {
-          return forwardProduce(
-            call,
-            authorizeImport(dispatcher, call, request),
-          );
-        }
-        const task = authorizeProduce(node, call, request);
+        const write: AppendOptions["write"] = request.kafkaImport &&
+          ((target, trace) =>
+            importBatches(dispatcher, { ...request, call, target, trace }));
+        const task = authorizeProduce(node, call, request, write);
         const leader = task.raftGroup.forwarder.leaders.leader();
         const batched = leader?.kind === "remote"
           ? batcher.add(call, task)

@@ -24,7 +24,7 @@ interface Run extends Clusters {
 
 /** The codes with which the target rejects an entry for good. */
 const REJECTIONS = ["invalid_argument", "permission_denied", "conflict"];
-const NAME_TAKEN = "the name means an administrator or a node on the target";
+const NAME_TAKEN = "the name means another subject on the target";
 const NO_AUTHORIZER =
   "The source has no authorizer, so its clients need grants on the target";
 const OPEN_GROUPS =
@@ -118,9 +118,11 @@ function restricts(deny: acl.Binding, allow: acl.Binding): boolean {
       [allow.operation, all, describe, configs].includes(deny.operation));
 }
 
-/** Reports whether a name is that of the target's nodes, or of an administrator of its own. */
+/** Reports whether a name is that of a default certificate or an administrator of the target. */
 async function isTaken({ target }: Run, subject: string): Promise<boolean> {
-  if (["root", "peer", "", "*"].includes(subject)) return subject.length > 1;
+  if (["root", "nobody", "peer", "", "*"].includes(subject)) {
+    return subject.length > 1;
+  }
   const query = {
     subject,
     resource: { kind: "cluster" },

@@ -183,6 +183,29 @@ Deno.test("expireGroups() deletes only groups that were empty and idle for 7 day
   assert.deepEqual(names, ["kafka/repeating"]);
 });
 
+/** Applies the command that imports an offset. */
+function applyImport(leader: Leader, id: string, offset: number): void {
+  const commits = [{
+    group: { id, cursorName: toCursorName(id), owner: "" },
+    offsets: [{ logId: DEFAULT_LOG_ID, offset, metadata: "note" }],
+  }];
+  const bytes = encodeGroupCommand({ kind: "import", commits });
+  assert.ok(leader.apply({ section: CONSUMER_GROUPS, bytes }).ok);
+}
+
+Deno.test("An import changes only unused groups, which do not expire, across snapshots", async () => {
+  const leader = new Leader();
+  const ids = ["unused", "committed", "joined"];
+  for (const id of ids) applyImport(leader, id, 5);
+  await leader.commit("committed", 5);
+  await leader.save("joined", { ...createGeneration(1, 1), members: [] });
+  leader.sections.reset(leader.sections.encode());
+  for (const id of ids) applyImport(leader, id, 2);
+  assert.deepEqual(ids.map((id) => leader.offsetOf(id)), [2, 5, 5]);
+  leader.nowMs += 30 * DAY_MS;
+  assert.deepEqual(await expireGroups(leader.group), ["committed", "joined"]);
+});
+
 Deno.test("expireGroups() follows the configured expiry", async () => {
   const leader = new Leader();
   await leader.commit("monthly", 1);

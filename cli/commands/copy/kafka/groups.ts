@@ -38,7 +38,7 @@ export async function copyGroups(
   topics: readonly CopiedTopic[],
   options: { readonly isDryRun: boolean; readonly history?: GroupHistory },
 ): Promise<{ groups: CopiedGroup[]; problems: Problem[] }> {
-  const { source, target, signal } = clusters;
+  const { source, signal } = clusters;
   const { isDryRun: dryRun, history = new Map() as GroupHistory } = options;
   const cluster = await source.fetchMetadata(signal);
   const copied = new Map(topics.map((item) => [item.name, item.nextOffsets]));
@@ -51,17 +51,15 @@ export async function copyGroups(
   for await (const page of readGroups(clusters, cluster.brokers.keys())) {
     const batch = page.flatMap(({ offsets, ...group }) => {
       report(group.name, group.error, true);
-      report(group.name, NOTICES.get(group.protocolType));
+      report(group.name, NOTICES.get(group.type));
       const latest = offsets.filter(({ topic }) => copied.has(topic));
       return latest.length === 0 ? [] : { ...group, latest };
     });
-    const ahead = batch.flatMap(({ latest }) => latest).filter((offset) =>
-      !isCopied(offset)
-    );
-    const distinct = keepLast(ahead);
-    const ends = await listEnds(source, cluster, distinct);
+    const all = batch.flatMap(({ latest }) => latest);
+    const ahead = keepLast(all.filter((offset) => !isCopied(offset)));
+    const ends = await listEnds(source, cluster, ahead);
     const endOffsets = new Map(ends.map((end, index) => [
-      toKey(distinct[index]!),
+      toKey(ahead[index]!),
       "endOffset" in end ? end.endOffset : Infinity,
     ]));
     // An offset beyond the source's end has no records to wait for.
@@ -74,17 +72,7 @@ export async function copyGroups(
         .map((item) => ({ ...item, offset: BigInt(item.offset) }));
       return { name, offsets };
     });
-    const store = async (groups: typeof requests) =>
-      (await target.groups.importOffsets({ groups, dryRun })).results;
-    // A denial rejects a whole request, but must not stop the other groups.
-    const results = await store(requests).catch((error) => {
-      toDenied(error);
-      return Promise.all(
-        requests.map((one) =>
-          store([one]).then(([result]) => result, toDenied)
-        ),
-      );
-    });
+    const results = await importGroups(clusters, requests, { dryRun });
     for (const [index, { name, hasMembers, latest }] of batch.entries()) {
       const { isUsed, wasBehind, error } = results[index]!;
       const hasChanged =
@@ -94,10 +82,9 @@ export async function copyGroups(
       if (isUsed && (hasMembers || wasBehind || hasChanged)) {
         report(name, DIVERGED);
       }
-      const state = error === "" && latest.every(isReady)
-        ? "current"
-        : "behind";
-      groups.push({ name, state: isUsed ? "moved" : state, hasMembers });
+      const isCurrent = error === "" && latest.every(isReady);
+      const state = isUsed ? "moved" : isCurrent ? "current" : "behind";
+      groups.push({ name, state, hasMembers });
     }
   }
   return { groups: groups.sort((a, b) => a.name < b.name ? -1 : 1), problems };
@@ -114,19 +101,15 @@ async function* readGroups(
     if (errorCode !== 0) throw toSourceError(errorCode, "list the groups");
     for (let start = 0; start < groups.length; start += GROUPS_PER_REQUEST) {
       const batch = groups.slice(start, start + GROUPS_PER_REQUEST);
+      const request = { groups: batch, requireStable: true };
       const fetch = (groupId: string) =>
-        source.send(OFFSET_FETCH, {
-          groupId,
-          groups: batch,
-          requireStable: true,
-        }, options);
+        source.send(OFFSET_FETCH, { ...request, groupId }, options);
       const all = (await fetch(batch[0]!.groupId)).groups;
-      yield await Promise.all(batch.map(async (group) => {
-        const { groupId: name, groupState, protocolType } = group;
+      const page = [];
+      for (const { groupId: name, groupState, protocolType: type } of batch) {
         // Before version 8, a request has one group.
-        const { errorCode, topics } = all.find(({ groupId }) =>
-          groupId === name
-        ) ?? await fetch(name);
+        const found = all.find(({ groupId }) => groupId === name);
+        const { errorCode, topics } = found ?? await fetch(name);
         const error = errorCode && errorCode !== KAFKA_ERROR.GROUP_ID_NOT_FOUND
           ? toSourceError(errorCode, "read the group's offsets")
           : undefined;
@@ -139,22 +122,27 @@ async function* readGroups(
           })
         );
         const hasMembers = !["", "Empty", "Dead"].includes(groupState);
-        return {
-          name,
-          protocolType,
-          hasMembers,
-          offsets,
-          error: error?.message,
-        };
-      }));
+        page.push({ name, type, hasMembers, offsets, error: error?.message });
+      }
+      yield page;
     }
   }
 }
 
-/** Converts a denial to the result of an import. Throws any other error. */
-function toDenied(error: unknown) {
-  if (!isProglogError(error, "permission_denied")) throw error;
-  return { isUsed: false, wasBehind: false, error: error.message };
+/** Imports groups. A denial rejects a whole request, so it then tries each group alone. */
+async function importGroups(
+  clusters: Clusters,
+  groups: { name: string }[],
+  { dryRun }: { readonly dryRun: boolean },
+): Promise<{ isUsed?: boolean; wasBehind?: boolean; error: string }[]> {
+  try {
+    return (await clusters.target.groups.importOffsets({ groups, dryRun })).results;
+  } catch (error) {
+    if (!isProglogError(error, "permission_denied")) throw error;
+    if (groups.length <= 1) return [{ error: error.message }];
+    const each = groups.map((one) => importGroups(clusters, [one], { dryRun }));
+    return (await Promise.all(each)).flat();
+  }
 }
 
 /** Returns the last offset of each partition. */

@@ -8,99 +8,64 @@ import { CONFIG_KEYS } from "../../../../net/service/topics/config_keys.ts";
 import type { Problem } from "./types.ts";
 
 /** The settings of a topic. After a blocking problem, it must not be created. */
-export interface TopicSettings {
-  readonly configs: Record<string, string>;
-  readonly problems: Problem[];
-}
-
+type Settings = { configs: Record<string, string>; problems: Problem[] };
 type Description = ValueOf<typeof DESCRIBE_CONFIGS.response>["results"][number];
 
 const TOPICS_PER_REQUEST = 200;
-const TOPIC_RESOURCE = 2;
-/** The source of a value that is set on the topic itself. */
-const TOPIC_SOURCE = 1;
-/** The keys that are stored even with Kafka's default, because an agent's may differ. */
-const PINNED_KEYS = ["retention.ms", "retention.bytes", "max.message.bytes"];
+/** Kafka's codes for a topic as a resource, and as the source of a value. */
+const TOPIC = { resourceType: 2, configSource: 1 };
 /** The keys of vendors that concern only their storage and replication. */
-const STORAGE_KEY =
-  /tier|remote|local|segment|flush|placement|replica|caching|leader/;
+const STORAGE_KEY = /tier|remote|local|segment|flush|placement|replica|caching/;
 
 /** Returns the settings of each topic, including those that it inherits from its broker. */
 export async function readTopicSettings(
   source: KafkaClient,
   names: readonly string[],
-): Promise<Map<string, TopicSettings>> {
-  const settings = new Map<string, TopicSettings>();
+): Promise<Map<string, Settings>> {
+  const settings = new Map<string, Settings>();
   for (let start = 0; start < names.length; start += TOPICS_PER_REQUEST) {
-    const { results } = await source.send(DESCRIBE_CONFIGS, {
-      resources: names.slice(start, start + TOPICS_PER_REQUEST).map((
-        resourceName,
-      ) => (
-        { resourceType: TOPIC_RESOURCE, resourceName, configurationKeys: null }
-      )),
-    });
-    for (const result of results) {
-      settings.set(result.resourceName, selectSettings(result));
-    }
+    const resources = names.slice(start, start + TOPICS_PER_REQUEST)
+      .map((name) => ({ resourceType: TOPIC.resourceType, resourceName: name }));
+    const { results } = await source.send(DESCRIBE_CONFIGS, { resources });
+    for (const item of results) settings.set(item.resourceName, select(item));
   }
   return settings;
 }
 
-function selectSettings(
-  { resourceName: name, errorCode, configs: described }: Description,
-): TopicSettings {
-  const configs: Record<string, string> = {};
-  const problems: Problem[] = [];
-  const report = (message: string, { isBlocking = false } = {}) =>
+function select(description: Description): Settings {
+  const { resourceName: name, errorCode, configs: items } = description;
+  const { configs, problems }: Settings = { configs: {}, problems: [] };
+  const report = (message: string, isBlocking = false) =>
     problems.push({ kind: "setting", name, message, isBlocking });
-  const all = Object.fromEntries(
-    described.flatMap(({ name, value }) =>
-      value === null ? [] : [[name, value]]
-    ),
-  );
-  // Redpanda writes -1 to keep tombstones forever.
-  if (all["delete.retention.ms"] === "-1") {
-    all["delete.retention.ms"] = `${2n ** 63n - 1n}`;
-  }
-  const policy = all["cleanup.policy"];
-  if (
-    policy === undefined || (policy.includes("delete") && !all["retention.ms"])
-  ) {
-    const cause = errorCode === 0
-      ? "The source does not report cleanup.policy and retention.ms"
-      : toSourceError(errorCode, "read the topic's settings").message;
-    report(
-      `${cause}; the copy needs DescribeConfigs on the topic, and does not guess its retention`,
-      { isBlocking: true },
-    );
+  const all = Object.fromEntries(items.map((c) => [c.name, c.value ?? ""]));
+  const deletes = all["cleanup.policy"]?.includes("delete");
+  if (deletes === undefined || (deletes && !all["retention.ms"])) {
+    const action = "read the topic's retention with DescribeConfigs";
+    const { message } = toSourceError(errorCode, action);
+    report(errorCode ? message : `Cannot ${action}: it is missing`, true);
     return { configs, problems };
   }
-  if (policy.includes("delete")) all["retention.bytes"] ??= "-1";
-  for (const [key, value] of Object.entries(all)) {
+  if (deletes) configs["retention.bytes"] = "-1";
+  for (const { name: key, configSource } of items) {
+    // Redpanda writes -1 to keep tombstones forever.
+    const isForever = key === "delete.retention.ms" && all[key] === "-1";
+    const value = isForever ? `${2n ** 63n - 1n}` : all[key]!;
     const definition = CONFIG_KEYS.get(key);
-    const isOwn = described.some((item) =>
-      item.name === key && item.configSource === TOPIC_SOURCE
-    );
-    const reason = key === "max.message.bytes"
-      ? undefined
-      : explainIgnoredConfig(key, all);
-    if (definition === undefined) {
-      if (
-        isOwn && !STORAGE_KEY.test(key) &&
-        !/^(false|disabled|none|)$/.test(value)
-      ) {
-        report(`${key}=${value} is not copied: proglog has no such setting`);
+    const isRetention = key.startsWith("retention.");
+    if (!definition?.isValid(value)) {
+      const isOff = /^(false|disabled|none|)$/.test(value);
+      const isBlocking = !!definition && (isRetention || key === "cleanup.policy");
+      const isOwn = configSource === TOPIC.configSource && !isOff;
+      if (isBlocking || (isOwn && !STORAGE_KEY.test(key))) {
+        report(`${key}=${value} is not supported, and not copied`, isBlocking);
       }
-    } else if (reason !== undefined) {
-      if (key === "compression.type") report(reason);
-    } else if (!definition.isValid(value)) {
-      report(`${key}=${value} is not copied: expected ${definition.expected}`, {
-        isBlocking: /^(cleanup|retention)\./.test(key),
-      });
-    } else if (PINNED_KEYS.includes(key) || value !== definition.defaultValue) {
-      if (policy.includes("delete") || !key.startsWith("retention.")) {
-        configs[key] = value;
-      }
+    } else if (isRetention ? deletes : key === "max.message.bytes") {
+      // These are stored even if they are Kafka's defaults, since an agent's may differ.
+      configs[key] = value;
+    } else if (value !== definition.defaultValue) {
+      const reason = explainIgnoredConfig(key, all);
+      if (reason === undefined) configs[key] = value;
+      else if (key === "compression.type") report(reason);
     }
   }
   return { configs, problems };

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { copyGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
-import { withSides } from "./sides.ts";
+import { withSecuredTarget, withSides } from "./sides.ts";
 
 /** Defines a test with the topic "orders", which has 10 records on the source. */
 function testGroups(
@@ -111,3 +111,30 @@ testGroups(
     }
   },
 );
+
+Deno.test("copyGroups() reports a denied group, and copies the others without an owner", () =>
+  withSides(({ clusters, source }) =>
+    withSecuredTarget(async (root, nobody) => {
+      for (const client of [source.client, root]) {
+        await client.topics.create("orders", { partitionCount: 1 });
+      }
+      for (const name of ["denied", "g"]) {
+        await new GroupClient(source.kafka, name).commit("orders", 0);
+      }
+      await root.access.put({
+        kind: "grant",
+        principal: { kind: "user", name: "root" },
+        resource: { kind: "group", name: "denied" },
+        action: "consume",
+        effect: "deny",
+      }, { force: true });
+      const { groups, problems } = await copyGroups(
+        { ...clusters, target: root },
+        [{ name: "orders", nextOffsets: [0] }],
+        { isDryRun: false },
+      );
+      assert.deepEqual(groups.map(({ state }) => state), ["behind", "current"]);
+      assert.deepEqual(problems.map(({ name, isBlocking }) => [name, isBlocking]), [["denied", true]]);
+      assert.equal((await nobody.groups.describe("g")).owner, undefined);
+    })
+  ));

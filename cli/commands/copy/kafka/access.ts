@@ -24,6 +24,9 @@ interface Run extends Clusters {
 
 /** The codes with which the target rejects an entry for good. */
 const REJECTIONS = ["invalid_argument", "permission_denied", "conflict"];
+/** The filter that matches every ACL. */
+// deno-fmt-ignore
+const ALL_ACLS = { resourceType: 1, patternType: 1, operation: 1, permissionType: 1 };
 const NAME_TAKEN = "the name means another subject on the target";
 const NO_AUTHORIZER =
   "The source has no authorizer, so its clients need grants on the target";
@@ -38,7 +41,9 @@ export async function copyAccess(
   const changes: string[] = [];
   const problems: Problem[] = [];
   const start = (kind: Problem["kind"]): Run => ({
-    ...{ ...clusters, isDryRun, changes },
+    ...clusters,
+    isDryRun,
+    changes,
     report: (name, message, isBlocking = false) =>
       problems.push({ kind, name, message, isBlocking }),
   });
@@ -50,33 +55,26 @@ export async function copyAccess(
 
 async function copyAcls(run: Run): Promise<void> {
   const { source, target, report } = run;
-  const any = {
-    resourceType: 1,
-    patternType: 1,
-    operation: 1,
-    permissionType: 1,
-  };
-  const { errorCode, resources } = await source.send(DESCRIBE_ACLS, any);
+  const { errorCode, resources } = await source.send(DESCRIBE_ACLS, ALL_ACLS);
   if (errorCode === KAFKA_ERROR.SECURITY_DISABLED) {
     return report("ACLs", NO_AUTHORIZER);
   }
   if (errorCode !== 0) return reportFailure(run, "ACLs", errorCode);
+  const { allow, deny } = acl.PERMISSION;
   const bindings = resources.flatMap(({ acls, ...pattern }) =>
     acls.map((rule) => ({ ...pattern, ...rule } as acl.Binding))
   );
-  const stored = new Set<string>();
-  for await (const entry of target.access.list({ kinds: ["grant"] })) {
-    stored.add(formatGrant(entry as Grant));
-  }
+  const grants = target.access.list({ kinds: ["grant"] }) as AsyncIterable<
+    Grant
+  >;
+  const stored = new Set(await Array.fromAsync(grants, formatGrant));
   const lostDenials: acl.Binding[] = [];
   const omit = (binding: acl.Binding, reason: string) => {
-    if (binding.permissionType === acl.PERMISSION.deny) {
-      lostDenials.push(binding);
-    }
+    if (binding.permissionType === deny) lostDenials.push(binding);
     report(acl.formatBinding(binding), `Not copied: ${reason}`);
   };
   const taken = new Map<string, boolean>();
-  for (const type of [acl.PERMISSION.deny, acl.PERMISSION.allow]) {
+  for (const type of [deny, allow]) {
     const added = new Map<Grant, acl.Binding>();
     for (const binding of bindings.filter((b) => b.permissionType === type)) {
       const grant = acl.toGrant(binding);
@@ -84,17 +82,14 @@ async function copyAcls(run: Run): Promise<void> {
       if (typeof grant === "string" || stored.has(formatGrant(grant))) continue;
       const { name } = grant.principal;
       if (!taken.has(name)) taken.set(name, await isTaken(run, name));
-      const lost = grant.effect === "allow" &&
+      const lost = type === allow &&
         lostDenials.find((denial) => restricts(denial, binding));
       if (lost) omit(binding, `it would lose ${acl.formatBinding(lost)}`);
       else if (taken.get(name)) omit(binding, NAME_TAKEN);
       else added.set(grant, binding);
     }
-    await putAll(
-      run,
-      [...added.keys()],
-      (grant, reason) => omit(added.get(grant)!, reason),
-    );
+    const reject = (grant: Grant, why: string) => omit(added.get(grant)!, why);
+    await putAll(run, [...added.keys()], reject);
   }
   const { isGrantsOnly } = await target.access.listPage({ limit: 1 });
   if (!isGrantsOnly) report("grants-only", OPEN_GROUPS);
@@ -120,47 +115,30 @@ function restricts(deny: acl.Binding, allow: acl.Binding): boolean {
 
 /** Reports whether a name is that of a default certificate or an administrator of the target. */
 async function isTaken({ target }: Run, subject: string): Promise<boolean> {
-  if (["root", "nobody", "peer", "", "*"].includes(subject)) {
-    return subject.length > 1;
-  }
-  const query = {
-    subject,
-    resource: { kind: "cluster" },
-    action: "admin",
-  } as const;
-  const { isAllowed, grant } = await target.access.explain(query);
+  if (subject === "" || subject === "*") return false;
+  if (["root", "nobody", "peer"].includes(subject)) return true;
+  const { isAllowed, grant } = await target.access
+    .explain({ subject, resource: { kind: "cluster" }, action: "admin" });
   // A copied ACL gives "all", and never "admin".
   return isAllowed && grant?.action !== "all";
 }
 
 /** Reports the users of SCRAM that have no password on the target. */
-async function listPasswords(run: Run): Promise<void> {
-  const { errorCode, results } = await run.source.send(
-    admin.DESCRIBE_USER_SCRAM_CREDENTIALS,
-    {},
-  ).catch(toUnsupported);
-  if (errorCode !== 0) {
-    run.report("passwords", toSourceError(errorCode, "list the users").message);
-  }
-  for (const { user: subject } of results ?? []) {
-    const { entries } = await run.target.access.listPage({
-      subject,
-      kinds: ["password"],
-    });
-    if (entries.length === 0) {
-      run.report(
-        `User:${subject}`,
-        "Set its password again: Kafka does not reveal it",
-      );
-    }
+async function listPasswords({ source, target, report }: Run): Promise<void> {
+  const { errorCode, results } = await source
+    .send(admin.DESCRIBE_USER_SCRAM_CREDENTIALS, {}).catch(toUnsupported);
+  const { message } = toSourceError(errorCode, "list the users of SCRAM");
+  if (errorCode !== 0) report("passwords", message);
+  for (const { user } of results ?? []) {
+    const filter = { subject: user, kinds: ["password"] } as const;
+    if ((await target.access.listPage(filter)).entries.length > 0) continue;
+    report(`User:${user}`, "Set its password again: Kafka does not reveal it");
   }
 }
 
 async function copyQuotas(run: Run): Promise<void> {
-  const { errorCode, entries } = await run.source.send(
-    admin.DESCRIBE_CLIENT_QUOTAS,
-    {},
-  ).catch(toUnsupported);
+  const { errorCode, entries } = await run.source
+    .send(admin.DESCRIBE_CLIENT_QUOTAS, {}).catch(toUnsupported);
   if (errorCode !== 0) return reportFailure(run, "quotas", errorCode);
   const wanted: Quota[] = [];
   for (const { entity, values } of entries ?? []) {
@@ -170,15 +148,10 @@ async function copyQuotas(run: Run): Promise<void> {
     const name = entity.map((e) => `${e.entityType}=${e.entityName ?? "*"}`);
     for (const { key, value } of values) {
       const resource = quota.RESOURCES_BY_KEY.get(key);
-      if (problem || !resource) {
-        const reason = problem || "the target has no such limit";
-        run.report(`${name} ${key}=${value}`, `Not copied: ${reason}`);
-      } else {wanted.push({
-          kind: "quota",
-          subject,
-          resource,
-          max: Math.floor(value),
-        });}
+      const max = Math.floor(value);
+      const reason = `Not copied: ${problem || "the target has no such limit"}`;
+      if (problem || !resource) run.report(`${name} ${key}=${value}`, reason);
+      else wanted.push({ kind: "quota", subject, resource, max });
     }
   }
   const listing = run.target.access.list({ kinds: ["quota"] });

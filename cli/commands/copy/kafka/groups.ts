@@ -136,7 +136,8 @@ async function importGroups(
   { dryRun }: { readonly dryRun: boolean },
 ): Promise<{ isUsed?: boolean; wasBehind?: boolean; error: string }[]> {
   try {
-    return (await clusters.target.groups.importOffsets({ groups, dryRun })).results;
+    return (await clusters.target.groups.importOffsets({ groups, dryRun }))
+      .results;
   } catch (error) {
     if (!isProglogError(error, "permission_denied")) throw error;
     if (groups.length <= 1) return [{ error: error.message }];

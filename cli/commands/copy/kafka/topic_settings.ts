@@ -25,7 +25,10 @@ export async function readTopicSettings(
   const settings = new Map<string, Settings>();
   for (let start = 0; start < names.length; start += TOPICS_PER_REQUEST) {
     const resources = names.slice(start, start + TOPICS_PER_REQUEST)
-      .map((name) => ({ resourceType: TOPIC.resourceType, resourceName: name }));
+      .map((name) => ({
+        resourceType: TOPIC.resourceType,
+        resourceName: name,
+      }));
     const { results } = await source.send(DESCRIBE_CONFIGS, { resources });
     for (const item of results) settings.set(item.resourceName, select(item));
   }
@@ -54,7 +57,8 @@ function select(description: Description): Settings {
     const isRetention = key.startsWith("retention.");
     if (!definition?.isValid(value)) {
       const isOff = /^(false|disabled|none|)$/.test(value);
-      const isBlocking = !!definition && (isRetention || key === "cleanup.policy");
+      const isBlocking = !!definition &&
+        (isRetention || key === "cleanup.policy");
       const isOwn = configSource === TOPIC.configSource && !isOff;
       if (isBlocking || (isOwn && !STORAGE_KEY.test(key))) {
         report(`${key}=${value} is not supported, and not copied`, isBlocking);

@@ -134,7 +134,10 @@ Deno.test("copyGroups() reports a denied group, and copies the others without an
         { isDryRun: false },
       );
       assert.deepEqual(groups.map(({ state }) => state), ["behind", "current"]);
-      assert.deepEqual(problems.map(({ name, isBlocking }) => [name, isBlocking]), [["denied", true]]);
+      assert.deepEqual(
+        problems.map(({ name, isBlocking }) => [name, isBlocking]),
+        [["denied", true]],
+      );
       assert.equal((await nobody.groups.describe("g")).owner, undefined);
     })
   ));

@@ -1,7 +1,7 @@
 /**
  * `proglog copy`: copies the records of a log or a topic to another one, in the same
  * or another cluster. An interrupted copy resumes where it stopped. With --follow
- * it runs continuously as a mirror.
+ * it runs continuously as a mirror. The folder `kafka` copies from a Kafka cluster.
  */
 import { formatWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import {
@@ -30,18 +30,24 @@ import { useLocalAgent } from "../../shared/local_agent.ts";
 import { applySettings, loadConfigFile } from "../../options/settings.ts";
 import { SETTING_NAMES } from "../../options/setting_names.ts";
 import { formatCount } from "../../shared/queue_table.ts";
-import { parseHostPort } from "../../text/units.ts";
+import { type Parsed, parseHostPort } from "../../text/units.ts";
 import {
   addClientOptions,
   type ClientCommand,
   type ClientOptions,
+  commandLineOnly,
   defineCommand,
+  listOption,
   readClientOptions,
   readReconnectTimeoutMs,
   valueOption,
 } from "../../options/options.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+
+/** The options that apply to only one kind of source. */
+const NATIVE_OPTIONS = ["topic", "offset"];
+const KAFKA_OPTIONS = ["kafka-config", "include", "dry-run"];
 
 /** Creates the `proglog copy` command. */
 export function copyCommand(): AnyCommand {
@@ -52,20 +58,21 @@ type CopyCommand = CommandWith<OptionsOf<typeof declareCopyCommand>>;
 
 function declareCopyCommand() {
   const command = defineCommand("copy", {
-    summary:
-      "copy logs or a topic, also between clusters; resumes where it stopped",
+    summary: "copy logs, a topic or a Kafka cluster; resumes where it stopped",
     examples: [
       "proglog copy --from orders --to orders-2026",
       "proglog copy --from prod/orders --to backup/orders --follow",
       "proglog copy --topic prod/orders --to backup/orders --follow",
       "proglog copy --from 10.0.0.7:8400/orders --to orders",
       "proglog copy --from 'prod/orders/*' --to 'backup/orders/*' --follow",
+      "proglog copy --from kafka://kafka:9092 --dry-run",
+      "proglog copy --from kafka://kafka:9092 --kafka-config client.properties --follow",
     ],
   });
   return addClientOptions(command)
     .option(
       "--from <log>",
-      "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs",
+      "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs; or kafka://HOST:PORT[/TOPIC], where * matches any text",
     )
     .addOption(
       topicOption(
@@ -73,9 +80,9 @@ function declareCopyCommand() {
         ["from"],
       ),
     )
-    .requiredOption(
+    .option(
       "--to <log>",
-      "target, in the same forms, created if missing; * stands for the text that it matched in --from",
+      "target, in the same forms, created if missing; * stands for the text that it matched in --from; for Kafka, an optional CONTEXT or HOST:PORT",
     )
     .addOption(
       valueOption(
@@ -84,12 +91,40 @@ function declareCopyCommand() {
         parseStartPosition,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
-    .option("-f, --follow", "keep copying new records until Ctrl-C", false);
+    .option("-f, --follow", "keep copying new records until Ctrl-C", false)
+    .option(
+      "--kafka-config <path>",
+      "for Kafka: client properties file with the settings for TLS and SASL",
+    )
+    .addOption(commandLineOnly(listOption(
+      "--include <kind>",
+      "for Kafka: also copy acls, quotas or both",
+      (value): Parsed<string> =>
+        ["acls", "quotas"].includes(value)
+          ? { ok: true, value }
+          : { ok: false, message: "expected acls or quotas" },
+    )))
+    .option(
+      "--dry-run",
+      "for Kafka: show the sizes and all that cannot be copied, without changing anything",
+      false,
+    );
 }
 
 async function copy(command: CopyCommand): Promise<void> {
   const from = readSource(command);
-  const { to, topic } = command.opts();
+  const isKafka = /^kafka:\/\//i.test(from);
+  for (const option of command.options) {
+    const isForeign = (isKafka ? NATIVE_OPTIONS : KAFKA_OPTIONS)
+      .includes(option.name());
+    const source = command.getOptionValueSource(option.attributeName());
+    if (!isForeign || source !== "cli") continue;
+    const rule = isKafka ? "cannot be used with" : "needs";
+    command.error(`${option.long} ${rule} --from kafka://HOST:PORT`);
+  }
+  if (isKafka) return await copyKafkaCluster(command, from);
+  const { topic } = command.opts();
+  const to = readTarget(command);
   const remoteLogs = [from, to].map((text) => parseRemoteLog(command, text));
   if (remoteLogs.includes(undefined)) await useLocalAgent(command, getEnv);
   const [source, target] = [
@@ -133,6 +168,33 @@ async function copy(command: CopyCommand): Promise<void> {
   } finally {
     unlisten();
   }
+}
+
+async function copyKafkaCluster(
+  command: CopyCommand,
+  url: string,
+): Promise<void> {
+  const [, , brokers = "", ...path] = url.split("/");
+  const addrs = brokers.split(",").filter(Boolean).map(parseHostPort)
+    .map((addr) => addr.ok ? addr.value : command.error(addr.message));
+  const { to } = command.opts();
+  const remote = to === undefined ? to : parseRemoteLog(command, `${to}/`);
+  if (to === undefined) await useLocalAgent(command, getEnv);
+  else if (remote?.log !== "") {
+    command.error(
+      `--to "${to}" is not a context or HOST:PORT; the topics of Kafka keep their names`,
+    );
+  }
+  const { copyFromKafka } = await import("./kafka/copy_from_kafka.ts");
+  const target = remote?.options ?? readClientOptions(command);
+  const outageMsMax = readReconnectTimeoutMs(command);
+  const options = { addrs, selection: path.join("/") || "*", outageMsMax };
+  await copyFromKafka({ ...command.opts(), ...options, target });
+}
+
+function readTarget(command: CopyCommand): string {
+  return command.opts().to ??
+    command.error("required option '--to <log>' not specified");
 }
 
 /** Returns the value of --topic or --from, and checks the options that go with it. */
@@ -186,7 +248,7 @@ async function copyBetween(
   sides: CopySides,
 ): Promise<Report> {
   const { source, target, signal } = sides;
-  const { to, topic, follow } = command.opts();
+  const { topic, follow } = command.opts();
   // Contact both clusters first. This obtains their IDs, and fails on a wrong
   // address, which --follow would otherwise retry forever.
   for (const { client } of [source, target]) {
@@ -207,7 +269,7 @@ async function copyBetween(
   };
   const run = {
     ...sides,
-    names: { from: readSource(command), to },
+    names: { from: readSource(command), to: readTarget(command) },
     options: createCommonOptions(command, signal, tally),
     tally,
   };

@@ -11,7 +11,7 @@ export interface Clusters {
 
 /** Something of the source that the copy cannot carry over, or has failed to. */
 export interface Problem {
-  readonly kind: "topic" | "setting" | "group" | "acl" | "quota";
+  readonly kind: "target" | "topic" | "setting" | "group" | "acl" | "quota";
   /** The name of the topic or group, or a description of the ACL or quota. */
   readonly name: string;
   /** The cause and, if there is one, the remedy. */

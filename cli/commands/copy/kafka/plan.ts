@@ -1,0 +1,81 @@
+/** Checks before a copy from Kafka whether the target can take it. */
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
+import { formatSize } from "../../../../core/text/units.ts";
+import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topics.ts";
+import type { ClusterCopy } from "./cluster_copy.ts";
+import type { Problem } from "./types.ts";
+
+/** Returns the sizes, which are null if their cluster hides them, and the problems. */
+export async function planCopy(copy: ClusterCopy) {
+  const { target } = copy.clusters;
+  const status = await target.status().catch((error) => {
+    if (!isProglogError(error, "permission_denied")) throw error;
+  });
+  const { level, version } = FEATURES.imports;
+  const obstacle = copy.metadata.clusterId === target.clusterId
+    ? "the source is the target; select another target with --to"
+    : status && (status.featureLevel?.level ?? 0) < level &&
+      `the target needs feature level ${level}; upgrade its agents to ${version}, and run \`proglog cluster feature-level raise\``;
+  if (obstacle) {
+    throw new ProglogError("invalid_argument", `Cannot copy: ${obstacle}`);
+  }
+  await copy.refresh("dry_run");
+  const sizes = await readSizes(copy);
+  const problems: Problem[] = [];
+  const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
+  let neededBytes = 0;
+  const topics = copy.topics.map(({ name, partitions, settings }) => {
+    let [offsets, bytes] = [0, 0];
+    for (const { ends, partition, nextOffset } of partitions) {
+      const size = sizes.get(`${name}/${partition}`) ?? 0;
+      const count = ends.stableOffset - ends.startOffset;
+      const left = Math.min(count, ends.stableOffset - nextOffset);
+      if (left > 0) neededBytes += Math.ceil(size * left / count);
+      [offsets, bytes] = [offsets + count, bytes + size];
+    }
+    if (Number(settings.configs["max.message.bytes"]) > bytesMax) {
+      const message =
+        "It allows records that need a higher --message-bytes-max on the agents";
+      problems.push({ kind: "topic", name, message, isBlocking: false });
+    }
+    const sizeBytes = sizes.size > 0 ? bytes : null;
+    return { name, partitions: partitions.length, offsets, sizeBytes };
+  });
+  const freeBytes = status ? Number(status.diskFreeBytes) : null;
+  const logs = status?.tables.find(({ name }) => name === "logs");
+  const newCount = copy.partitions.filter(({ log }) => log.id < 0).length;
+  const message = logs && newCount > Math.max(0, logs.limit - logs.used)
+    ? `${newCount} more partitions exceed its limit of ${logs.limit}; select fewer topics`
+    : neededBytes > (freeBytes ?? Infinity) && !status?.storage?.archive &&
+      `Each node needs ${
+        formatSize(neededBytes)
+      }; add space or an archive, or select fewer topics`;
+  if (message) {
+    problems.push({ kind: "target", name: "", message, isBlocking: true });
+  }
+  const needed = sizes.size > 0 ? neededBytes : null;
+  return { topics, neededBytes: needed, freeBytes, problems };
+}
+
+/** Returns the size of the largest replica of each partition, where it is permitted. */
+async function readSizes({ metadata, clusters: { source } }: ClusterCopy) {
+  const sizes = new Map<string, number>();
+  for (const brokerId of metadata.brokers.keys()) {
+    const request = source.send(DESCRIBE_LOG_DIRS, { topics: null }, {
+      brokerId,
+    });
+    const { results } = await request.catch((error) => {
+      if (!isProglogError(error)) throw error;
+      return { results: [] };
+    });
+    for (const { name, partitions } of results.flatMap((dir) => dir.topics)) {
+      for (const { partitionIndex, sizeBytes } of partitions) {
+        const key = `${name}/${partitionIndex}`;
+        sizes.set(key, Math.max(sizes.get(key) ?? 0, sizeBytes));
+      }
+    }
+  }
+  return sizes;
+}

@@ -4,32 +4,26 @@ import { KAFKA_PROTOCOLS } from "../../core/membership/kafka_tags.ts";
 import type { KafkaAddress } from "../../net/agent/agent_config.ts";
 import { type Parsed, parseHostPort } from "../text/units.ts";
 
-const ITEM = /^(?:([^=]*)=)?(?:([^:]*):\/\/)?(.*)$/s;
+const ITEM = /^(?:([\w.-]+)=)?(?:([\w-]+):\/\/)?([^=]*)$/;
 
 /** Parses a comma-separated list of `[NAME=][PROTOCOL://]HOST:PORT`. */
 export function parseKafkaAddresses(text: string): Parsed<KafkaAddress[]> {
   const value: KafkaAddress[] = [];
   for (const item of text.split(",")) {
-    const [, name, scheme, rest = ""] = ITEM.exec(item.trim())!;
-    const protocol = KAFKA_PROTOCOLS.find((it) => it === scheme?.toLowerCase());
-    if (scheme !== undefined && protocol === undefined) {
-      const known = KAFKA_PROTOCOLS.join(", ");
+    const [, name, scheme, rest] = ITEM.exec(item.trim()) ?? [];
+    const protocol = scheme?.toLowerCase() as KafkaAddress["protocol"];
+    if (
+      rest === undefined ||
+      (protocol && !Object.hasOwn(KAFKA_PROTOCOLS, protocol))
+    ) {
       const message =
-        `Unknown protocol "${scheme}": use one of ${known}. A listener's name comes first, as in NAME=plaintext://HOST:PORT`;
-      return { ok: false, message };
-    }
-    if (name !== undefined && !/^[\w.-]+$/.test(name)) {
-      const message =
-        `Invalid listener name "${name}": use letters, digits and ._-`;
+        `Invalid listener "${item}": use [NAME=][PROTOCOL://]HOST:PORT, where NAME has letters, digits and ._- and PROTOCOL is ssl, sasl_ssl, sasl_plaintext or plaintext`;
       return { ok: false, message };
     }
     const address = parseHostPort(rest);
     if (!address.ok) return address;
-    value.push({
-      ...address.value,
-      ...(name && { name: name.toLowerCase() }),
-      ...(protocol && { protocol }),
-    });
+    const named = name && { name: name.toLowerCase() };
+    value.push({ ...address.value, ...named, ...(protocol && { protocol }) });
   }
   return { ok: true, value };
 }

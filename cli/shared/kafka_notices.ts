@@ -1,8 +1,9 @@
 /**
- * Describes waiting Kafka clients, and nodes that disagree on --kafka-defaults, for
- * `proglog status` and the console. These notices do not affect the cluster's status:
+ * Describes Kafka listeners, waiting clients, and nodes that disagree on --kafka-defaults,
+ * for `proglog status` and the console. These notices do not affect the cluster's status:
  * any client can cause a wait, and nodes disagree during a rolling restart.
  */
+import { KAFKA_PROTOCOLS } from "../../core/membership/kafka_tags.ts";
 import {
   describeWait,
   getWaitRemedy,
@@ -14,12 +15,19 @@ interface KafkaStatus {
   readonly hasDefaults: boolean;
   readonly waits: readonly KafkaWait[];
   readonly waitCount: number;
+  readonly listeners?: readonly Record<
+    "name" | "protocol" | "address",
+    string
+  >[];
+  readonly anonymousGrants?: readonly string[];
 }
 
 /** A node, with its status if it has responded. */
 interface NodeReport {
   readonly status:
-    | { readonly nodeName: string; readonly kafka?: KafkaStatus | undefined }
+    | Readonly<
+      { nodeName: string; tls: boolean; kafka?: KafkaStatus | undefined }
+    >
     | undefined;
 }
 
@@ -32,9 +40,34 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
     status?.kafka ? [{ ...status.kafka, name: status.nodeName }] : []
   );
   return [
+    ...describeListeners(nodes),
     ...describeDisagreement(brokers),
     ...new Set(brokers.flatMap(describeWaits)),
   ];
+}
+
+/** Returns a line for each listener, unless there is only the default one. */
+export function describeListeners(nodes: readonly NodeReport[]): string[] {
+  const all = nodes.flatMap(({ status }) =>
+    status?.kafka?.listeners?.map((it) => ({ ...status, ...it })) ?? []
+  );
+  if (all.every(({ name, tls }) => name === (tls ? "ssl" : "plaintext"))) {
+    return [];
+  }
+  const groups = Map.groupBy(all, (it) => `${it.name} (${it.protocol})`);
+  return Array.from(groups, ([label, same]) => {
+    const { protocol, tls, kafka } = same[0]!;
+    const addresses = same.map(({ address }) => address).join(", ");
+    const start = `Kafka listener ${label} at ${addresses} is open to`;
+    if (!tls) return `${start} anyone on its machine`;
+    const line = `${start} ${
+      KAFKA_PROTOCOLS[protocol as "ssl"] ?? "its clients"
+    }`;
+    const grants = kafka?.anonymousGrants?.join(", ") || "it has no grants";
+    return protocol === "plaintext"
+      ? `${line}: ${grants.replaceAll(" *anonymous", "")}`
+      : line;
+  });
 }
 
 function describeDisagreement(brokers: readonly BrokerStatus[]): string[] {

@@ -3,7 +3,6 @@
  * says which nodes there are, and gossip carries their Kafka addresses. A node that
  * is cut off from the leader describes nothing, so that clients ask another node.
  */
-import type { Endpoint } from "../../core/address.ts";
 import {
   findListenerAddress,
   type KafkaListener,
@@ -34,10 +33,8 @@ const BROKER_ID_MASK = 2 ** 24 - 1;
 /** The state of the cluster as this node knows it. */
 export interface BrokerSources {
   readonly nodeId: string;
-  /** The listener by which brokers are named. */
+  /** This node's listener, by which brokers are named. */
   readonly listener: KafkaListener;
-  /** The address that this node advertises for the listener. */
-  readonly address: Endpoint;
   /** The rack of this node, if it has one. */
   readonly rack?: string | undefined;
   /** Empty until the node has joined a cluster. */
@@ -177,16 +174,17 @@ export function isCutOff(sources: BrokerSources): boolean {
 
 /** Returns the brokers of the cluster. */
 export function toClusterView(sources: BrokerSources): ClusterView {
-  const { clusterId, raftMembers, leaderId, nodeId } = sources;
+  const { clusterId, raftMembers, leaderId, nodeId, listener } = sources;
   const brokers = new Map<string, Broker>();
   for (const id of new Set([...raftMembers.map(({ id }) => id), nodeId])) {
     // Clients back off from a listed broker that is down, even after it has returned.
     if (id !== leaderId && sources.hasStopped?.(id)) continue;
     const tags = findTags(sources, id);
-    const { address, rack } = id === nodeId ? sources : {
-      address: findListenerAddress(tags, sources.listener),
-      rack: tags[TAG_KAFKA_RACK],
-    };
+    const isLocal = id === nodeId;
+    const rack = isLocal ? sources.rack : tags[TAG_KAFKA_RACK];
+    const address = isLocal
+      ? listener.address
+      : findListenerAddress(tags, listener);
     if (address === undefined) continue;
     const { host, port } = address;
     brokers.set(id, { id: toBrokerId(id), host, port, ...(rack && { rack }) });

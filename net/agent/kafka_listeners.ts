@@ -3,91 +3,80 @@ import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { KafkaListener } from "../../core/membership/kafka_tags.ts";
 import { isLoopback } from "../auth/loopback.ts";
-import type { AgentOptions, KafkaAddress } from "./agent_config.ts";
+import type { AgentOptions } from "./agent_config.ts";
 
-/** A listener with its configured addresses. */
-export interface ConfiguredListener extends KafkaListener {
-  readonly bound: Endpoint;
-  readonly advertised: Endpoint | undefined;
+/** A listener of this node. Its addresses have port 0 until a free port is bound. */
+export interface LocalListener extends KafkaListener {
+  bound: Endpoint;
+  address: Endpoint;
 }
+
+const WILDCARD_HOSTS = ["0.0.0.0", "::"];
 
 /** Returns the Kafka listeners of an agent. Throws `invalid_argument`. */
 export function resolveKafkaListeners(
-  { kafkaAddress = [], advertiseKafkaAddress = [], isInsecure }:
-    & Pick<AgentOptions, "kafkaAddress" | "advertiseKafkaAddress">
-    & { readonly isInsecure: boolean },
-): ConfiguredListener[] {
-  const standard = isInsecure ? "plaintext" : "ssl";
-  const listeners = [kafkaAddress].flat().map(
-    ({ protocol = standard, name = protocol, ...bound }) => ({
-      name,
-      protocol,
-      bound,
-    }),
-  );
-  if (listeners.length === 0) return [];
-  listeners.forEach((listener, index) => {
-    if (isInsecure) checkInsecure(listener);
-    for (const other of listeners.slice(0, index)) checkPair(other, listener);
-  });
-  const names = listeners.map(({ name }) => name);
-  const advertised = new Map<string, KafkaAddress>();
-  for (const address of [advertiseKafkaAddress].flat()) {
-    const name = address.name ?? address.protocol ??
-      (names.length === 1 ? names[0]! : standard);
-    if (!names.includes(name) || advertised.has(name)) {
-      throw invalid(
-        `Cannot advertise ${formatEndpoint(address)}: ${
-          advertised.has(name)
-            ? `the listener "${name}" already has an advertised address`
-            : `--kafka-addr has no listener "${name}"`
-        }. Write NAME=HOST:PORT once for each of ${names.join(", ")}`,
-      );
-    }
-    advertised.set(name, address);
-  }
-  const candidates = listeners.filter(({ protocol }) => protocol === standard);
-  const primary = candidates.find(({ name }) => name === standard) ??
-    candidates[0];
-  return listeners.map((listener) => ({
-    ...listener,
-    isPrimary: listener === primary,
-    advertised: advertised.get(listener.name),
-  }));
-}
-
-/** Reports whether a host stands for all interfaces. */
-export function isWildcardHost(host: string): boolean {
-  return host === "0.0.0.0" || host === "::";
-}
-
-type Bound = Pick<ConfiguredListener, "name" | "protocol" | "bound">;
-
-function checkInsecure({ protocol, bound }: Bound): void {
-  if (protocol === "plaintext" && isLoopback(bound.host)) return;
-  throw invalid(
-    `Cannot run with --insecure on ${formatEndpoint(bound)}: ${
-      protocol === "plaintext"
-        ? "it is not a loopback address"
-        : `the protocol ${protocol} needs the certificates and logins that --insecure disables`
-    }`,
-  );
-}
-
-function checkPair(first: Bound, { name, bound }: Bound): void {
-  if (first.name === name) {
-    throw invalid(
-      `--kafka-addr has two listeners named "${name}": name each one, as in inner=HOST:PORT,outer=HOST:PORT`,
+  options: AgentOptions,
+  standard: "ssl" | "plaintext",
+): LocalListener[] {
+  const { rpcAddress, advertiseRpcAddress = rpcAddress } = options;
+  const listeners: LocalListener[] = [];
+  for (const given of [options.kafkaAddress ?? []].flat()) {
+    const { protocol = standard, name = protocol, ...bound } = given;
+    // A wildcard is replaced by the host at which clients reach the RPC port.
+    const usesRpcHost = [...WILDCARD_HOSTS, rpcAddress.host].includes(
+      bound.host,
     );
+    const { host } = usesRpcHost ? advertiseRpcAddress : bound;
+    const address = { ...bound, host };
+    const listener = { name, protocol, isPrimary: false, bound, address };
+    if (standard === "plaintext") checkInsecure(listener);
+    for (const other of listeners) checkPair(other, listener);
+    listeners.push(listener);
   }
-  const hosts = [first.bound.host, bound.host];
-  const overlaps = hosts[0] === hosts[1] || hosts.some(isWildcardHost);
-  if (bound.port === 0 || bound.port !== first.bound.port || !overlaps) return;
-  throw invalid(
-    `The Kafka listeners "${first.name}" and "${name}" both use port ${bound.port}: give each its own port`,
+  if (listeners.length === 0) return [];
+  const unadvertised = new Map(listeners.map((it) => [it.name, it]));
+  for (const given of [options.advertiseKafkaAddress ?? []].flat()) {
+    const only = listeners.length === 1 ? listeners[0]?.name : undefined;
+    const name = given.name ?? given.protocol ?? only ?? standard;
+    const listener = unadvertised.get(name) ?? reject(
+      `Cannot advertise ${
+        formatEndpoint(given)
+      } for "${name}": write NAME=HOST:PORT at most once for each listener of --kafka-addr (${
+        listeners.map((it) => it.name).join(", ")
+      })`,
+    );
+    listener.address = {
+      host: given.host,
+      port: given.port || listener.bound.port,
+    };
+    unadvertised.delete(name);
+  }
+  const usable = listeners.filter(({ protocol }) => protocol === standard);
+  const primary = usable.find(({ name }) => name === standard) ?? usable[0];
+  return listeners.map((it) => ({ ...it, isPrimary: it === primary }));
+}
+
+function checkInsecure({ protocol, bound }: LocalListener): void {
+  const start = `Cannot run with --insecure on ${formatEndpoint(bound)}`;
+  if (!isLoopback(bound.host)) reject(`${start}: it is not a loopback address`);
+  if (protocol === "plaintext") return;
+  reject(
+    `${start}: ${protocol} needs the certificates and logins that it disables`,
   );
 }
 
-function invalid(message: string): ProglogError {
-  return new ProglogError("invalid_argument", message);
+function checkPair(first: LocalListener, { name, bound }: LocalListener): void {
+  if (first.name === name) {
+    reject(`Two Kafka listeners are named "${name}": write NAME=HOST:PORT`);
+  }
+  const overlaps = bound.host === first.bound.host ||
+    [bound, first.bound].some(({ host }) => WILDCARD_HOSTS.includes(host));
+  if (bound.port === 0 || bound.port !== first.bound.port || !overlaps) return;
+  reject(
+    `The Kafka listeners "${first.name}" and "${name}" both use port ${bound.port}`,
+  );
+}
+
+function reject(message: string): never {
+  throw new ProglogError("invalid_argument", message);
 }

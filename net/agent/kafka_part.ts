@@ -3,23 +3,23 @@
  * nothing, and does not load the adapter.
  */
 import { identifyClient } from "../../certs/subject.ts";
-import { type Endpoint, formatEndpoint } from "../../core/address.ts";
+import { formatEndpoint } from "../../core/address.ts";
+import { formatGrant } from "../../core/cluster/access/notation.ts";
+import { ANONYMOUS } from "../../core/cluster/access/types.ts";
 import {
-  type AdvertisedListener,
-  AUDIENCES,
+  hasListenerTags,
+  KAFKA_PROTOCOLS,
   type KafkaListener,
-  readNamedListeners,
   toListenerTags,
 } from "../../core/membership/kafka_tags.ts";
 import { TAG_KAFKA_RACK } from "../../core/membership/node_view.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
-import { META_BYTES_MAX } from "../../core/swim/swim_limits.ts";
 import { encodeTags, type Tags } from "../../core/swim/wire/tags.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { RequestStats } from "../gateway/kafka/request_stats.ts";
-import type { KafkaConnection, KafkaContext } from "../gateway/kafka/route.ts";
+import type { KafkaContext } from "../gateway/kafka/route.ts";
 import type { KafkaServer } from "../gateway/kafka/server.ts";
 import type { ClientName } from "../gateway/kafka/session.ts";
 import type { Workarounds } from "../gateway/kafka/workarounds/workarounds.ts";
@@ -29,7 +29,6 @@ import { getStatusName } from "../rpc/error_status.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
 import type { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { Service } from "../service/service.ts";
-import { Admission } from "../transport/admission.ts";
 import { type ConnectionPool, listenerLimits } from "../transport/listener.ts";
 import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -37,8 +36,7 @@ import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
 import { BrokerDirectory, toBrokerId, toClusterView } from "./kafka_brokers.ts";
 import {
-  type ConfiguredListener,
-  isWildcardHost,
+  type LocalListener,
   resolveKafkaListeners,
 } from "./kafka_listeners.ts";
 import { RackDirectory, type RackSources } from "./kafka_racks.ts";
@@ -56,16 +54,9 @@ const DRAIN_TIMEOUT_MS = 3_000;
 const FIRST_BYTE_TIMEOUT_MS = 10 * MINUTE_MS;
 /** Maximum number of waits that the status lists. */
 const LISTED_WAITS_MAX = 10;
-
-/** The bytes reserved for gossip tags that may be set later: the cluster ID, and health. */
-const LATER_TAGS_BYTES = 80;
-
-/** The views of the cluster for the clients of one listener. */
-interface Directories {
-  readonly read: () => RackSources;
-  readonly brokers: BrokerDirectory;
-  readonly racks: RackDirectory;
-}
+const LISTED_GRANTS_MAX = 10;
+/** A stand-in for the gossip tags that a node may set after it has started. */
+const LATER_TAGS = { cluster_id: "x".repeat(20), health: "x".repeat(32) };
 
 /** The dependencies of a `KafkaPart`. */
 export interface KafkaPartOptions {
@@ -94,8 +85,10 @@ export class KafkaPart implements Part {
   /** The logger of waits. It is separate, so that they do not suppress other lines. */
   readonly #waitLogger: ThrottledLogger;
   readonly #waits: WaitTracker;
-  readonly #ports = new Map<ConfiguredListener, OpenPort>();
-  readonly #directories = new Map<KafkaListener, Directories>();
+  /** The open ports. They share a pool, so each counts the connections of all. */
+  readonly #ports: OpenPort[] = [];
+  readonly #brokers = new Map<KafkaListener, BrokerDirectory>();
+  readonly #racks = new Map<KafkaListener, RackDirectory>();
   #workarounds: Workarounds | undefined;
 
   constructor(options: KafkaPartOptions) {
@@ -112,125 +105,97 @@ export class KafkaPart implements Part {
 
   /** The port of the first listener, or undefined if the part is not listening. */
   get port(): number | undefined {
-    return this.#firstPort?.port;
+    return this.#ports[0]?.port;
   }
 
   /** The number of open connections, or undefined if the part is not listening. */
   get connectionCount(): number | undefined {
-    return this.#firstPort?.connectionCount;
+    return this.#ports[0]?.connectionCount;
   }
 
   /** The connections of clients, or undefined if the part is not listening. */
   get connections(): TableCounts | undefined {
-    return this.#firstPort?.clients;
+    return this.#ports[0]?.clients;
   }
 
-  /** The first port. It also counts the connections of the others, which share its pool. */
-  get #firstPort(): OpenPort | undefined {
-    return this.#ports.values().next().value;
-  }
-
-  /** The status of the port, or undefined if it is not open. */
+  /** The status of the listeners, or undefined if there are none. */
   get status(): NodeStatus["kafka"] {
-    if (this.#ports.size === 0) return undefined;
+    if (this.#ports.length === 0) return undefined;
+    const { options, node, security } = this.#options;
     const waits = this.#waits.list();
+    const { access } = node.groups.serviceReplica;
+    const grants = Iterator.from(
+      access.listGrants({ kind: "user", name: ANONYMOUS }),
+    )
+      .take(LISTED_GRANTS_MAX + 1).map(formatGrant).toArray();
     return {
-      hasDefaults: this.#options.options.kafkaDefaults ?? false,
+      hasDefaults: options.kafkaDefaults ?? false,
       waits: waits.slice(0, LISTED_WAITS_MAX),
       waitCount: waits.length,
+      listeners: [...this.#brokers.keys()].map((listener) => ({
+        ...listener,
+        address: formatEndpoint(listener.address),
+      })),
+      anonymousGrants: security.tls
+        ? grants.fill("...", LISTED_GRANTS_MAX)
+        : [],
     };
   }
 
   async start(): Promise<void> {
-    const { options, security } = this.#options;
-    const listeners = resolveKafkaListeners({
-      ...options,
-      isInsecure: !security.tls,
-    });
+    const { options, security: { tls } } = this.#options;
+    const listeners = resolveKafkaListeners(options, tls ? "ssl" : "plaintext");
     if (listeners.length === 0) return;
     const server = await this.#createServer(this.#createContext());
-    const pool: ConnectionPool = {
-      admission: new Admission(kafkaListenerLimits()),
-      pending: new Map(),
-    };
-    for (const listener of listeners) {
-      this.#directories.set(listener, this.#createDirectories(listener));
-      this.#ports.set(listener, await this.#listen(listener, server, pool));
+    const pool: ConnectionPool = { pending: new Map() };
+    try {
+      for (const listener of listeners) {
+        await this.#listen(listener, server, pool);
+      }
+      this.#advertise(listeners);
+    } catch (error) {
+      await this.stop();
+      throw error;
     }
-    this.#advertise();
-    for (const listener of this.#listeners) this.#logListener(listener);
+    for (const listener of listeners) this.#logListener(listener);
   }
 
   async stop(): Promise<void> {
-    await Promise.all(
-      this.#ports.values().map((port) =>
-        port.close({ drainMs: DRAIN_TIMEOUT_MS })
-      ),
-    );
+    const drainMs = DRAIN_TIMEOUT_MS;
+    await Promise.all(this.#ports.map((port) => port.close({ drainMs })));
     this.#workarounds?.stop();
     this.#throttledLogger.stop();
     this.#waitLogger.stop();
   }
 
-  /** The open listeners, with their advertised addresses. */
-  get #listeners(): (ConfiguredListener & AdvertisedListener)[] {
-    return Array.from(this.#ports, ([listener, { port }]) => ({
-      ...listener,
-      bound: { ...listener.bound, port },
-      address: this.#getAdvertisedAddress(listener),
-    }));
-  }
-
   /** Publishes the listeners through gossip. Throws if their tags are too large. */
-  #advertise(): void {
+  #advertise(listeners: readonly KafkaListener[]): void {
     const { options: { kafkaRack }, node, advertise } = this.#options;
     const others = node.cluster.tags();
-    const tags = {
-      ...toListenerTags(this.#listeners, others),
-      ...(kafkaRack && { [TAG_KAFKA_RACK]: kafkaRack }),
-    };
-    const reserved = "x".repeat(
-      LATER_TAGS_BYTES - node.identity.clusterId.length,
+    const tags: Tags = Object.assign(
+      kafkaRack ? { [TAG_KAFKA_RACK]: kafkaRack } : {},
+      ...listeners.map((listener) => toListenerTags(listener, others)),
     );
-    if (
-      readNamedListeners(tags).length > 0 &&
-      !encodeTags({ ...others, ...tags, reserved })
-    ) {
-      throw new ProglogError(
-        "invalid_argument",
-        `Cannot advertise the Kafka listeners: a node's gossip tags are limited to ${META_BYTES_MAX} bytes. Use fewer listeners, or shorter names and advertised hosts`,
-      );
-    }
-    advertise(tags);
+    const fits = encodeTags({ ...others, ...LATER_TAGS, ...tags });
+    if (fits || !hasListenerTags(tags)) return advertise(tags);
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot advertise the Kafka listeners: a node's gossip tags are limited to 512 bytes. Use fewer listeners, or shorter names and advertised hosts",
+    );
   }
 
-  #logListener(listener: ConfiguredListener & AdvertisedListener): void {
-    const { host: { logger }, security } = this.#options;
-    const { name, protocol, bound, address } = listener;
-    if (usesTls(listener)) this.#warnIfHostNotCovered(address.host);
-    const isExposed = !usesTls(listener) && !isLoopback(bound.host);
-    logger[isExposed ? "warn" : "info"]("serving Kafka clients", {
+  #logListener({ name, protocol, bound, address }: LocalListener): void {
+    const { host: { logger }, security: { tls } } = this.#options;
+    const isEncrypted = protocol.endsWith("ssl");
+    if (isEncrypted) this.#warnIfHostNotCovered(address.host);
+    const level = isEncrypted || isLoopback(bound.host) ? "info" : "warn";
+    logger[level]("serving Kafka clients", {
       kafka_addr: formatEndpoint(address),
       listener: name,
       protocol,
       bind_addr: formatEndpoint(bound),
-      open_to: security.tls ? AUDIENCES[protocol] : "anyone on this machine",
+      open_to: tls ? KAFKA_PROTOCOLS[protocol] : "anyone on this machine",
     });
-  }
-
-  /**
-   * Returns the address that is advertised to clients. A wildcard host is
-   * replaced by the host at which they reach the RPC port.
-   */
-  #getAdvertisedAddress(listener: ConfiguredListener): Endpoint {
-    const { advertiseRpcAddress, rpcAddress } = this.#options.options;
-    const { bound, advertised } = listener;
-    const port = advertised?.port || (this.#ports.get(listener) ?? bound).port;
-    const usesRpcHost = bound.host === rpcAddress.host ||
-      isWildcardHost(bound.host);
-    const { host } = advertised ??
-      (usesRpcHost ? advertiseRpcAddress ?? rpcAddress : bound);
-    return { host, port };
   }
 
   /**
@@ -273,9 +238,9 @@ export class KafkaPart implements Part {
     this.#workarounds = new Workarounds({
       ...context,
       listConnections: () => server.sessions,
-      listStoppedIds: (connection) => {
+      listStoppedIds: ({ listener }) => {
         const { voterIds, brokers } = toClusterView(
-          this.#getDirectories(connection).read(),
+          this.#readCluster(listener),
         );
         return voterIds.filter((id) =>
           !brokers.some((broker) => broker.id === id)
@@ -295,27 +260,18 @@ export class KafkaPart implements Part {
     return server;
   }
 
-  #createDirectories(listener: ConfiguredListener): Directories {
+  #createDirectory(listener: KafkaListener): BrokerDirectory {
     const { clock, scheduler } = this.#options.host;
     const service = this.#options.service();
-    const read = (): RackSources => this.#readCluster(listener);
-    const brokers = new BrokerDirectory({
+    return new BrokerDirectory({
       clock,
       scheduler,
       read: () => {
         service.checkNotFenced();
-        return read();
+        return this.#readCluster(listener);
       },
-      onLeaderWithoutAddress: (leader) =>
-        this.#logLeaderWithoutListener(leader, listener),
+      onLeaderWithoutAddress: (name) => this.#logMissing(name, listener),
     });
-    return { read, brokers, racks: new RackDirectory({ clock, read }) };
-  }
-
-  #getDirectories(
-    { listener }: Pick<KafkaConnection, "listener">,
-  ): Directories {
-    return this.#directories.get(listener)!;
   }
 
   #createContext(): KafkaContext {
@@ -335,10 +291,10 @@ export class KafkaPart implements Part {
       recordBytesMax: options.recordBytesMax,
       onBytes: this.#options.onBytes,
       viewCluster: ({ connection, signal }) =>
-        this.#getDirectories(connection).brokers.view(signal),
+        this.#brokers.get(connection.listener)!.view(signal),
       getClusterId: () => this.#options.node.identity.clusterId,
       findRemoteLeader: ({ connection }) => {
-        const sources = this.#getDirectories(connection).read();
+        const sources = this.#readCluster(connection.listener);
         const isRemote = sources.isLeaderReachable &&
           sources.leaderId !== sources.nodeId;
         return isRemote ? toClusterView(sources).leader : undefined;
@@ -353,11 +309,11 @@ export class KafkaPart implements Part {
           fields: { ...toLogFields({ address, clientId }), reason },
         }),
       viewRack: ({ connection }, rack) =>
-        this.#getDirectories(connection).racks.view(rack),
+        this.#racks.get(connection.listener)!.view(rack),
     };
   }
 
-  #readCluster(listener: ConfiguredListener): RackSources {
+  #readCluster(listener: KafkaListener): RackSources {
     const { identity, groups, gossip, cluster } = this.#options.node;
     const replica = groups.replica!;
     const { nodeId } = replica;
@@ -367,7 +323,6 @@ export class KafkaPart implements Part {
     return {
       nodeId,
       listener,
-      address: this.#getAdvertisedAddress(listener),
       rack: this.#options.options.kafkaRack,
       followers,
       impairedIds: [...replica.getLessHealthyFollowers().keys()],
@@ -384,19 +339,23 @@ export class KafkaPart implements Part {
   }
 
   async #listen(
-    listener: ConfiguredListener,
+    listener: LocalListener,
     server: KafkaServer,
     pool: ConnectionPool,
-  ): Promise<OpenPort> {
+  ): Promise<void> {
     const { host: { clock, scheduler, logger }, security } = this.#options;
     const { authenticator } = this.#options.service();
-    const { brokers } = this.#getDirectories({ listener });
+    const { protocol, bound, address } = listener;
+    const brokers = this.#createDirectory(listener);
+    const read = (): RackSources => this.#readCluster(listener);
+    this.#brokers.set(listener, brokers);
+    this.#racks.set(listener, new RackDirectory({ clock, read }));
     const port = await this.#options.sockets.listen({
-      ...listener.bound,
-      tls: usesTls(listener) ? security.tls : undefined,
+      ...bound,
+      tls: protocol.endsWith("ssl") ? security.tls : undefined,
       admitsAnonymous: () =>
         authenticator !== undefined &&
-        (listener.protocol !== "ssl" || authenticator.admitsAnonymous),
+        (protocol !== "ssl" || authenticator.admitsAnonymous),
       identify: identifyClient,
       protocols: new Map([[
         PROTOCOL_KAFKA,
@@ -415,26 +374,22 @@ export class KafkaPart implements Part {
       onRejected: (rejection) => this.#logRejection(rejection),
       onError: (reason) => logger.error("error on the Kafka port", { reason }),
     });
+    this.#ports.push(port);
+    listener.bound = { ...bound, port: port.port };
+    listener.address = { ...address, port: address.port || port.port };
     security.onRotation((material) => port.setSecureContext(material));
-    return port;
   }
 
-  #logLeaderWithoutListener(leader: string, listener: KafkaListener): void {
-    const { name, protocol, isPrimary } = listener;
-    const isDefault = isPrimary && name === protocol;
-    const needed = isDefault
-      ? "0.5.0 or later with --kafka-addr"
-      : `0.8.0 or later with ${name}=${protocol}://HOST:PORT in --kafka-addr`;
+  #logMissing(leader: string, { name, protocol }: KafkaListener): void {
     this.#throttledLogger.log({
       level: "warn",
-      message: `cannot serve Kafka clients: the leader has no Kafka ${
-        isDefault ? "port" : `listener "${name}"`
-      }`,
+      message:
+        `cannot serve Kafka clients: the leader has no listener "${name}"`,
       source: leader,
       fields: {
         leader,
         remedy:
-          `run version ${needed} on ${leader}, or run \`proglog cluster transfer-leader --to ${this.#options.options.nodeName}\``,
+          `add ${name}=${protocol}://HOST:PORT to --kafka-addr on ${leader}, or run \`proglog cluster transfer-leader --to ${this.#options.options.nodeName}\``,
       },
     });
   }
@@ -470,10 +425,6 @@ export class KafkaPart implements Part {
         }),
     });
   }
-}
-
-function usesTls({ protocol }: KafkaListener): boolean {
-  return protocol === "ssl" || protocol === "sasl_ssl";
 }
 
 function toLogFields(

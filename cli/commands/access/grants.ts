@@ -38,7 +38,8 @@ import {
 } from "./change.ts";
 import { listEntries, printListing } from "./entries.ts";
 
-const PRINCIPAL_HELP = "a user or other subject, role:NAME, or * for everyone";
+const PRINCIPAL_HELP =
+  "a user or other subject, role:NAME, *anonymous for plaintext Kafka clients, or * for everyone else";
 
 function readPrincipal(text: string): Principal {
   return unwrapParsed(parsePrincipal(text));

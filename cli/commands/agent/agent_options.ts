@@ -29,12 +29,8 @@ import type {
   AgentOptions,
   AgentSecurity,
   HttpAddress,
-  KafkaAddress,
 } from "../../../net/agent/agent_config.ts";
-import {
-  isWildcardHost,
-  resolveKafkaListeners,
-} from "../../../net/agent/kafka_listeners.ts";
+import { resolveKafkaListeners } from "../../../net/agent/kafka_listeners.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { parseKafkaAddresses } from "../../options/kafka_addresses.ts";
 import { isLoopback } from "../../../net/auth/loopback.ts";
@@ -165,7 +161,7 @@ function nodeOptions(env: Environment) {
       valueOption(
         "--http-addr <host:port>",
         "listen address for health checks and metrics over plain HTTP; none disables it",
-        parseOptionalAddress,
+        orNone(parseHostPort),
       ).default({ host: "127.0.0.1", port: 8402 }, "127.0.0.1:8402"),
     );
 }
@@ -176,8 +172,7 @@ function kafkaOptions() {
       valueOption(
         "--kafka-addr <host:port>",
         "listen addresses for Kafka clients, as a comma-separated list of [NAME=][PROTOCOL://]HOST:PORT; PROTOCOL is ssl (the default), sasl_ssl, sasl_plaintext, or plaintext, whose clients are the subject *anonymous; none disables them",
-        (text): Parsed<KafkaAddress[] | typeof NONE> =>
-          text === NONE ? { ok: true, value: NONE } : parseKafkaAddresses(text),
+        orNone(parseKafkaAddresses),
       ).default(NONE, NONE),
     )
     .addOption(
@@ -510,11 +505,12 @@ function parseSeed(text: string): Parsed<string> {
 }
 
 /**
- * Parses an address or "none". The latter stays a string, because Commander treats undefined
+ * Extends a parser by "none". That value stays a string, because Commander treats undefined
  * as an unset option.
  */
-function parseOptionalAddress(text: string): Parsed<Endpoint | typeof NONE> {
-  return text === NONE ? { ok: true, value: NONE } : parseHostPort(text);
+function orNone<T>(parse: (text: string) => Parsed<T>) {
+  return (text: string): Parsed<T | typeof NONE> =>
+    text === NONE ? { ok: true, value: NONE } : parse(text);
 }
 
 /** Parses --access-max-age. It must cover two probes of readiness and an election. */
@@ -583,14 +579,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
   for (const address of advertiseKafkaAddress ?? []) {
     rejectWildcardAddresses(command, { "--advertise-kafka-addr": address });
   }
-  try {
-    const isInsecure = values.insecure;
-    resolveKafkaListeners({ kafkaAddress, advertiseKafkaAddress, isInsecure });
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    command.error(error.message);
-  }
-  return {
+  const options: AgentOptions = {
     dataDirectory: resolve(values.dataDir),
     nodeName: values.nodeName,
     bindAddress,
@@ -645,6 +634,13 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     logLevel: values.logLevel,
     logFormat: values.logFormat,
   };
+  try {
+    resolveKafkaListeners(options, values.insecure ? "plaintext" : "ssl");
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    command.error(error.message);
+  }
+  return options;
 }
 
 /**
@@ -698,7 +694,7 @@ function rejectWildcardAddresses(
   addresses: Record<string, Endpoint>,
 ): void {
   for (const [flag, { host }] of Object.entries(addresses)) {
-    if (!isWildcardHost(host)) continue;
+    if (host !== "0.0.0.0" && host !== "::") continue;
     command.error(
       `${
         flag === "--advertise-kafka-addr" ? "Kafka clients" : "Other nodes"

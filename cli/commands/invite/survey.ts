@@ -7,6 +7,7 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Endpoint, parseEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { hasListenerTags } from "../../../core/membership/kafka_tags.ts";
 import {
   TAG_KAFKA_ADDRESS,
   TAG_RPC_ADDRESS,
@@ -155,7 +156,10 @@ async function listNodes(client: ProglogClient): Promise<SurveyedNode[]> {
   return (await client.members()).flatMap(({ name, address, status, tags }) => {
     const gossip = parseEndpoint(address);
     const rpc = parseEndpoint(tags[TAG_RPC_ADDRESS] ?? "");
-    const kafka = parseEndpoint(tags[TAG_KAFKA_ADDRESS] ?? "");
+    const primary = parseEndpoint(tags[TAG_KAFKA_ADDRESS] ?? "");
+    // Moving one of several listeners off loopback would replace the whole list.
+    const isFixed = hasListenerTags(tags) && isLoopback(primary?.host ?? "");
+    const kafka = isFixed ? undefined : primary;
     const isAlive = status === "alive";
     return gossip && rpc ? [{ name, isAlive, gossip, rpc, kafka }] : [];
   }).sort((left, right) => Number(right.isAlive) - Number(left.isAlive));
@@ -186,9 +190,9 @@ function surveyStoppedAgent(command: ClientCommand): Survey {
   const directory = getEnv("PROGLOG_DATA_DIR") || read("data-dir") ||
     chooseDataDirectory(getEnv).directory;
   const clusterId = readIdentity({ disk: createDisk(), directory })?.clusterId;
-  const hasAddresses = [...config?.keys() ?? []].some((key) =>
-    /^(rpc|advertise)-/.test(key)
-  );
+  const hasAddresses =
+    [...config?.keys() ?? []].some((key) => /^(rpc|advertise)-/.test(key)) ||
+    /[=,/]/.test(read("kafka-addr"));
   const hasPeers = pathExists(join(directory, KNOWN_PEERS_FILE));
   // Without the agent, only the addresses of a single node with simple settings are known.
   if (!clusterId || hasAddresses || hasPeers) {

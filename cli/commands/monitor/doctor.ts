@@ -10,6 +10,8 @@ import {
   configDirectory,
   CONTEXTS_DIRECTORY,
 } from "../../../net/auth/security_files.ts";
+import { findListenerAddress } from "../../../core/membership/kafka_tags.ts";
+import type { Member } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { listAccessNotices } from "./access_notices.ts";
@@ -177,6 +179,7 @@ async function checkCluster(
         ...queueDiagnoses,
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...nodeDiagnoses,
+        ...checkListeners(snapshot, members),
         ...grpcDiagnoses,
         ...checkCredentials(snapshot),
         ...notices,
@@ -195,6 +198,28 @@ async function checkCluster(
     }];
     return { isReachable: false, diagnoses, incidents: [] };
   }
+}
+
+/** Reports the nodes that lack a Kafka listener of another. Only the leader affects the exit code. */
+function checkListeners(
+  { nodes, leader }: ClusterSnapshot,
+  members: readonly Member[],
+): Diagnosis[] {
+  const listeners = nodes.flatMap(({ status }) =>
+    status?.kafka?.listeners ?? []
+  );
+  return nodes.filter(({ status }) => status).flatMap(({ id, name: node }) => {
+    const member = members.find(({ tags }) => tags["node_id"] === id);
+    const missing = listeners
+      .filter((it) => member && !findListenerAddress(member.tags, it))
+      .map(({ name, protocol }) => `${name}=${protocol}://`);
+    return [...new Set(missing)].map((listener) => ({
+      observation:
+        `${node} lacks the Kafka listener ${listener}, whose clients fail while ${node} leads`,
+      remedy: `Add ${listener}HOST:PORT to its --kafka-addr`,
+      isNotice: node !== leader,
+    }));
+  });
 }
 
 /** Reports the expiring credentials that are not findings. They do not affect the exit code. */

@@ -9,6 +9,7 @@ import type {
   TaskPass,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
+import { describeListeners } from "../../shared/kafka_notices.ts";
 import { describeDiscarded } from "../../shared/node_problems.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 
@@ -20,6 +21,7 @@ export function formatNodeStatus(status: GetStatusResponse): string[] {
     }`,
     ...formatFeatureLines(status),
     `security  ${status.tls ? "mutual TLS" : "none (--insecure)"}`,
+    ...describeListeners([{ status }]).map((line) => `          ${line}`),
     `fsync     ${formatFsync(status.fsync)}`,
     `memory    ${formatMemory(status)}`,
     `data      ${status.dataDirectory}, ${

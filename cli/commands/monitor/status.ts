@@ -18,6 +18,7 @@ import {
   featureLevelToJson,
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
+import { describeListeners } from "../../shared/kafka_notices.ts";
 import { formatLogTable, type LogRow } from "../logs/logs.ts";
 import {
   type ClusterSnapshot,
@@ -232,6 +233,7 @@ function formatOverview(
   }
   const archive = findClusterStorage(snapshot)?.archive;
   if (archive !== undefined) lines.push({ text: `archive ${archive.url}` });
+  lines.push(...describeListeners(snapshot.nodes).map((text) => ({ text })));
   if (versions !== undefined) {
     lines.push({ text: `different versions: ${versions}`, color: "yellow" });
   }
@@ -451,6 +453,7 @@ function nodeToJson({ status, progress, ...node }: NodeSnapshot) {
       disk_free_bytes: Number(status.diskFreeBytes),
       certificate_ends_ms: Number(status.certificateEndsMs),
       failed_checks: status.failedChecks.map(({ name }) => name),
+      kafka: toPlainJson(status.kafka),
     }),
   };
 }

@@ -126,9 +126,7 @@ function checkKey(entry: AccessEntry): string | undefined {
       return checkPlainName(entry.subject) ??
         checkSha256("key ID", entry.keyId);
     case "quota":
-      return (entry.subject === "*"
-        ? undefined
-        : checkSubject(entry.subject)) ??
+      return (entry.subject === "*" ? undefined : checkHolder(entry.subject)) ??
         checkChoice("resource", entry.resource, QUOTA_RESOURCES);
   }
 }
@@ -184,9 +182,7 @@ function checkGrant(
   }
   return (principal.kind === "everyone"
     ? undefined
-    : principal.kind === "user"
-    ? checkSubject(principal.name)
-    : checkName(principal.name)) ??
+    : (principal.kind === "user" ? checkHolder : checkName)(principal.name)) ??
     checkPattern(resource) ?? (log && checkPattern(log));
 }
 
@@ -216,8 +212,8 @@ function checkPassword(password: Password): string | undefined {
   return `the keys of ${mechanism} must have ${size} bytes`;
 }
 
-/** Checks a subject that needs no credential to receive a grant or a quota. */
-function checkSubject(name: string): string | undefined {
+/** Checks the subject of a grant or a quota. */
+function checkHolder(name: string): string | undefined {
   return name === ANONYMOUS ? undefined : checkName(name);
 }
 

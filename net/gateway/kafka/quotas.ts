@@ -25,6 +25,7 @@ import {
   type Route,
   route,
 } from "./route.ts";
+import { fromKafkaUser, toKafkaUser } from "./acl_bindings.ts";
 import { findNameProblem, listEntries, type UserChange } from "./users.ts";
 
 type Alteration = RequestOf<typeof ALTER_CLIENT_QUOTAS>["entries"][number];
@@ -87,7 +88,9 @@ async function alterQuotas(
 ): Promise<Partial<ErrorFields>> {
   const problem = findEntityProblem(alteration) ?? findKeyProblem(alteration);
   if (problem !== undefined) return invalidRequest(problem);
-  const subject = alteration.entity[0]?.entityName ?? DEFAULT_SUBJECT;
+  const subject = fromKafkaUser(
+    alteration.entity[0]?.entityName ?? DEFAULT_SUBJECT,
+  );
   const changes = alteration.changes.flatMap(
     ({ key, value, remove }): UserChange[] => {
       const resource = RESOURCES_BY_KEY.get(key);
@@ -175,7 +178,9 @@ function describeQuotas(
   if (strict && components.length === 0) return { entries: [] };
   const bySubject = Map.groupBy(rules, ({ subject }) => subject);
   const entries = [...bySubject].flatMap(([subject, ownRules]) => {
-    const entityName = subject === DEFAULT_SUBJECT ? null : subject;
+    const entityName = subject === DEFAULT_SUBJECT
+      ? null
+      : toKafkaUser(subject);
     const matches = components.every(({ entityType, matchType, match }) =>
       entityType === "user" && (matchType === MATCH.any || match === entityName)
     );

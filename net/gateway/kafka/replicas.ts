@@ -75,6 +75,7 @@ async function describeQuorum(
     };
   }
   const { brokers } = await context.viewCluster(call);
+  const name = call.connection.listener.name.toUpperCase();
   try {
     const status = await context.service.cluster.quorum(call);
     return {
@@ -84,11 +85,7 @@ async function describeQuorum(
       }],
       nodes: brokers.map(({ id, host, port }) => ({
         nodeId: id,
-        listeners: [{
-          name: call.connection.listener.name.toUpperCase(),
-          host,
-          port,
-        }],
+        listeners: [{ name, host, port }],
       })),
     };
   } catch (error) {

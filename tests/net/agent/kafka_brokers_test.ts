@@ -10,8 +10,12 @@ import { VirtualTime } from "../../support/virtual_time.ts";
 /** Node a follows b. Node c has failed, d has no Kafka port, and e is no member. */
 const SOURCES: BrokerSources = {
   nodeId: "a",
-  listener: { name: "ssl", protocol: "ssl", isPrimary: true },
-  address: { host: "a", port: 1 },
+  listener: {
+    name: "ssl",
+    protocol: "ssl",
+    isPrimary: true,
+    address: { host: "a", port: 1 },
+  },
   clusterId: "cluster",
   leaderId: "b",
   isLeaderReachable: true,

@@ -9,6 +9,8 @@ import {
   initSecurityFiles,
   issueClientCertificate,
 } from "../../../net/auth/pki.ts";
+import { findRejection } from "../../../net/service/access/credentials.ts";
+import { AccessState } from "../../../core/cluster/access/access_state.ts";
 import { KAFKA_ERROR } from "../../../net/protocol/kafka/error_codes.ts";
 import * as acls from "../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../net/protocol/kafka/messages/admin.ts";
@@ -246,6 +248,21 @@ Deno.test("an agent serves a listener of each protocol", async (t) => {
       },
     );
 
+    await t.step("a quota applies to the user ANONYMOUS", async () => {
+      const entity = [{ entityType: "user", entityName: "ANONYMOUS" }];
+      const changes = [{ key: "producer_byte_rate", value: 1e6 }];
+      await operator.request(admin.ALTER_CLIENT_QUOTAS, 1, {
+        entries: [{ entity, changes }],
+      });
+      assert.match(read("audit"), /quota \S+anonymous produce-bytes/);
+      const { entries } = await operator.request(
+        admin.DESCRIBE_CLIENT_QUOTAS,
+        1,
+        {},
+      );
+      assert.deepEqual(entries[0].entity, entity);
+    });
+
     await t.step("a plaintext listener refuses a login", async () => {
       const kafka = await connect("open");
       const { errorCode } = await kafka.request(SASL_HANDSHAKE, 1, {
@@ -308,4 +325,26 @@ Deno.test("an agent serves a listener of each protocol", async (t) => {
       },
     );
   });
+});
+
+Deno.test("findRejection() reserves the anonymous subject for its credential", () => {
+  const find = (subject: string, kind?: string) =>
+    findRejection(new AccessState(), subject, kind && { kind, id: "" });
+  assert.equal(find("*anonymous", "anonymous"), undefined);
+  for (const kind of ["certificate", "file-token", "node", undefined]) {
+    assert.match(find("*anonymous", kind), /reserved/);
+  }
+  assert.match(find("root", "anonymous"), /reserved/);
+});
+
+Deno.test("an agent whose listeners exceed the gossip tags does not start", async () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_listeners_" });
+  const list = [..."abc"].map((letter) => `${letter.repeat(120)}=:0`).join();
+  await assert.rejects(
+    withAgent({
+      ...agentOptions(directory, { kind: "insecure" }),
+      kafkaAddress: parseKafkaAddresses(list).value,
+    }, () => Promise.resolve()),
+    /gossip tags are limited to 512 bytes/,
+  ).finally(() => Deno.removeSync(directory, { recursive: true }));
 });

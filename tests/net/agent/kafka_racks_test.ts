@@ -13,8 +13,12 @@ function viewRack(
   const sources = {
     nodeId: "a",
     rack: "east",
-    listener: { name: "ssl", protocol: "ssl", isPrimary: true },
-    address: { host: "a", port: 1 },
+    listener: {
+      name: "ssl",
+      protocol: "ssl",
+      isPrimary: true,
+      address: { host: "a", port: 1 },
+    },
     clusterId: "cluster",
     leaderId: "a",
     isLeaderReachable: true,

@@ -23,6 +23,7 @@ import {
   type StartOptions,
 } from "./sim_node.ts";
 import { SimPolicy } from "./sim_policy.ts";
+import { KAFKA_PORT, OUTER_KAFKA_PORT } from "./sim_sockets.ts";
 import { Tcp } from "./tcp.ts";
 import { Wire } from "./wire.ts";
 
@@ -129,6 +130,13 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     return ["some", "all"].includes(this.#options.kafkaDefaults);
   }
 
+  /** The ports of the Kafka listeners of every node. */
+  get kafkaPorts(): number[] {
+    return this.#options.hasOuterListener
+      ? [KAFKA_PORT, OUTER_KAFKA_PORT]
+      : [KAFKA_PORT];
+  }
+
   /** Adds a machine that is not yet started. */
   add(name: string): SimNode {
     const random = this.random.fork();
@@ -154,6 +162,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       kafkaDefaults: this.#options.kafkaDefaults === "some"
         ? name.charCodeAt(0) % 2 === 1
         : this.hasKafkaDefaults,
+      kafkaPorts: this.kafkaPorts,
       archive: this.archive,
       policy: this.policy,
       wire: this.#wire,

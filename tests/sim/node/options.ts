@@ -90,6 +90,8 @@ export interface NodeSimOptions {
   readonly hasSmallBudgets: boolean;
   /** The nodes that run with --kafka-defaults. */
   readonly kafkaDefaults: "none" | "some" | "all";
+  /** Whether the nodes have a second Kafka listener. */
+  readonly hasOuterListener: boolean;
   /** The nodes whose faults end with the safety phase. */
   readonly healing: "all" | "majority";
   /** The time at which the operator begins a restore from the archive. */
@@ -217,6 +219,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     kafkaDefaults: new SeededRandom(seed ^ 0xdefa).pick(
       ["none", "none", "some", "all"] as const,
     ),
+    hasOuterListener: new SeededRandom(seed ^ 0x0b7e).chance(0.3),
     healing: "all",
     restoreAtMs: Infinity,
     // Seven is the maximum number of voters.

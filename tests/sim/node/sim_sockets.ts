@@ -15,6 +15,8 @@ import type { ProcessInstance } from "./wire.ts";
 export const RPC_PORT = 8400;
 /** The port of the Kafka protocol. */
 export const KAFKA_PORT = 9092;
+/** The port of the second Kafka listener, in the seeds that have one. */
+export const OUTER_KAFKA_PORT = 9093;
 /** The racks of the nodes and of the Kafka consumers. */
 export const RACKS = ["east", "west", "north"];
 

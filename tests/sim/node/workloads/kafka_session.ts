@@ -3,6 +3,7 @@
  * it uses its bootstrap addresses only if it knows no broker that responds, and
  * keeps asking a broker for metadata for as long as that broker responds.
  */
+import { crc32 } from "../../../../core/bytes/crc32.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -16,7 +17,8 @@ import {
   KafkaClient,
 } from "../../../support/kafka_client.ts";
 import type { ClientMachine } from "../client_machine.ts";
-import { KAFKA_PORT, RACKS } from "../sim_sockets.ts";
+import { fail } from "../../world/fail.ts";
+import { RACKS } from "../sim_sockets.ts";
 import {
   type FetchFields,
   type FetchResponse,
@@ -31,6 +33,8 @@ export class KafkaSession {
   readonly #machine: ClientMachine;
   readonly #subject: string;
   readonly #timeoutMs: number;
+  /** The port of the listener that this client uses on every node. */
+  readonly #port: number;
   /** The hosts in the last metadata that have not failed since. */
   #brokers: string[] = [];
   #rackId = "";
@@ -51,6 +55,8 @@ export class KafkaSession {
     this.#machine = machine;
     this.#subject = subject;
     this.#timeoutMs = timeoutMs;
+    const ports = machine.world.kafkaPorts;
+    this.#port = ports[crc32(machine.name) % ports.length];
   }
 
   /** Returns the connection to the leader, or undefined if none is known. */
@@ -80,7 +86,9 @@ export class KafkaSession {
     const { events } = this.#machine.world;
     const cancel = events.after(this.#timeoutMs, () => connection.close());
     try {
-      return await connection.request(api, version, fields);
+      const response = await connection.request(api, version, fields);
+      this.#checkPorts(api, response);
+      return response;
     } catch (error) {
       if (!(error instanceof ConnectionClosedError)) throw error;
       this.#machine.addTrace(`got no response to ${api.name}`);
@@ -88,6 +96,24 @@ export class KafkaSession {
       return undefined;
     } finally {
       cancel();
+    }
+  }
+
+  /** Checks that a response names brokers only by this client's listener. */
+  #checkPorts(api: Api, response): void {
+    const { brokers = [], coordinators = [], nodeEndpoints = [] } = response;
+    for (
+      const { host, port } of [
+        response,
+        ...brokers,
+        ...coordinators,
+        ...nodeEndpoints,
+      ]
+    ) {
+      if (!host || port === this.#port) continue;
+      fail(
+        `${api.name} on port ${this.#port} names ${host}:${port}`,
+      );
     }
   }
 
@@ -198,7 +224,7 @@ export class KafkaSession {
   /** Opens a connection, or resolves to undefined if the host is unreachable. */
   async dial(host: string): Promise<KafkaClient | undefined> {
     const subject = this.#subject;
-    const target = { host, port: KAFKA_PORT, protocol: "", subject };
+    const target = { host, port: this.#port, protocol: "", subject };
     try {
       return KafkaClient.over((await this.#machine.connect(target)).asSocket);
     } catch (error) {

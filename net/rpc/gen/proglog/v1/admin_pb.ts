@@ -13,7 +13,7 @@ import { file_proglog_v1_transactions } from "./transactions_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QirggKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBI8ChRleHBpcmluZ19jcmVkZW50aWFscxgcIAMoCzIeLnByb2dsb2cudjEuRXhwaXJpbmdDcmVkZW50aWFsEiEKGWV4cGlyaW5nX2NyZWRlbnRpYWxfY291bnQYHSABKA0aNQoTU2V0dGluZ0RpZ2VzdHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQhIKEF9yZXRlbnRpb25fYnl0ZXNCDwoNX3JldGVudGlvbl9tcyJkChJFeHBpcmluZ0NyZWRlbnRpYWwSDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIPCgdzdWJqZWN0GAMgASgJEhAKCHVudGlsX21zGAQgASgEEhEKCWlzX3VyZ2VudBgFIAEoCCJqCgxNZW1vcnlCdWRnZXQSDQoFYnl0ZXMYASABKAQSDgoGc291cmNlGAIgASgJEhQKDGlzX2V4aGF1c3RlZBgDIAEoCBIlCgVwb29scxgEIAMoCzIWLnByb2dsb2cudjEuTWVtb3J5UG9vbCJDCgpNZW1vcnlQb29sEgwKBG5hbWUYASABKAkSEgoKdXNlZF9ieXRlcxgCIAEoBBITCgtsaW1pdF9ieXRlcxgDIAEoBCJdCgtLYWZrYVN0YXR1cxIUCgxoYXNfZGVmYXVsdHMYASABKAgSJAoFd2FpdHMYAiADKAsyFS5wcm9nbG9nLnYxLkthZmthV2FpdBISCgp3YWl0X2NvdW50GAMgASgNIn4KCUthZmthV2FpdBIRCgljbGllbnRfaWQYASABKAkSDwoHc3ViamVjdBgCIAEoCRIMCgRob3N0GAMgASgJEg0KBXRvcGljGAQgASgJEhgKEHRyYW5zYWN0aW9uYWxfaWQYBSABKAkSFgoObmVlZHNfZGVmYXVsdHMYBiABKAgiTQoNRXZpY3Rpb25Cb3VuZBIMCgRuYW1lGAEgASgJEgwKBHVzZWQYAiABKA0SDQoFbGltaXQYAyABKA0SEQoJZXZpY3Rpb25zGAQgASgEIogBCgpUYWJsZVVzYWdlEgwKBG5hbWUYASABKAkSDAoEcG9ydBgCIAEoCRIMCgR1c2VkGAMgASgNEg0KBWxpbWl0GAQgASgNEigKB2hvbGRlcnMYBSADKAsyFy5wcm9nbG9nLnYxLlRhYmxlSG9sZGVyEhcKD29taXR0ZWRfaG9sZGVycxgGIAEoDSI7CgtUYWJsZUhvbGRlchIPCgdzdWJqZWN0GAEgASgJEgwKBHVzZWQYAiABKA0SDQoFcXVvdGEYAyABKA0idAoMRmVhdHVyZUxldmVsEg0KBWxldmVsGAEgASgNEhMKC21pbl92ZXJzaW9uGAIgASgJEhQKDHBpbm5lZF9sZXZlbBgDIAEoDRIXCg9zdXBwb3J0ZWRfbGV2ZWwYBCABKA0SEQoJcGlubmVkX2J5GAUgAygJIiwKC0ZhaWxlZENoZWNrEgwKBG5hbWUYASABKAkSDwoHcHJvYmxlbRgCIAEoCSLCAwoJTG9nU3RhdHVzEgwKBG5hbWUYASABKAkSFQoNbG93ZXN0X29mZnNldBgCIAEoBBITCgtuZXh0X29mZnNldBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEhEKCWxhc3RfdGVybRgFIAEoBBIVCg1zZWdtZW50X2NvdW50GAYgASgEEhIKCnNpemVfYnl0ZXMYByABKAQSFgoOYXBwZW5kX2Jsb2NrZWQYCCABKAkSJAoEcmFmdBgJIAEoCzIWLnByb2dsb2cudjEuUmFmdFN0YXR1cxIqCgZkYW1hZ2UYCiADKAsyGi5wcm9nbG9nLnYxLkRhbWFnZWRFbnRyaWVzEg8KB2F0X3Jpc2sYCyABKAkSGAoQb2xkZXN0X3JlY29yZF9tcxgMIAEoBBISCgpsZWRfZm9yX21zGA0gASgEEikKCG1lYXN1cmVzGA4gASgLMhcucHJvZ2xvZy52MS5Mb2dNZWFzdXJlcxIvCglkaXNjYXJkZWQYDyABKAsyHC5wcm9nbG9nLnYxLkRpc2NhcmRlZEVudHJpZXMSJAoGcGFzc2VzGBAgAygLMhQucHJvZ2xvZy52MS5UYXNrUGFzcyI/CghUYXNrUGFzcxIMCgR0YXNrGAEgASgJEg4KBmFnZV9tcxgCIAEoBBIVCg1oYXNfY29tcGxldGVkGAMgASgIIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIoUDCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIEjUKEGJsb2NrZWRfZWxlY3Rpb24YDCABKAsyGy5wcm9nbG9nLnYxLkJsb2NrZWRFbGVjdGlvbhIvCg1wb3NzaWJsZV9sb3NzGA0gASgLMhgucHJvZ2xvZy52MS5Qb3NzaWJsZUxvc3MSEwoLZm9yY2VkX3Rlcm0YDiABKAQiRwoPQmxvY2tlZEVsZWN0aW9uEg4KBmFic2VudBgBIAMoCRIQCghkb3VidGZ1bBgCIAMoCRISCgpsYXN0X2luZGV4GAMgASgEIlUKDFBvc3NpYmxlTG9zcxIMCgR0ZXJtGAEgASgEEg8KB3RpbWVfbXMYAiABKAQSFgoOZWxlY3Rpb25fY291bnQYAyABKA0SDgoGYWJzZW50GAQgAygJIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIicKFEZvcmNlRWxlY3Rpb25SZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNwoVRm9yY2VFbGVjdGlvblJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJQoSRGlzbWlzc0xvc3NSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNQoTRGlzbWlzc0xvc3NSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNIi0KGUxpc3RDcmVkZW50aWFsVXNlc1JlcXVlc3QSEAoIc3ViamVjdHMYASADKAkiRQoaTGlzdENyZWRlbnRpYWxVc2VzUmVzcG9uc2USJwoEdXNlcxgBIAMoCzIZLnByb2dsb2cudjEuQ3JlZGVudGlhbFVzZSKKAQoNQ3JlZGVudGlhbFVzZRIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEg8KB3N1YmplY3QYAyABKAkSDwoHZnJvbV9tcxgEIAEoBBIQCgh1bnRpbF9tcxgFIAEoBBIVCg1maXJzdF91c2VkX21zGAYgASgEEhQKDGxhc3RfdXNlZF9tcxgHIAEoBCIWChRDb25maXJtQWNjZXNzUmVxdWVzdCI8ChVDb25maXJtQWNjZXNzUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRISCgppc19jdXJyZW50GAIgASgIKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMyngsKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVAoNRm9yY2VFbGVjdGlvbhIgLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlcXVlc3QaIS5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXNwb25zZRJOCgtEaXNtaXNzTG9zcxIeLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1Jlc3BvbnNlEksKClJlbW92ZU5vZGUSHS5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVzcG9uc2USPAoFTGVhdmUSGC5wcm9nbG9nLnYxLkxlYXZlUmVxdWVzdBoZLnByb2dsb2cudjEuTGVhdmVSZXNwb25zZRI8CgVEcmFpbhIYLnByb2dsb2cudjEuRHJhaW5SZXF1ZXN0GhkucHJvZ2xvZy52MS5EcmFpblJlc3BvbnNlEkgKCUdvc3NpcEtleRIcLnByb2dsb2cudjEuR29zc2lwS2V5UmVxdWVzdBodLnByb2dsb2cudjEuR29zc2lwS2V5UmVzcG9uc2USSAoJR2V0RXZlbnRzEhwucHJvZ2xvZy52MS5HZXRFdmVudHNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRFdmVudHNSZXNwb25zZRJFCghHZXRSYXRlcxIbLnByb2dsb2cudjEuR2V0UmF0ZXNSZXF1ZXN0GhwucHJvZ2xvZy52MS5HZXRSYXRlc1Jlc3BvbnNlElQKDUNvbmZpcm1BY2Nlc3MSIC5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXF1ZXN0GiEucHJvZ2xvZy52MS5Db25maXJtQWNjZXNzUmVzcG9uc2USYwoSTGlzdENyZWRlbnRpYWxVc2VzEiUucHJvZ2xvZy52MS5MaXN0Q3JlZGVudGlhbFVzZXNSZXF1ZXN0GiYucHJvZ2xvZy52MS5MaXN0Q3JlZGVudGlhbFVzZXNSZXNwb25zZRJOCgtTZXRMb2dMZXZlbBIeLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlc3BvbnNlEloKD1BpbkZlYXR1cmVMZXZlbBIiLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVxdWVzdBojLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRVW5waW5GZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFSYWlzZUZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QirggKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBI8ChRleHBpcmluZ19jcmVkZW50aWFscxgcIAMoCzIeLnByb2dsb2cudjEuRXhwaXJpbmdDcmVkZW50aWFsEiEKGWV4cGlyaW5nX2NyZWRlbnRpYWxfY291bnQYHSABKA0aNQoTU2V0dGluZ0RpZ2VzdHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQhIKEF9yZXRlbnRpb25fYnl0ZXNCDwoNX3JldGVudGlvbl9tcyJkChJFeHBpcmluZ0NyZWRlbnRpYWwSDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIPCgdzdWJqZWN0GAMgASgJEhAKCHVudGlsX21zGAQgASgEEhEKCWlzX3VyZ2VudBgFIAEoCCJqCgxNZW1vcnlCdWRnZXQSDQoFYnl0ZXMYASABKAQSDgoGc291cmNlGAIgASgJEhQKDGlzX2V4aGF1c3RlZBgDIAEoCBIlCgVwb29scxgEIAMoCzIWLnByb2dsb2cudjEuTWVtb3J5UG9vbCJDCgpNZW1vcnlQb29sEgwKBG5hbWUYASABKAkSEgoKdXNlZF9ieXRlcxgCIAEoBBITCgtsaW1pdF9ieXRlcxgDIAEoBCKlAQoLS2Fma2FTdGF0dXMSFAoMaGFzX2RlZmF1bHRzGAEgASgIEiQKBXdhaXRzGAIgAygLMhUucHJvZ2xvZy52MS5LYWZrYVdhaXQSEgoKd2FpdF9jb3VudBgDIAEoDRIsCglsaXN0ZW5lcnMYBCADKAsyGS5wcm9nbG9nLnYxLkthZmthTGlzdGVuZXISGAoQYW5vbnltb3VzX2dyYW50cxgFIAMoCSJUCg1LYWZrYUxpc3RlbmVyEgwKBG5hbWUYASABKAkSEAoIcHJvdG9jb2wYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRISCgppc19wcmltYXJ5GAQgASgIIn4KCUthZmthV2FpdBIRCgljbGllbnRfaWQYASABKAkSDwoHc3ViamVjdBgCIAEoCRIMCgRob3N0GAMgASgJEg0KBXRvcGljGAQgASgJEhgKEHRyYW5zYWN0aW9uYWxfaWQYBSABKAkSFgoObmVlZHNfZGVmYXVsdHMYBiABKAgiTQoNRXZpY3Rpb25Cb3VuZBIMCgRuYW1lGAEgASgJEgwKBHVzZWQYAiABKA0SDQoFbGltaXQYAyABKA0SEQoJZXZpY3Rpb25zGAQgASgEIogBCgpUYWJsZVVzYWdlEgwKBG5hbWUYASABKAkSDAoEcG9ydBgCIAEoCRIMCgR1c2VkGAMgASgNEg0KBWxpbWl0GAQgASgNEigKB2hvbGRlcnMYBSADKAsyFy5wcm9nbG9nLnYxLlRhYmxlSG9sZGVyEhcKD29taXR0ZWRfaG9sZGVycxgGIAEoDSI7CgtUYWJsZUhvbGRlchIPCgdzdWJqZWN0GAEgASgJEgwKBHVzZWQYAiABKA0SDQoFcXVvdGEYAyABKA0idAoMRmVhdHVyZUxldmVsEg0KBWxldmVsGAEgASgNEhMKC21pbl92ZXJzaW9uGAIgASgJEhQKDHBpbm5lZF9sZXZlbBgDIAEoDRIXCg9zdXBwb3J0ZWRfbGV2ZWwYBCABKA0SEQoJcGlubmVkX2J5GAUgAygJIiwKC0ZhaWxlZENoZWNrEgwKBG5hbWUYASABKAkSDwoHcHJvYmxlbRgCIAEoCSLCAwoJTG9nU3RhdHVzEgwKBG5hbWUYASABKAkSFQoNbG93ZXN0X29mZnNldBgCIAEoBBITCgtuZXh0X29mZnNldBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEhEKCWxhc3RfdGVybRgFIAEoBBIVCg1zZWdtZW50X2NvdW50GAYgASgEEhIKCnNpemVfYnl0ZXMYByABKAQSFgoOYXBwZW5kX2Jsb2NrZWQYCCABKAkSJAoEcmFmdBgJIAEoCzIWLnByb2dsb2cudjEuUmFmdFN0YXR1cxIqCgZkYW1hZ2UYCiADKAsyGi5wcm9nbG9nLnYxLkRhbWFnZWRFbnRyaWVzEg8KB2F0X3Jpc2sYCyABKAkSGAoQb2xkZXN0X3JlY29yZF9tcxgMIAEoBBISCgpsZWRfZm9yX21zGA0gASgEEikKCG1lYXN1cmVzGA4gASgLMhcucHJvZ2xvZy52MS5Mb2dNZWFzdXJlcxIvCglkaXNjYXJkZWQYDyABKAsyHC5wcm9nbG9nLnYxLkRpc2NhcmRlZEVudHJpZXMSJAoGcGFzc2VzGBAgAygLMhQucHJvZ2xvZy52MS5UYXNrUGFzcyI/CghUYXNrUGFzcxIMCgR0YXNrGAEgASgJEg4KBmFnZV9tcxgCIAEoBBIVCg1oYXNfY29tcGxldGVkGAMgASgIIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIoUDCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIEjUKEGJsb2NrZWRfZWxlY3Rpb24YDCABKAsyGy5wcm9nbG9nLnYxLkJsb2NrZWRFbGVjdGlvbhIvCg1wb3NzaWJsZV9sb3NzGA0gASgLMhgucHJvZ2xvZy52MS5Qb3NzaWJsZUxvc3MSEwoLZm9yY2VkX3Rlcm0YDiABKAQiRwoPQmxvY2tlZEVsZWN0aW9uEg4KBmFic2VudBgBIAMoCRIQCghkb3VidGZ1bBgCIAMoCRISCgpsYXN0X2luZGV4GAMgASgEIlUKDFBvc3NpYmxlTG9zcxIMCgR0ZXJtGAEgASgEEg8KB3RpbWVfbXMYAiABKAQSFgoOZWxlY3Rpb25fY291bnQYAyABKA0SDgoGYWJzZW50GAQgAygJIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIicKFEZvcmNlRWxlY3Rpb25SZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNwoVRm9yY2VFbGVjdGlvblJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJQoSRGlzbWlzc0xvc3NSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNQoTRGlzbWlzc0xvc3NSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNIi0KGUxpc3RDcmVkZW50aWFsVXNlc1JlcXVlc3QSEAoIc3ViamVjdHMYASADKAkiRQoaTGlzdENyZWRlbnRpYWxVc2VzUmVzcG9uc2USJwoEdXNlcxgBIAMoCzIZLnByb2dsb2cudjEuQ3JlZGVudGlhbFVzZSKKAQoNQ3JlZGVudGlhbFVzZRIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEg8KB3N1YmplY3QYAyABKAkSDwoHZnJvbV9tcxgEIAEoBBIQCgh1bnRpbF9tcxgFIAEoBBIVCg1maXJzdF91c2VkX21zGAYgASgEEhQKDGxhc3RfdXNlZF9tcxgHIAEoBCIWChRDb25maXJtQWNjZXNzUmVxdWVzdCI8ChVDb25maXJtQWNjZXNzUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRISCgppc19jdXJyZW50GAIgASgIKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMyngsKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVAoNRm9yY2VFbGVjdGlvbhIgLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlcXVlc3QaIS5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXNwb25zZRJOCgtEaXNtaXNzTG9zcxIeLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1Jlc3BvbnNlEksKClJlbW92ZU5vZGUSHS5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVzcG9uc2USPAoFTGVhdmUSGC5wcm9nbG9nLnYxLkxlYXZlUmVxdWVzdBoZLnByb2dsb2cudjEuTGVhdmVSZXNwb25zZRI8CgVEcmFpbhIYLnByb2dsb2cudjEuRHJhaW5SZXF1ZXN0GhkucHJvZ2xvZy52MS5EcmFpblJlc3BvbnNlEkgKCUdvc3NpcEtleRIcLnByb2dsb2cudjEuR29zc2lwS2V5UmVxdWVzdBodLnByb2dsb2cudjEuR29zc2lwS2V5UmVzcG9uc2USSAoJR2V0RXZlbnRzEhwucHJvZ2xvZy52MS5HZXRFdmVudHNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRFdmVudHNSZXNwb25zZRJFCghHZXRSYXRlcxIbLnByb2dsb2cudjEuR2V0UmF0ZXNSZXF1ZXN0GhwucHJvZ2xvZy52MS5HZXRSYXRlc1Jlc3BvbnNlElQKDUNvbmZpcm1BY2Nlc3MSIC5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXF1ZXN0GiEucHJvZ2xvZy52MS5Db25maXJtQWNjZXNzUmVzcG9uc2USYwoSTGlzdENyZWRlbnRpYWxVc2VzEiUucHJvZ2xvZy52MS5MaXN0Q3JlZGVudGlhbFVzZXNSZXF1ZXN0GiYucHJvZ2xvZy52MS5MaXN0Q3JlZGVudGlhbFVzZXNSZXNwb25zZRJOCgtTZXRMb2dMZXZlbBIeLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlc3BvbnNlEloKD1BpbkZlYXR1cmVMZXZlbBIiLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVxdWVzdBojLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRVW5waW5GZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFSYWlzZUZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -127,17 +127,34 @@ export type MemoryPool = Message<"proglog.v1.MemoryPool"> & {
 export const MemoryPoolSchema: GenMessage<MemoryPool> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 4);
 
-/** The status of a node's Kafka port. */
+/** The status of a node's Kafka listeners. */
 export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
   /** Whether the node runs with --kafka-defaults. */
   hasDefaults: boolean;
   /** The 10 longest waits, and the number of all that the node tracks. */
   waits: KafkaWait[];
   waitCount: number;
+  listeners: KafkaListener[];
+  /** The first 10 grants and denials of the subject *anonymous, then "..." if it has more. */
+  anonymousGrants: string[];
 };
 
 export const KafkaStatusSchema: GenMessage<KafkaStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 5);
+
+/** A port on which a node serves Kafka clients. */
+export type KafkaListener = Message<"proglog.v1.KafkaListener"> & {
+  name: string;
+  /** "ssl", "sasl_ssl", "sasl_plaintext" or "plaintext". */
+  protocol: string;
+  /** The advertised "host:port". */
+  address: string;
+  /** Whether the gossip tag kafka_addr names it. */
+  isPrimary: boolean;
+};
+
+export const KafkaListenerSchema: GenMessage<KafkaListener> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 6);
 
 /** The wait of a Kafka client for a missing topic or a long transaction. */
 export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
@@ -154,7 +171,7 @@ export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
 };
 
 export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
+  messageDesc(file_proglog_v1_admin, 7);
 
 /** The usage of a limit that evicts old entries instead of rejecting new ones. */
 export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
@@ -170,7 +187,7 @@ export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
 };
 
 export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
+  messageDesc(file_proglog_v1_admin, 8);
 
 /** The usage of a table that all subjects share. */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
@@ -194,7 +211,7 @@ export type TableUsage = Message<"proglog.v1.TableUsage"> & {
 };
 
 export const TableUsageSchema: GenMessage<TableUsage> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
+  messageDesc(file_proglog_v1_admin, 9);
 
 /** The entries of one subject in a shared table. */
 export type TableHolder = Message<"proglog.v1.TableHolder"> & {
@@ -206,7 +223,7 @@ export type TableHolder = Message<"proglog.v1.TableHolder"> & {
 };
 
 export const TableHolderSchema: GenMessage<TableHolder> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
+  messageDesc(file_proglog_v1_admin, 10);
 
 /** The feature level of the cluster, as the responding node has applied it. */
 export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
@@ -229,7 +246,7 @@ export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
 };
 
 export const FeatureLevelSchema: GenMessage<FeatureLevel> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
+  messageDesc(file_proglog_v1_admin, 11);
 
 /** A check of /readyz that fails. */
 export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
@@ -238,7 +255,7 @@ export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
 };
 
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
+  messageDesc(file_proglog_v1_admin, 12);
 
 /** One log of the responding node. */
 export type LogStatus = Message<"proglog.v1.LogStatus"> & {
@@ -271,7 +288,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
 };
 
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /** The last complete pass of a task that examines all stored data. */
 export type TaskPass = Message<"proglog.v1.TaskPass"> & {
@@ -284,7 +301,7 @@ export type TaskPass = Message<"proglog.v1.TaskPass"> & {
 };
 
 export const TaskPassSchema: GenMessage<TaskPass> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 14);
 
 /**
  * Entries that may have been acknowledged, but that the cluster lost in an election without
@@ -296,7 +313,7 @@ export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
 };
 
 export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 15);
 
 /** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -312,7 +329,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
 };
 
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
@@ -323,7 +340,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
 };
 
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 17);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -336,7 +353,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 };
 
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -369,7 +386,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 19);
 
 /**
  * An election that a connected majority cannot decide, because it includes voters that may
@@ -385,7 +402,7 @@ export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
 };
 
 export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 20);
 
 /** The forced elections that no operator has dismissed. */
 export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
@@ -403,7 +420,7 @@ export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
 };
 
 export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 21);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -434,7 +451,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 22);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -453,7 +470,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -464,13 +481,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 24);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 25);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -478,7 +495,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 26);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -493,7 +510,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 27);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -502,7 +519,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 28);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -511,7 +528,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 29);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -523,7 +540,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 30);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -533,7 +550,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 31);
 
 export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -541,14 +558,14 @@ export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & 
 };
 
 export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 32);
 
 export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 33);
 
 export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -556,14 +573,14 @@ export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
 };
 
 export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 34);
 
 export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 35);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -573,14 +590,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 36);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 37);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -590,7 +607,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 38);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -601,7 +618,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 39);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -610,7 +627,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 40);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -622,7 +639,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 41);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -633,7 +650,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 41);
+  messageDesc(file_proglog_v1_admin, 42);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -642,13 +659,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
+  messageDesc(file_proglog_v1_admin, 43);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
+  messageDesc(file_proglog_v1_admin, 44);
 
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -658,7 +675,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
+  messageDesc(file_proglog_v1_admin, 45);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -669,13 +686,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 45);
+  messageDesc(file_proglog_v1_admin, 46);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 46);
+  messageDesc(file_proglog_v1_admin, 47);
 
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -683,7 +700,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 47);
+  messageDesc(file_proglog_v1_admin, 48);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -703,7 +720,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 48);
+  messageDesc(file_proglog_v1_admin, 49);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -711,7 +728,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 49);
+  messageDesc(file_proglog_v1_admin, 50);
 
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -719,7 +736,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 50);
+  messageDesc(file_proglog_v1_admin, 51);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -730,27 +747,27 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
 };
 
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 51);
+  messageDesc(file_proglog_v1_admin, 52);
 
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 52);
+  messageDesc(file_proglog_v1_admin, 53);
 
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
 
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 53);
+  messageDesc(file_proglog_v1_admin, 54);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 54);
+  messageDesc(file_proglog_v1_admin, 55);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -762,7 +779,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 };
 
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 55);
+  messageDesc(file_proglog_v1_admin, 56);
 
 /** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
@@ -772,7 +789,7 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 56);
+  messageDesc(file_proglog_v1_admin, 57);
 
 export type ListCredentialUsesRequest = Message<"proglog.v1.ListCredentialUsesRequest"> & {
   /** The subjects. Those after the first 100 are ignored. */
@@ -780,14 +797,14 @@ export type ListCredentialUsesRequest = Message<"proglog.v1.ListCredentialUsesRe
 };
 
 export const ListCredentialUsesRequestSchema: GenMessage<ListCredentialUsesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 57);
+  messageDesc(file_proglog_v1_admin, 58);
 
 export type ListCredentialUsesResponse = Message<"proglog.v1.ListCredentialUsesResponse"> & {
   uses: CredentialUse[];
 };
 
 export const ListCredentialUsesResponseSchema: GenMessage<ListCredentialUsesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 58);
+  messageDesc(file_proglog_v1_admin, 59);
 
 /** A credential that a node has seen. Times are in milliseconds since the epoch. */
 export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
@@ -805,13 +822,13 @@ export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
 };
 
 export const CredentialUseSchema: GenMessage<CredentialUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 59);
+  messageDesc(file_proglog_v1_admin, 60);
 
 export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & {
 };
 
 export const ConfirmAccessRequestSchema: GenMessage<ConfirmAccessRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 60);
+  messageDesc(file_proglog_v1_admin, 61);
 
 export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> & {
   /** The ID of the receiving node. */
@@ -821,7 +838,7 @@ export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> 
 };
 
 export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 61);
+  messageDesc(file_proglog_v1_admin, 62);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {

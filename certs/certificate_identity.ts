@@ -69,6 +69,11 @@ export function readNames(der: Uint8Array): CertificateNames | undefined {
   return uris === undefined ? undefined : { commonNames, uris };
 }
 
+/** Reports whether a certificate lacks the version field that later versions have. */
+export function isVersion1(der: Uint8Array): boolean {
+  return readTbsFields(der)?.[0]?.tag === TAG.integer;
+}
+
 /**
  * Returns the hosts of a certificate. The lists are empty if it is malformed.
  */

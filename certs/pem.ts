@@ -119,7 +119,7 @@ export function formatCertificates(
 }
 
 /** Returns the PEM blocks in a text, with their whitespace normalized. */
-function parseBlocks({ text }: PemText): PemBlock[] {
+export function parseBlocks({ text }: PemText): PemBlock[] {
   // Environment variables often contain "\n" as two literal characters.
   return [...text.replaceAll("\\n", "\n").matchAll(BLOCK_PATTERN)]
     .map(([match, label = "", body = ""]) => ({

@@ -3,8 +3,7 @@
  * ASN.1, and node:crypto generates keys and signatures: forge supports only
  * RSA, and takes 153 ms for a key, compared with 0.24 ms for P-256.
  *
- * This is the only file that imports node-forge. Commands load it on demand, to
- * keep startup fast.
+ * Commands load node-forge on demand, to keep startup fast.
  */
 import { Buffer } from "node:buffer";
 import {

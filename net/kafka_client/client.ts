@@ -1,294 +1,173 @@
 /**
- * A read-only client of a Kafka cluster. It routes requests to brokers, and keeps
- * connections for reuse.
- *
- * 1. Only the APIs in `READ_ONLY_APIS` are sent, and Metadata creates no topic.
- * 2. A connection carries a caller's request only after its broker has reported the
- *    cluster ID that the first broker reported.
+ * A read-only client of a Kafka cluster. Each request in flight has its own connection,
+ * so that a waiting Fetch delays no other. Callers bound their concurrency.
  */
 import { Buffer } from "node:buffer";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
-import { assert } from "../../core/assert.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { METADATA } from "../protocol/kafka/messages/cluster.ts";
-import { FETCH } from "../protocol/kafka/messages/records.ts";
-import type { Api, InputOf, ValueOf } from "../protocol/kafka/schema.ts";
-import { type ClientConfig, readClientConfig } from "./config.ts";
-import type { Connection } from "./connection.ts";
-import { dial, METADATA_VERSION_MIN } from "./dial.ts";
-import { SOURCE_ERROR, toSourceError } from "./errors.ts";
-import type {
-  ClusterMetadata,
-  KafkaClient,
-  SendOptions,
-  TopicMetadata,
-} from "./types.ts";
+import type { ValueOf } from "../protocol/kafka/schema.ts";
+import { type ClientConfig, type Options, readConfig } from "./config.ts";
+import { Connection } from "./connection.ts";
+import { findRemedy, handshake, openSocket } from "./handshake.ts";
+import type { KafkaClient, TopicMetadata } from "./types.ts";
 
-/**
- * The keys of the APIs that change nothing: Fetch, ListOffsets, Metadata, OffsetFetch,
- * FindCoordinator, ListGroups, OffsetForLeaderEpoch, and those that describe groups,
- * ACLs, configs, log directories, quotas, the cluster, producers and transactions.
- */
-// deno-fmt-ignore
-const READ_ONLY_APIS: readonly number[] =
-  [1, 2, 3, 9, 10, 16, 23, 15, 69, 29, 32, 35, 48, 60, 61, 65];
-/** Maximum number of concurrent Fetch requests to a broker, and of other requests. */
-const POOL_SIZE = 4;
-
-/** Options for `connectKafka`. */
-export interface ConnectKafkaOptions {
-  /** The bootstrap addresses. If there is none, those in the properties file are used. */
-  readonly addrs: readonly Endpoint[];
-  readonly propertiesFile?: string | undefined;
-  /** The timeout for connecting, and for a response beyond the wait of a Fetch. */
-  readonly timeoutMs: number;
-}
+type Metadata = ValueOf<typeof METADATA.response>;
 
 /** Connects to a cluster, and checks that an advertised address is reachable. */
-export async function connectKafka(
-  options: ConnectKafkaOptions,
-): Promise<KafkaClient> {
-  const client = new ClusterClient(await readClientConfig(options));
-  try {
-    await client.bootstrap();
-    return client;
-  } catch (error) {
+export async function connectKafka(options: Options): Promise<KafkaClient> {
+  const client = new ClusterClient(readConfig(options));
+  await client.bootstrap().catch(async (error) => {
     await client.close();
     throw error;
-  }
-}
-
-/** The connections to one address for one kind of request. */
-interface Pool {
-  readonly idle: Connection[];
-  /** The callbacks of the requests that wait for a connection. */
-  readonly waiters: Set<() => void>;
-  busyCount: number;
+  });
+  return client;
 }
 
 class ClusterClient implements KafkaClient {
   readonly #config: ClientConfig;
-  readonly #pools = new Map<string, Pool>();
-  readonly #closing = new AbortController();
-  #brokers: ReadonlyMap<number, Endpoint> = new Map();
-  /** The brokers whose last request failed. */
+  /** The open connections. Those that are idle map to their address. */
+  readonly #connections = new Map<Connection, string | undefined>();
+  /** The brokers whose last request failed, and which may have moved. */
   readonly #failedIds = new Set<number>();
+  #brokers: ReadonlyMap<number, Endpoint> = new Map();
   #clusterId: string | undefined;
-  /** The address that responded last to a request for any broker. */
-  #preferred: Endpoint | undefined;
+  /** The address that responded last, if any. */
+  #preferred: Endpoint[] = [];
+  #isClosed = false;
 
   constructor(config: ClientConfig) {
     this.#config = config;
   }
 
-  /** Learns the brokers, and connects to the first that is reachable. */
   async bootstrap(): Promise<void> {
     await this.#refresh([]);
-    const source = formatEndpoint(this.#preferred!);
-    await tryEach([...this.#brokers.values()], (address) => {
-      return this.#sendTo(address, METADATA, { topics: [] }, {});
-    }).catch((cause) => {
-      if (!isProglogError(cause, "unavailable")) throw cause;
-      throw new ProglogError(
-        "invalid_argument",
-        `${cause.message}. ${source} responds, so use a listener whose advertised.listeners are reachable from here`,
-      );
+    const probe = (at: Endpoint) => this.#use(at, () => Promise.resolve());
+    await tryEach([...this.#brokers.values()], probe).catch((error) => {
+      if (!isProglogError(error, "unavailable")) throw error;
+      const remedy = "use a listener whose advertised.listeners are reachable";
+      throw new ProglogError("invalid_argument", `${error.message}; ${remedy}`);
     });
   }
 
-  async fetchMetadata(signal?: AbortSignal): Promise<ClusterMetadata> {
-    const response = await this.#refresh(null, signal);
+  readonly fetchMetadata: KafkaClient["fetchMetadata"] = async (signal) => {
     const topics = new Map<string, TopicMetadata>();
-    for (const topic of response.topics) {
+    for (const topic of (await this.#refresh(null, signal)).topics) {
       const { name, topicId, isInternal, errorCode, partitions } = topic;
-      if (name === null) continue;
-      // Brokers list the partitions in any order.
       const leaderIds = partitions.map(() => -1);
       for (const { partitionIndex, leaderId } of partitions) {
         if (partitionIndex in leaderIds) leaderIds[partitionIndex] = leaderId;
       }
-      const hasId = topicId.some((byte) => byte !== 0);
-      const id = hasId ? Buffer.from(topicId).toString("hex") : "";
+      const id = Buffer.from(topicId).toString("hex").replace(/^0+$/, "");
+      if (name === null) continue;
       topics.set(name, { name, id, isInternal, leaderIds, errorCode });
     }
-    return { clusterId: this.#clusterId ?? "", brokers: this.#brokers, topics };
-  }
+    return { clusterId: this.#clusterId!, brokers: this.#brokers, topics };
+  };
 
-  async send<A extends Api>(
-    api: A,
-    request: InputOf<A["request"]>,
-    options: SendOptions = {},
-  ): Promise<ValueOf<A["response"]>> {
-    assert(READ_ONLY_APIS.includes(api.key), `${api.name} is not read-only`);
+  readonly send: KafkaClient["send"] = async (api, request, options = {}) => {
     const { brokerId, signal } = options;
-    if (brokerId === undefined) return this.#sendToAny(api, request, options);
+    const sendTo = (address: Endpoint) =>
+      this.#use(address, (it) => it.send(api, request, options), signal);
+    if (brokerId === undefined) {
+      const known = [...this.#config.addrs, ...this.#brokers.values()];
+      return tryEach([...this.#preferred, ...known], sendTo);
+    }
     if (this.#failedIds.delete(brokerId) || !this.#brokers.has(brokerId)) {
       await this.#refresh([], signal);
     }
-    const address = this.#brokers.get(brokerId);
-    if (address === undefined) {
-      const message = `Broker ${brokerId} of the source is offline`;
-      throw new ProglogError("unavailable", message);
-    }
-    try {
-      return await this.#sendTo(address, api, request, options);
-    } catch (error) {
-      // The broker may have moved, so the next request looks up its address.
-      if (isProglogError(error)) this.#failedIds.add(brokerId);
+    const at = this.#brokers.get(brokerId) ?? failOffline(`Broker ${brokerId}`);
+    return sendTo(at).catch((error) => {
+      this.#failedIds.add(brokerId);
       throw error;
-    }
-  }
+    });
+  };
 
   close(): Promise<void> {
-    this.#closing.abort();
-    for (const { idle } of this.#pools.values()) {
-      for (const connection of idle.splice(0)) connection.close();
-    }
+    this.#isClosed = true;
+    for (const connection of this.#connections.keys()) connection.close();
     return Promise.resolve();
   }
 
   /** Requests the metadata of all topics or of none, and updates the brokers. */
-  async #refresh(
-    topics: [] | null,
-    signal?: AbortSignal,
-  ): Promise<ValueOf<typeof METADATA.response>> {
-    const response = await this.send(
-      METADATA,
-      { topics },
-      signal && { signal },
-    );
+  async #refresh(topics: [] | null, signal?: AbortSignal): Promise<Metadata> {
+    const metadata = await this.send(METADATA, { topics }, { signal });
+    const brokers = metadata.brokers
+      .filter(({ port }) => port > 0 && port <= 0xffff)
+      .map(({ nodeId, host, port }) => [nodeId, { host, port }] as const);
     // A broker that is starting lists neither brokers nor topics.
-    const errorCode = response.errorCode ||
-      (response.brokers.length === 0 ? SOURCE_ERROR.BROKER_NOT_AVAILABLE : 0);
-    if (errorCode !== 0) {
-      this.#preferred = undefined;
-      throw toSourceError(errorCode, "read the metadata");
-    }
-    this.#brokers = new Map(
-      response.brokers.map((
-        { nodeId, host, port },
-      ) => [nodeId, { host, port }]),
-    );
-    return response;
+    if (brokers.length === 0) failOffline("Every broker");
+    this.#brokers = new Map(brokers);
+    return metadata;
   }
 
-  #sendToAny<A extends Api>(
-    api: A,
-    request: InputOf<A["request"]>,
-    options: SendOptions,
-  ): Promise<ValueOf<A["response"]>> {
-    const addresses = [...this.#config.addrs, ...this.#brokers.values()];
-    if (this.#preferred !== undefined) addresses.unshift(this.#preferred);
-    return tryEach(addresses, async (address) => {
-      const response = await this.#sendTo(address, api, request, options);
-      this.#preferred = address;
-      return response;
-    });
-  }
-
-  async #sendTo<A extends Api>(
+  /** Calls `run` with an idle or a new connection to a broker of this cluster. */
+  async #use<T>(
     address: Endpoint,
-    api: A,
-    request: InputOf<A["request"]>,
-    options: SendOptions,
-  ): Promise<ValueOf<A["response"]>> {
-    if (api.key === METADATA.key) {
-      request = {
-        ...request as object,
-        allowAutoTopicCreation: false,
-      } as never;
-      const versionMin = Math.max(
-        METADATA_VERSION_MIN,
-        options.versionMin ?? 0,
-      );
-      options = { ...options, versionMin };
-    }
-    const key = `${formatEndpoint(address)} ${api.key === FETCH.key}`;
-    const pool = this.#pools.get(key) ??
-      { idle: [], waiters: new Set(), busyCount: 0 };
-    this.#pools.set(key, pool);
-    const aborter = new AbortController();
-    const abort = () => aborter.abort();
-    const { signal } = aborter;
-    for (const source of [this.#closing.signal, options.signal]) {
-      if (source?.aborted) abort();
-      source?.addEventListener("abort", abort, { signal });
-    }
-    let connection: Connection | undefined;
+    run: (connection: Connection) => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    const [name, config] = [formatEndpoint(address), this.#config];
+    const idle = this.#findIdle(name);
+    const connection = idle ??
+      new Connection(openSocket(address, config), config.timeoutMs);
+    this.#connections.set(connection, undefined);
+    const abort = () => connection.close();
+    signal?.addEventListener("abort", abort);
+    if (this.#isClosed || signal?.aborted) abort();
     try {
-      await reserve(pool, signal);
-      while ((connection = pool.idle.pop())?.isUsable === false) {
-        connection!.close();
-      }
-      connection ??= await this.#connect(address, signal);
-      signal.addEventListener("abort", () => connection?.close());
-      if (signal.aborted) connection.close();
-      return await connection.send(api, request, options);
+      if (!idle) this.#admit(await handshake(connection, address, config));
+      const result = await run(connection);
+      this.#preferred = [address];
+      return result;
     } catch (error) {
-      throw this.#explain(error, address, connection && api);
+      connection.close();
+      throw isProglogError(error) ? this.#explain(error, name) : error;
     } finally {
-      if (connection?.isUsable) pool.idle.push(connection);
-      else connection?.close();
-      connection = undefined;
-      abort();
+      this.#connections.set(connection, name);
+      signal?.removeEventListener("abort", abort);
     }
   }
 
-  async #connect(address: Endpoint, signal: AbortSignal): Promise<Connection> {
-    const { connection, clusterId } = await dial(address, this.#config, signal);
+  /** Returns an idle connection, and discards those that have failed or expired. */
+  #findIdle(name: string): Connection | undefined {
+    for (const [connection, idleAt] of this.#connections) {
+      if (idleAt === name && connection.isUsable) return connection;
+      if (idleAt === undefined || connection.isUsable) continue;
+      connection.close();
+      this.#connections.delete(connection);
+    }
+    return undefined;
+  }
+
+  /** Throws `wrong_cluster` unless a broker is in the cluster of the first broker. */
+  #admit(clusterId: string): void {
     this.#clusterId ??= clusterId;
-    if (clusterId === this.#clusterId) return connection;
-    connection.close();
-    throw new ProglogError(
-      "wrong_cluster",
-      `it belongs to the cluster "${clusterId}", but the source is "${this.#clusterId}"`,
-    );
+    if (clusterId === this.#clusterId) return;
+    const reason = `its cluster is "${clusterId}", not "${this.#clusterId}"`;
+    throw new ProglogError("wrong_cluster", reason);
   }
 
-  /** Adds the action and the address to the reason of a failure. */
-  #explain(cause: unknown, address: Endpoint, api: Api | undefined): unknown {
-    if (!isProglogError(cause)) return cause;
-    const action = api ? `send ${api.name} to` : "connect to";
-    const name = formatEndpoint(address);
-    const origin = this.#config.addrs.map(formatEndpoint).includes(name)
-      ? ""
-      : ", which the broker advertised";
-    const message =
-      `Cannot ${action} Kafka at ${name}${origin}: ${cause.message}`;
-    return new ProglogError(cause.code, message, {
-      details: cause.details,
-      cause,
-    });
+  /** Adds the address, and a remedy unless the settings have already worked. */
+  #explain({ code, message, details }: ProglogError, name: string): Error {
+    const isGiven = this.#config.addrs.map(formatEndpoint).includes(name);
+    const origin = isGiven ? "" : ", an address that the broker advertised";
+    const isFirst = this.#clusterId === undefined;
+    const remedy = isFirst ? findRemedy(message, this.#config) : "";
+    if (remedy && code === "unavailable") code = "invalid_argument";
+    const reason = remedy ? `${message}; ${remedy}` : message;
+    const text = `Cannot read from Kafka at ${name}${origin}: ${reason}`;
+    return new ProglogError(code, text, { details });
   }
 }
 
-/** Waits for a free place in a pool, and holds it until `signal` is aborted. */
-async function reserve(pool: Pool, signal: AbortSignal): Promise<void> {
-  while (pool.busyCount >= POOL_SIZE && !signal.aborted) {
-    await new Promise<void>((wake) => {
-      pool.waiters.add(wake);
-      signal.onabort = () => wake();
-    });
-  }
-  if (signal.aborted) throw new ProglogError("cancelled", "it was cancelled");
-  pool.busyCount++;
-  signal.onabort = () => {
-    pool.busyCount--;
-    for (const wake of pool.waiters) wake();
-    pool.waiters.clear();
-  };
-}
-
-/**
- * Calls `attempt` for each distinct address until it succeeds. Otherwise throws the
- * first permanent error, or else the first error.
- */
+/** Tries each address until one succeeds. Otherwise it prefers a permanent error. */
 async function tryEach<T>(
   addresses: readonly Endpoint[],
   attempt: (address: Endpoint) => Promise<T>,
 ): Promise<T> {
-  const distinct = new Map(addresses.map((at) => [formatEndpoint(at), at]));
   const errors: ProglogError[] = [];
+  const distinct = new Map(addresses.map((at) => [formatEndpoint(at), at]));
   for (const address of distinct.values()) {
     try {
       return await attempt(address);
@@ -298,4 +177,8 @@ async function tryEach<T>(
     }
   }
   throw errors.find(({ code }) => code !== "unavailable") ?? errors[0];
+}
+
+function failOffline(subject: string): never {
+  throw new ProglogError("unavailable", `${subject} of the source is offline`);
 }

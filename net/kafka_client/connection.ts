@@ -1,57 +1,58 @@
-/**
- * A connection to a Kafka broker. It carries one request at a time, as a broker
- * processes them, and any failure of a request closes it.
- */
+/** A connection to a Kafka broker, which carries one request at a time. */
 import type { Socket } from "node:net";
 import { assert } from "../../core/assert.ts";
 import { concatBytes } from "../../core/bytes/bytes.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { type ErrorCode, ProglogError } from "../../core/errors.ts";
 import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
 import { encodeFrame, FrameReader } from "../protocol/kafka/frame.ts";
 import { toMessageVersion } from "../protocol/kafka/header.ts";
 import { MessageReader } from "../protocol/kafka/message_reader.ts";
 import { MessageWriter } from "../protocol/kafka/message_writer.ts";
 import { API_VERSIONS } from "../protocol/kafka/messages/connection.ts";
-import type { Api, InputOf, ValueOf } from "../protocol/kafka/schema.ts";
-import type { SendOptions } from "./types.ts";
+import type { Api } from "../protocol/kafka/schema.ts";
+import { explainServerFailure, isHangUp } from "../transport/tls_errors.ts";
+import type { KafkaClient } from "./types.ts";
 
-const CLIENT_ID = "proglog-copy";
-/** Maximum size of a response. It exceeds the largest batch that brokers accept. */
+/** The keys of the only APIs that are sent. None of them changes the cluster. */
+const READ_ONLY_KEYS = [1, 2, 3, 9, 15, 16, 17, 18, 29, 32, 35, 36, 48, 50];
+/** Maximum size of a response. The first bytes of TLS, HTTP and SSH announce more. */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
-/** Maximum size of the first response. Other protocols appear to announce more. */
-const FIRST_RESPONSE_BYTES_MAX = 64 * 1024;
 /** Maximum number of array elements in a response, enough for 500,000 partitions. */
 const RESPONSE_ELEMENTS_MAX = 4_000_000;
-/** A response gets a new timeout after each part of this size. */
+/** The size of the parts of a response, after each of which its timeout restarts. */
 const PROGRESS_BYTES = 256 * 1024;
-/** Maximum delay that a broker's quota adds to a timeout. */
-const THROTTLE_MAX_MS = 600_000;
+const TIMEOUT_MAX_MS = 3_600_000;
 
 /** A connection to a broker. Its errors state a reason, and callers add the action. */
 export class Connection {
-  /** The wall time after which the broker may end the SASL session. */
+  /** The wall time after which no request may start, because the session ends. */
   expiresAtMs = Infinity;
-  readonly #socket: Socket;
+  readonly socket: Socket;
   readonly #timeoutMs: number;
   readonly #frames = new FrameReader();
-  #versions: ValueOf<typeof API_VERSIONS.response>["apiKeys"] | undefined;
+  /** The broker's versions. Every broker supports version 0 of ApiVersions. */
+  #versions = [{ apiKey: 18, minVersion: 0, maxVersion: 0 }];
   #response: PromiseWithResolvers<Uint8Array> | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #failure: Error | undefined;
+  #failure: ProglogError | undefined;
   #correlationId = 0;
+  /** The time by which the broker's quota delays the next request. */
   #throttleMs = 0;
 
   /** Takes over a socket, which may still be connecting. */
   constructor(socket: Socket, timeoutMs: number) {
-    this.#socket = socket.setNoDelay(true);
+    this.socket = socket.setNoDelay(true);
     this.#timeoutMs = timeoutMs;
     socket.on("data", (chunk: Uint8Array) => this.#receive(chunk));
-    socket.on(
-      "error",
-      (cause) => this.close(unavailable(cause.message, cause)),
-    );
-    const onEnd = () => this.close(unavailable("the connection was closed"));
-    socket.on("end", onEnd).on("close", onEnd);
+    const explainClose = () =>
+      `the connection was closed${this.#correlationId > 1 ? "" : " at once"}`;
+    socket.on("close", () => this.close("unavailable", explainClose()));
+    socket.on("error", (error) => {
+      if (isHangUp(error)) return; // The "close" event follows.
+      const reason = explainServerFailure(error);
+      const isTrustError = reason.includes("certificate");
+      this.close(isTrustError ? "unauthenticated" : "unavailable", reason);
+    });
   }
 
   /** Whether the connection can carry another request. */
@@ -61,115 +62,87 @@ export class Connection {
 
   /** Requests the versions that the broker supports. It must be the first request. */
   async negotiate(): Promise<void> {
-    this.#versions = (await this.#exchange(API_VERSIONS, 0, {})).apiKeys;
+    this.#versions = [...(await this.send(API_VERSIONS, {})).apiKeys];
   }
 
-  /** Sends a request in the highest version that both sides support. */
-  async send<A extends Api>(
-    api: A,
-    request: InputOf<A["request"]>,
-    { versionMin = 0, versionMax = Infinity }: SendOptions = {},
-  ): Promise<ValueOf<A["response"]>> {
-    const range = this.#versions?.find(({ apiKey }) => apiKey === api.key);
-    const lowest = Math.max(api.versionMin, versionMin);
-    const highest = Math.min(api.versionMax, versionMax);
-    const version = Math.min(highest, range?.maxVersion ?? -1);
-    if (version < Math.max(lowest, range?.minVersion ?? 0)) {
-      throw new ProglogError(
-        "invalid_argument",
-        `the broker supports none of the versions ${lowest} to ${highest} of ${api.name}`,
-        { details: { errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION } },
-      );
+  /** Sends a request. After a failure, the caller must close the connection. */
+  readonly send: KafkaClient["send"] = async (api, request, options = {}) => {
+    assert(READ_ONLY_KEYS.includes(api.key), `${api.name} is not read-only`);
+    const { versionMin = 0, versionMax = Infinity } = options;
+    // Before version 4, Metadata may create the topics that it names.
+    const lowest = Math.max(api.name === "Metadata" ? 4 : 0, versionMin);
+    const range = this.#versions.find(({ apiKey }) => apiKey === api.key);
+    const highest = range?.maxVersion ?? -1;
+    const version = Math.min(api.versionMax, versionMax, highest);
+    if (version < Math.max(api.versionMin, lowest, range?.minVersion ?? 0)) {
+      const reason = `the broker supports no suitable version of ${api.name}`;
+      const details = { errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION };
+      throw new ProglogError("invalid_argument", reason, { details });
     }
-    return await this.#exchange(api, version, request);
-  }
-
-  /** Closes the connection. A request in flight rejects with `reason`. */
-  close(
-    reason: Error = new ProglogError("cancelled", "it was cancelled"),
-  ): void {
-    this.#failure ??= reason;
-    this.#response?.reject(this.#failure);
-    this.#socket.destroy();
-  }
-
-  async #exchange<A extends Api>(
-    api: A,
-    version: number,
-    request: InputOf<A["request"]>,
-  ): Promise<ValueOf<A["response"]>> {
-    assert(this.#response === undefined, "A request is already in flight");
     if (this.#failure !== undefined) throw this.#failure;
-    const header = new MessageWriter({ version: 1, isFlexible: false });
-    header.int16(api.key);
-    header.int16(version);
-    header.int32(this.#correlationId = (this.#correlationId + 1) | 0);
-    header.string(CLIENT_ID);
-    const body = new MessageWriter(toMessageVersion(api, version));
-    body.endStruct();
-    api.request.write(body, request as never);
-    const frame = encodeFrame([...header.finish(), ...body.finish()]);
+    const id = this.#correlationId = (this.#correlationId + 1) | 0;
     const { maxWaitMs = 0 } = request as { maxWaitMs?: number };
-    this.#startTimer(this.#timeoutMs + maxWaitMs + this.#throttleMs);
-    this.#response = Promise.withResolvers();
-    try {
-      this.#socket.write(concatBytes(frame));
-      const message = await this.#response.promise;
-      const reader = new MessageReader(message, body, RESPONSE_ELEMENTS_MAX);
-      if (reader.int32() !== this.#correlationId) {
-        reader.fail("it responds to another request");
-      }
-      if (api.key !== API_VERSIONS.key) reader.skipTaggedFields();
-      const response = api.response.read(reader);
-      // A broker that enforces a quota delays the next request by this time.
-      const { throttleTimeMs = 0 } = response as { throttleTimeMs?: number };
-      this.#throttleMs = Math.max(0, Math.min(throttleTimeMs, THROTTLE_MAX_MS));
-      return response as ValueOf<A["response"]>;
-    } catch (error) {
-      this.close(error as Error);
-      throw error;
-    } finally {
-      clearTimeout(this.#timer);
-      this.#response = undefined;
-    }
-  }
-
-  #startTimer(delayMs: number): void {
-    clearTimeout(this.#timer);
+    const delayMs = this.#timeoutMs + maxWaitMs + this.#throttleMs;
     this.#timer = setTimeout(
-      () => this.close(unavailable(`no response within ${delayMs} ms`)),
-      Math.min(delayMs, 2 ** 31 - 1),
+      () => this.close("unavailable", `no response within ${delayMs} ms`),
+      Math.min(delayMs, TIMEOUT_MAX_MS),
     );
+    this.#response = Promise.withResolvers();
+    this.socket.write(encodeRequest(api, { version, id }, request));
+    const bytes = await this.#response.promise;
+    const encoding = toMessageVersion(api, version);
+    const reader = new MessageReader(bytes, encoding, RESPONSE_ELEMENTS_MAX);
+    if (reader.int32() !== id) reader.fail("it responds to another request");
+    if (api.key !== API_VERSIONS.key) reader.skipTaggedFields();
+    const response = api.response.read(reader) as { throttleTimeMs?: number };
+    this.#throttleMs = Math.max(0, response.throttleTimeMs ?? 0);
+    return response as never;
+  };
+
+  /** Closes the connection. A request in flight rejects with the given error. */
+  close(code: ErrorCode = "cancelled", reason = "it was cancelled"): void {
+    this.#failure ??= new ProglogError(code, reason);
+    this.#response?.reject(this.#failure);
+    clearTimeout(this.#timer);
+    this.socket.destroy();
   }
 
   #receive(chunk: Uint8Array): void {
-    if (this.#response === undefined) {
-      return this.close(new ProglogError("corrupt", "it sent unexpected data"));
+    if (!this.#response) return this.close("corrupt", "unexpected data");
+    this.#frames.push(chunk);
+    const message = this.#frames.peekPartial(Infinity);
+    if (message === undefined) return this.#frames.retain();
+    if (message.sizeBytes > RESPONSE_BYTES_MAX) {
+      const reason = "it does not speak Kafka, or its response is too large";
+      return this.close("invalid_argument", reason);
     }
-    const frames = this.#frames;
-    frames.push(chunk);
-    const bytesMax = this.#versions
-      ? RESPONSE_BYTES_MAX
-      : FIRST_RESPONSE_BYTES_MAX;
-    const message = frames.peekPartial(Infinity);
-    if (message === undefined) return frames.retain();
-    const { sizeBytes, received } = message;
-    if (sizeBytes > bytesMax) {
-      const reason = `a response of ${sizeBytes} bytes exceeds ${bytesMax}`;
-      return this.close(new ProglogError("too_large", reason));
-    }
-    if (received.length === sizeBytes) {
-      this.#response.resolve(frames.take(received));
+    const { length } = message.received;
+    if (length === message.sizeBytes) {
+      clearTimeout(this.#timer);
+      this.#response.resolve(this.#frames.take(message.received));
+      this.#response = undefined;
     } else {
-      frames.preallocate(message);
-      if (received.length % PROGRESS_BYTES < chunk.length) {
-        this.#startTimer(this.#timeoutMs);
-      }
+      this.#frames.preallocate(message);
+      if (length % PROGRESS_BYTES < chunk.length) this.#timer?.refresh();
     }
-    frames.retain();
+    this.#frames.retain();
   }
 }
 
-function unavailable(reason: string, cause?: Error): ProglogError {
-  return new ProglogError("unavailable", reason, { cause });
+/** Returns the frame of a request. */
+function encodeRequest(
+  api: Api,
+  { version, id }: { version: number; id: number },
+  request: unknown,
+): Uint8Array {
+  const header = new MessageWriter({ version: 1, isFlexible: false });
+  header.int16(api.key);
+  header.int16(version);
+  header.int32(id);
+  header.string("proglog-copy");
+  const body = new MessageWriter(toMessageVersion(api, version));
+  body.endStruct();
+  const fields = { ...request as object, allowAutoTopicCreation: false };
+  api.request.write(body, fields as never);
+  return concatBytes(encodeFrame([...header.finish(), ...body.finish()]));
 }

@@ -35,7 +35,7 @@ export interface SendOptions {
   readonly versionMin?: number;
   /** The highest version that can express the request. */
   readonly versionMax?: number;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A client of a Kafka cluster. It sends only requests that change nothing. */

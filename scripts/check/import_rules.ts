@@ -140,7 +140,7 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "commander": "cli/options/commander.ts",
   "crc-32": "net/protocol/kafka/records/crc32c.ts",
   "htm": "cli/console/ui/",
-  "node-forge": "certs/x509.ts",
+  "node-forge": "certs/",
   "pino": "net/telemetry/logger.ts",
   "preact": "cli/console/ui/",
   "re2js": "net/re2.ts",

@@ -48,9 +48,8 @@ function parsePkcs12(bytes: Buffer, password: string): KeyStore {
     .map((der) => new X509Certificate(der));
   const readKey = () => {
     const { key, asn1 } = bags.find((bag) => bag.key !== undefined)!;
-    return key
-      ? createPrivateKey(pki.privateKeyToPem(key))
-      : toKey(toDer(asn1));
+    if (key) return createPrivateKey(pki.privateKeyToPem(key));
+    return toKey(toDer(asn1));
   };
   return { certificates, readKey };
 }

@@ -1,7 +1,4 @@
-/**
- * Reads the settings of a Kafka client, under the keys of the Java client and of
- * librdkafka. Errors name keys instead of values, which may be secret.
- */
+/** Reads the settings of Java and librdkafka clients. Errors quote no secret value. */
 import { Buffer } from "node:buffer";
 import tls from "node:tls";
 import { parseKeyStore } from "../../certs/key_store.ts";
@@ -14,6 +11,7 @@ import { findJaasOption, parseProperties } from "./properties.ts";
 import { type Login, MECHANISMS } from "./sasl.ts";
 
 const BYTES_MAX = 4 * 1024 * 1024;
+const UNSUPPORTED = "Kerberos, OAUTHBEARER and AWS_MSK_IAM are not supported";
 const TRUST_KEYS =
   /^ssl\.(truststore\.(location|certificates)|ca\.(location|pem))$/;
 const IDENTITY_KEYS =
@@ -72,9 +70,7 @@ function readServers(properties: Properties): Endpoint[] {
 function readLogin(properties: Properties): Login {
   const name = get(properties, "sasl.mechanism", "sasl.mechanisms");
   const mechanism = MECHANISMS.find((known) => known === name?.toUpperCase()) ??
-    fail(
-      "sasl.mechanism must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512; Kerberos (GSSAPI, the default), OAUTHBEARER and AWS_MSK_IAM are not supported",
-    );
+    fail(`sasl.mechanism must be ${MECHANISMS.join(" or ")}; ${UNSUPPORTED}`);
   const jaas = get(properties, "sasl.jaas.config") ?? "";
   const find = (option: string) =>
     findJaasOption(jaas, option) ?? get(properties, `sasl.${option}`) ??
@@ -88,8 +84,7 @@ function readTls(properties: Properties): TlsConfig {
     const { certificates } = parseKeyStore(bytes, password);
     if (certificates.length === 0) fail("the trust store has no certificate");
     return formatCertificates(certificates);
-  }) ??
-    [...tls.getCACertificates("system"), ...tls.rootCertificates].join("\n");
+  }) ?? tls.getCACertificates("system").concat(tls.rootCertificates).join("\n");
   const verifies = get(properties, "enable.ssl.certificate.verification");
   const algorithm = properties.get("ssl.endpoint.identification.algorithm");
   return {

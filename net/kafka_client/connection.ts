@@ -9,7 +9,6 @@ import { toMessageVersion } from "../protocol/kafka/header.ts";
 import { MessageReader } from "../protocol/kafka/message_reader.ts";
 import { MessageWriter } from "../protocol/kafka/message_writer.ts";
 import { API_VERSIONS } from "../protocol/kafka/messages/connection.ts";
-import type { Api } from "../protocol/kafka/schema.ts";
 import { explainServerFailure, isHangUp } from "../transport/tls_errors.ts";
 import type { KafkaClient } from "./types.ts";
 
@@ -81,6 +80,16 @@ export class Connection {
     }
     if (this.#failure !== undefined) throw this.#failure;
     const id = this.#correlationId = (this.#correlationId + 1) | 0;
+    const header = new MessageWriter({ version: 1, isFlexible: false });
+    header.int16(api.key);
+    header.int16(version);
+    header.int32(id);
+    header.string("proglog-copy");
+    const body = new MessageWriter(toMessageVersion(api, version));
+    body.endStruct();
+    const fields = { ...request as object, allowAutoTopicCreation: false };
+    api.request.write(body, fields as never);
+    const frame = encodeFrame([...header.finish(), ...body.finish()]);
     const { maxWaitMs = 0 } = request as { maxWaitMs?: number };
     const delayMs = this.#timeoutMs + maxWaitMs + this.#throttleMs;
     this.#timer = setTimeout(
@@ -88,10 +97,9 @@ export class Connection {
       Math.min(delayMs, TIMEOUT_MAX_MS),
     );
     this.#response = Promise.withResolvers();
-    this.socket.write(encodeRequest(api, { version, id }, request));
+    this.socket.write(concatBytes(frame));
     const bytes = await this.#response.promise;
-    const encoding = toMessageVersion(api, version);
-    const reader = new MessageReader(bytes, encoding, RESPONSE_ELEMENTS_MAX);
+    const reader = new MessageReader(bytes, body, RESPONSE_ELEMENTS_MAX);
     if (reader.int32() !== id) reader.fail("it responds to another request");
     if (api.key !== API_VERSIONS.key) reader.skipTaggedFields();
     const response = api.response.read(reader) as { throttleTimeMs?: number };
@@ -127,22 +135,4 @@ export class Connection {
     }
     this.#frames.retain();
   }
-}
-
-/** Returns the frame of a request. */
-function encodeRequest(
-  api: Api,
-  { version, id }: { version: number; id: number },
-  request: unknown,
-): Uint8Array {
-  const header = new MessageWriter({ version: 1, isFlexible: false });
-  header.int16(api.key);
-  header.int16(version);
-  header.int32(id);
-  header.string("proglog-copy");
-  const body = new MessageWriter(toMessageVersion(api, version));
-  body.endStruct();
-  const fields = { ...request as object, allowAutoTopicCreation: false };
-  api.request.write(body, fields as never);
-  return concatBytes(encodeFrame([...header.finish(), ...body.finish()]));
 }

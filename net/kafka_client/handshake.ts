@@ -32,8 +32,7 @@ export async function handshake(
   const socket = connection.socket as TLSSocket;
   if (config.tls) verifyBroker(socket, host, config.tls);
   if (config.login) await logIn(connection, config.login);
-  const metadata = await connection.send(METADATA, { topics: [] });
-  return metadata.clusterId ?? "";
+  return (await connection.send(METADATA, { topics: [] })).clusterId ?? "";
 }
 
 /** Verifies a broker's certificate. No secret has been sent before. */
@@ -54,7 +53,7 @@ function verifyBroker(socket: TLSSocket, host: string, tls: TlsConfig): void {
 /** Returns the remedy for the reason of a failed handshake, if one is known. */
 export function findRemedy(reason: string, config: ClientConfig): string {
   const [own, other] = config.tls ? ["SSL", "PLAINTEXT"] : ["PLAINTEXT", "SSL"];
-  if (/(client|our) cert/.test(reason)) return "check ssl.keystore.location";
+  if (/client cert|rejected/.test(reason)) return "check ssl.keystore.location";
   if (/not signed/.test(reason)) return "set ssl.truststore.location to its CA";
   if (/closed at once|not speak/.test(reason)) {
     return `check the port, or try security.protocol=${other} or SASL_${other}`;

@@ -17,20 +17,16 @@ export function parseProperties(bytes: Uint8Array): Map<string, string> {
   const properties = new Map<string, string>();
   for (const [, key, text = ""] of lines.join("\n").matchAll(ENTRY)) {
     if (key === undefined) continue;
-    const value = text.replaceAll("\\\n", "");
-    properties.set(
-      key,
-      (LITERAL_KEY.test(key) ? value : unescape(value)).trim(),
-    );
+    const joined = text.replaceAll("\\\n", "");
+    const value = LITERAL_KEY.test(key) ? joined : unescape(joined);
+    properties.set(key, value.trim());
   }
   return properties;
 }
 
 /** Returns the value of an option in a JAAS configuration. */
 export function findJaasOption(jaas: string, name: string): string | undefined {
-  const option = [...jaas.matchAll(JAAS_OPTION)].find(([, key]) =>
-    key === name
-  );
+  const option = jaas.matchAll(JAAS_OPTION).find(([, key]) => key === name);
   return option && unescape(option[3] ?? option[4]!);
 }
 

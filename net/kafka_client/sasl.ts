@@ -23,13 +23,10 @@ export interface Login {
 }
 
 /** Authenticates a connection, and sets its expiry. Throws `unauthenticated`. */
-export async function logIn(
-  connection: Connection,
-  login: Login,
-): Promise<void> {
+export async function logIn(broker: Connection, login: Login): Promise<void> {
   const { mechanism, user, password } = login;
   const startMs = Date.now();
-  const offer = await connection.send(apis.SASL_HANDSHAKE, { mechanism });
+  const offer = await broker.send(apis.SASL_HANDSHAKE, { mechanism });
   if (offer.errorCode === KAFKA_ERROR.UNSUPPORTED_SASL_MECHANISM) {
     fail(`set sasl.mechanism to one of its mechanisms: ${offer.mechanisms}`);
   } else if (offer.errorCode !== 0) {
@@ -37,13 +34,13 @@ export async function logIn(
   }
   const exchange = async (text: string) => {
     const request = { authBytes: Buffer.from(text) };
-    const response = await connection.send(apis.SASL_AUTHENTICATE, request);
+    const response = await broker.send(apis.SASL_AUTHENTICATE, request);
     // The broker's message is omitted, because it may quote the request.
     if (response.errorCode !== 0) {
       fail(`the user name or the password is wrong for ${mechanism}`);
     }
     const lifetimeMs = response.sessionLifetimeMs || Infinity;
-    connection.expiresAtMs = startMs + lifetimeMs * LIFETIME_FRACTION;
+    broker.expiresAtMs = startMs + lifetimeMs * LIFETIME_FRACTION;
     return Buffer.from(response.authBytes).toString();
   };
   if (mechanism === "PLAIN") {

@@ -75,6 +75,9 @@ Deno.test("readConfig() applies each client's escapes to a password", () => {
     String.raw`a\\"b\\\\c; '`,
   );
   assert.equal(read(SERVERS + java).login?.password, String.raw`a"b\c; '`);
+  const symbols = "a,b^`<'@%*$ +=;";
+  const plain = login("SASL_PLAINTEXT", "PLAIN", "u", symbols);
+  assert.equal(read(SERVERS + plain).login?.password, symbols);
   const librdkafka =
     `${JAVA}sasl.jaas.config=\nsasl.username=u\nsasl.password=a\\tb#`;
   assert.equal(read(librdkafka).login?.password, "a\\tb#");

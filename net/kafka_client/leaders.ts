@@ -1,6 +1,7 @@
 /** Sends requests about partitions to the brokers that lead them. */
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
-import { SOURCE_ERROR, toSourceError } from "./errors.ts";
+import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
+import { toSourceError } from "./errors.ts";
 import type { ClusterMetadata, TopicPartition } from "./types.ts";
 
 /** Returns the name of a partition in messages, such as `orders/3`. */
@@ -40,7 +41,7 @@ export async function sendToLeaders<
     const row = results.get(formatPartition(p));
     if (isProglogError(row) || row?.errorCode === 0) return row;
     const code = row?.errorCode || topics.get(p.topic)?.errorCode ||
-      SOURCE_ERROR.LEADER_NOT_AVAILABLE;
+      KAFKA_ERROR.LEADER_NOT_AVAILABLE;
     return toSourceError(code, `read ${formatPartition(p)}`);
   });
 }

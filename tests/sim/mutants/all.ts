@@ -18,6 +18,7 @@ import { FORECAST_MUTANTS } from "./forecast_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
+import { IMPORT_MUTANTS } from "./import_mutants.ts";
 import { INPUT_MUTANTS } from "./input_mutants.ts";
 import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_ACL_MUTANTS } from "./kafka_acls.ts";
@@ -145,4 +146,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...SEED_MUTANTS,
   ...TRANSACTIONAL_ID_MUTANTS,
   ...TRANSACTION_SEED_MUTANTS,
+  ...IMPORT_MUTANTS,
 ];

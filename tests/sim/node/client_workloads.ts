@@ -27,6 +27,7 @@ import {
 import { GroupOperator } from "./workloads/group_operator.ts";
 import { Guest } from "./workloads/guest.ts";
 import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
+import { Importer } from "./workloads/importer.ts";
 import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
 import { KafkaHeartbeatMember } from "./workloads/kafka_heartbeat_member.ts";
 import { CachingKafkaProducer } from "./workloads/kafka_caching.ts";
@@ -189,6 +190,7 @@ export class ClientWorkloads {
       ledger_http_reader: () => this.#startOne(HttpLedgerReader),
       balance_reader: () => this.#startOne(BalanceReader),
       append_times: () => this.#startOne(AppendTimeClient),
+      importer: () => this.#startOne(Importer),
       counter: () => {
         const counter = new CounterModel();
         this.#startPair(CounterClient, counter);

@@ -58,6 +58,7 @@ export const TRANSACTION_WORKLOADS = {
 export type WorkloadName =
   | typeof WORKLOADS[number]
   | "access"
+  | "importer"
   | "key_conditions"
   | "kafka_consumer_protocol"
   | keyof typeof TRANSACTION_WORKLOADS;
@@ -67,6 +68,9 @@ export type WorkloadName =
  * features are killed by lower seeds, and need their full share of the workloads.
  */
 const TRANSACTION_SEED_MIN = 101;
+
+/** The seed from which a quarter of the runs import. Lower seeds kill other mutants. */
+const IMPORT_SEED_MIN = 1_001;
 
 /** The probability that a seed selects a workload. */
 const WORKLOAD_CHANCE = 0.45;
@@ -212,7 +216,8 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
           ? seed % TOPIC_SETTINGS_PERIOD === 0
           : random.chance(WORKLOAD_CHANCE)
       ),
-    ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : []),
+    ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : [])
+      .concat(seed >= IMPORT_SEED_MIN && seed % 4 === 1 ? ["importer"] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     hasSmallBudgets: new SeededRandom(seed ^ 0xb0d6e7).chance(0.3),
     compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),

@@ -1,0 +1,28 @@
+/** Mutants of the import of another Kafka cluster's batches. */
+import { type Mutant, mutant } from "./mutant.ts";
+
+const SERVICE = "tests/net/service/records/import_batches_test.ts";
+
+/** Returns a mutant that the importer of the node simulator must kill too. */
+function withSeeds({ killers, ...rest }: Mutant): Mutant {
+  const seeds = {
+    kind: "seeds",
+    simulator: "node",
+    seedsMax: 1_100,
+    workload: "importer",
+  } as const;
+  return { ...rest, killers: [...killers, seeds] };
+}
+
+export const IMPORT_MUTANTS: readonly Mutant[] = [
+  withSeeds(mutant("show_the_placeholder_of_a_gap", SERVICE, {
+    file: "core/cluster/transactions/transactions.ts",
+    find: "this.#ranges.addAborted(logId, [gap]);",
+    replace: "",
+  })),
+  withSeeds(mutant("expire_a_batch_without_a_timestamp", SERVICE, {
+    file: "net/protocol/kafka/records/decode_import.ts",
+    find: "isValid ? timeMs : 0",
+    replace: "isValid ? timeMs : 1",
+  })),
+];

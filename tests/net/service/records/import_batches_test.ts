@@ -8,7 +8,16 @@ import {
   FETCH,
   LIST_OFFSETS,
 } from "../../../../net/protocol/kafka/messages/records.ts";
-import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import {
+  initSecurityFiles,
+  issueClientCertificate,
+} from "../../../../net/auth/pki.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../../../support/agent_in_process.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import {
   CODEC_NAMES,
@@ -295,6 +304,45 @@ testWithAgent(
     assert.equal(native.length, 1);
   },
 );
+
+Deno.test("an import needs the permissions to produce and to trim", async () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_import_" });
+  using _cleanup = {
+    [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }),
+  };
+  initSecurityFiles({ directory });
+  const rules = [
+    "root, *, *",
+    "app, a, produce",
+    "op, a, produce",
+    "op, a, admin",
+  ];
+  for (const name of ["app", "op"]) issueClientCertificate({ directory, name });
+  const security = tlsSecurity(directory);
+  Deno.writeTextFileSync(
+    security.acl.policyFile,
+    rules.map((it) => `p, ${it}\n`).join(""),
+  );
+  await withAgent(agentOptions(directory, security), async ({ client }) => {
+    const as = (name) => client(certificateFiles(directory, `${name}-client`));
+    const { topics } = as("root");
+    await topics.create("a", { partitionCount: 2 });
+    const { log, logId } =
+      (await topics.describe("a", { partitions: true })).partitions[1];
+    const range = {
+      log,
+      expectLogId: logId,
+      fromOffset: 0,
+      nextOffset: 5,
+      batches: [],
+    };
+    await assert.rejects(as("app").importBatches(range), {
+      code: "permission_denied",
+    });
+    await as("op").importBatches(range);
+    assert.equal((await as("app").produce("new", { log })).offset, 5);
+  });
+});
 
 Deno.test("an agent that ignores the batches is not taken to have imported them", async () => {
   const message = "Cannot append: the request has no record";

@@ -7,6 +7,9 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { createCertificate } from "../../certs/x509.ts";
+import { parseKafkaAddresses } from "../../cli/options/kafka_addresses.ts";
+import { formatEndpoint } from "../../core/address.ts";
+import { resolveKafkaListeners } from "../../net/agent/kafka_listeners.ts";
 import { VERSION } from "../../net/version.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import {
@@ -55,12 +58,21 @@ const VARIANTS: readonly Values[] = [
     extraVolumeMounts: [{ name: "audit", mountPath: "/var/log/proglog" }],
     service: { lb: true, annotations: { a: "b" } },
     archive: { credentialsSecretName: "s3" },
-    kafka: { enabled: true },
+    kafka: {
+      enabled: true,
+      external: {
+        enabled: true,
+        host: "$(POD_NAME).example.net",
+        annotations: { name: "$(POD_NAME).example.net" },
+        loadBalancerSourceRanges: ["192.0.2.0/24"],
+      },
+    },
     serviceAccount: { annotations: { a: "b" } },
     networkPolicy: {
       egress: [{ ports: [{ port: 443 }] }],
       clients: [{ podSelector: { matchLabels: { app: "shop" } } }],
       scrapers: [{ namespaceSelector: {} }],
+      externalClients: [{ ipBlock: { cidr: "192.0.2.0/24" } }],
     },
     podAnnotations: { a: "b" },
     podLabels: { a: "b" },
@@ -74,6 +86,14 @@ const VARIANTS: readonly Values[] = [
       topologyKey: "zone",
       whenUnsatisfiable: "DoNotSchedule",
     }],
+  },
+  {
+    ...CERT_MANAGER,
+    kafka: {
+      enabled: true,
+      protocol: "plaintext",
+      external: { enabled: true, type: "NodePort", host: "192.0.2.1" },
+    },
   },
 ];
 
@@ -161,6 +181,94 @@ testWith(
       await getFlags({ port: 9093, advertiseAddress: "$(POD_NAME).test:443" }),
       "--kafka-addr=[::]:9093 --advertise-kafka-addr=$(POD_NAME).test:443",
     );
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart gives each pod an external Kafka address that its certificate covers",
+  async () => {
+    const describe = async (values: Values) => {
+      const objects = await render(values);
+      const find = (kind: string, suffix = "") =>
+        objects.filter((it) =>
+          it.kind === kind && it.metadata.name.endsWith(suffix)
+        );
+      const [container] = find("StatefulSet")[0].spec.template.spec.containers;
+      const { dnsNames, ipAddresses } = find("Certificate", "server")[0].spec;
+      return {
+        container,
+        hosts: [...dnsNames, ...ipAddresses],
+        services: find("Service", "external"),
+        rule: find("NetworkPolicy")[0].spec.ingress[2],
+      };
+    };
+    const balanced = await describe(VARIANTS[1]!);
+    assert.equal(balanced.services.length, 5);
+    for (const [index, { metadata, spec }] of balanced.services.entries()) {
+      const pod = `proglog-${index}`;
+      assert.equal(spec.selector["statefulset.kubernetes.io/pod-name"], pod);
+      assert.equal(metadata.annotations.name, `${pod}.example.net`);
+      assert.ok(balanced.hosts.includes(`${pod}.example.net`));
+    }
+    assert.deepEqual(balanced.rule, {
+      ports: [{ port: "kafka-external" }],
+      from: [{ ipBlock: { cidr: "192.0.2.0/24" } }],
+    });
+    const direct = await describe(VARIANTS[2]!);
+    assert.ok(direct.hosts.includes("192.0.2.1"));
+    assert.equal(direct.services[2].spec.ports[0].nodePort, 30092);
+    assert.ok(direct.container.env.some(({ name }) => name === "POD_INDEX"));
+
+    const inner = "proglog-2.proglog-headless.default.svc.cluster.local:9092";
+    for (
+      const [{ container }, ...expected] of [
+        [balanced, `ssl ${inner}`, "ssl proglog-2.example.net:9094"],
+        [direct, `plaintext ${inner}`, "ssl 192.0.2.1:30092"],
+      ]
+    ) {
+      const [kafkaAddress, advertiseKafkaAddress] = substitute(container.args, {
+        "$(POD_NAME)": "proglog-2",
+        "$(POD_INDEX)": "2",
+      }).flatMap((arg) => /kafka-addr=(.*)/.exec(arg)?.[1] ?? [])
+        .map((text) => parseKafkaAddresses(text).value);
+      const listeners = resolveKafkaListeners(
+        { rpcAddress: { host: "::" }, kafkaAddress, advertiseKafkaAddress },
+        "ssl",
+      );
+      assert.deepEqual(
+        listeners.map((it) => `${it.protocol} ${formatEndpoint(it.address)}`),
+        expected,
+      );
+      assert.deepEqual(
+        listeners.map(({ bound }) => bound.port),
+        container.ports.slice(-2).map(({ containerPort }) => containerPort),
+      );
+    }
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart rejects Kafka settings that would be unreachable or exposed",
+  async () => {
+    const external = (fields: Values) => ({
+      kafka: { enabled: true, external: { enabled: true, ...fields } },
+    });
+    for (
+      const [values, message] of [
+        [external({}), /host must be the host/],
+        [external({ host: "a.test" }), /must contain \$\(POD_NAME\)/],
+        [
+          external({ host: "a.test", type: "NodePort", firstNodePort: 30092 }),
+          /must end in 0/,
+        ],
+        [{
+          kafka: { enabled: true, protocol: "plaintext" },
+          service: { lb: true },
+        }, /would expose/],
+      ]
+    ) await assert.rejects(render(values), message);
   },
 );
 

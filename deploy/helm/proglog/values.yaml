@@ -68,6 +68,9 @@ service:
 kafka:
   enabled: false
   port: 9092
+  # One of ssl, sasl_ssl, sasl_plaintext and plaintext. Clients of plaintext have only
+  # what you grant to the subject *anonymous.
+  protocol: ssl
   # Sets --kafka-defaults: topics are created on first use, and read_uncommitted
   # consumers receive the records of open transactions.
   defaults: false
@@ -78,6 +81,24 @@ kafka:
   # fetch from that pod. Kubernetes 1.35 copies topology.kubernetes.io/zone from a
   # node to its pods. A pod without the label has no rack.
   rackLabel: ""
+  # A second listener for clients outside Kubernetes, with a Service for each pod.
+  external:
+    enabled: false
+    protocol: ssl
+    port: 9094
+    # LoadBalancer or NodePort.
+    type: LoadBalancer
+    # The host at which clients reach one pod. With LoadBalancer it must contain
+    # $(POD_NAME), as in $(POD_NAME).kafka.example.net, and you point each name at the
+    # pod's Service. With NodePort it is a name or IP address of any Kubernetes node.
+    host: ""
+    # With NodePort, the port of the first pod. It must end in 0, and the other pods
+    # count up from it. This needs Kubernetes 1.28.
+    firstNodePort: 30090
+    # The annotations of each Service, in which $(POD_NAME) is replaced, such as
+    # external-dns.alpha.kubernetes.io/hostname: $(POD_NAME).kafka.example.net.
+    annotations: {}
+    loadBalancerSourceRanges: []
 
 # Access to an archive in S3. Enable it with `proglog backup enable`.
 archive:
@@ -101,6 +122,9 @@ networkPolicy:
   # An empty list allows all sources. Nodes can always reach each other.
   clients: []
   scrapers: []
+  # The same for the port of kafka.external. The sources may be the addresses of
+  # Kubernetes nodes or load balancers, instead of those of the clients.
+  externalClients: []
   # The NetworkPolicy `egress` rules for the archive, its credentials and a trace
   # collector. An empty list leaves egress unrestricted. Otherwise nodes can reach
   # only these destinations, DNS and each other.

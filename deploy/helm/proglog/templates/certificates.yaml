@@ -2,6 +2,14 @@
 {{- $name := include "proglog.fullname" . }}
 {{- $service := printf "%s.%s" $name .Release.Namespace }}
 {{- $hosts := list "localhost" $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain) (printf "*.%s" (include "proglog.domain" .)) }}
+{{- $addresses := list "127.0.0.1" "::1" }}
+{{- range include "proglog.kafkaExternalHosts" . | splitList " " | compact }}
+{{- if regexMatch "^[0-9.]+$|:" . }}
+{{- $addresses = append $addresses . }}
+{{- else }}
+{{- $hosts = append $hosts . }}
+{{- end }}
+{{- end }}
 {{- $kinds := dict }}
 {{- $_ := set $kinds "server" (dict "hosts" (concat $hosts .Values.tls.dnsNames) "usages" (list "digital signature" "server auth")) }}
 {{- $_ := set $kinds "peer" (dict "uris" (list "proglog://peer") "usages" (list "digital signature" "server auth" "client auth")) }}
@@ -22,8 +30,7 @@ spec:
   dnsNames:
     {{- toYaml . | nindent 4 }}
   ipAddresses:
-    - 127.0.0.1
-    - "::1"
+    {{- toYaml $addresses | nindent 4 }}
   {{- end }}
   {{- with $own.uris }}
   uris:

@@ -41,6 +41,14 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if include "proglog.kafkaExternal" . }}
+    - ports:
+        - port: kafka-external
+      {{- with .Values.networkPolicy.externalClients }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     - ports:
         - port: http
       {{- with .Values.networkPolicy.scrapers }}

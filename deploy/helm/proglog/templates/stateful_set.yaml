@@ -1,4 +1,5 @@
 {{- $domain := include "proglog.domain" . }}
+{{- $external := include "proglog.kafkaExternal" . | fromYaml }}
 {{- $name := include "proglog.fullname" . }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -74,8 +75,7 @@ spec:
             - --advertise-rpc-addr=$(POD_NAME).{{ $domain }}:{{ .Values.rpcPort }}
             - --join=dns:{{ $domain }}:{{ .Values.serfPort }}
             {{- with include "proglog.kafkaPort" . }}
-            - --kafka-addr=[::]:{{ . }}
-            - --advertise-kafka-addr={{ $.Values.kafka.advertiseAddress | default (printf "$(POD_NAME).%s:%s" $domain .) }}
+            {{- include "proglog.kafkaAddresses" $ | nindent 12 }}
             {{- if $.Values.kafka.defaults }}
             - --kafka-defaults
             {{- end }}
@@ -92,6 +92,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            {{- if eq ($external.type | default "") "NodePort" }}
+            - name: POD_INDEX
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- end }}
             - name: CONFIG_DIR
               value: /etc/proglog
             {{- with .Values.featureLevelPin }}
@@ -127,6 +133,10 @@ spec:
             {{- with include "proglog.kafkaPort" . }}
             - name: kafka
               containerPort: {{ . }}
+            {{- end }}
+            {{- with $external }}
+            - name: kafka-external
+              containerPort: {{ .port }}
             {{- end }}
           # Opening a large log can delay responses to /livez.
           startupProbe:

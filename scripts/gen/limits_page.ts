@@ -117,8 +117,8 @@ function listRequestLimits(): Row[] {
 function listNodeLimits(): Row[] {
   const { admittedMax, pendingMax } = admissionLimits(OPEN_FILES);
   return [
-    row`connections with a certificate | ${admittedMax} per port, plus one for each live reader; a quarter for one subject`,
-    row`connections without a certificate | ${pendingMax} per port`,
+    row`connections with a certificate | ${admittedMax} for the RPC port, and again for all Kafka listeners, plus one for each live reader; a quarter for one subject`,
+    row`connections without a certificate | ${pendingMax} for each of those`,
     row`calls on one connection | ${defaultHttp2Limits.concurrentStreamsMax}; the TypeScript client opens more connections`,
     row`streaming calls | ${LIMITS.STREAMS_MAX}; ${LIMITS.STREAMS_PER_SUBJECT_MAX} for one subject. A Connect or gRPC-Web stream counts as four`,
     row`live readers of Durable Streams and answers | ${LIMITS.LIVE_READERS_MAX}; ${LIMITS.LIVE_READERS_PER_SUBJECT_MAX} for one subject. Each takes 20 to 55 KB`,

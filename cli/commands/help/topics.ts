@@ -151,6 +151,8 @@ opens that port too. A topic is a list of logs: partition 0 of orders is the log
 orders, and partition 1 is the log orders/1. --topic covers all partitions.
 
   $ proglog agent --kafka-addr 127.0.0.1:9092
+  $ proglog agent --kafka-addr 0.0.0.0:9093,plaintext://127.0.0.1:9092
+  $ proglog access grant '*anonymous' all:orders all:group:billing
   $ proglog topics create orders --partitions 12
   $ proglog consume --topic orders
   $ proglog groups describe billing`,

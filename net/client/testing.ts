@@ -20,6 +20,7 @@ import {
   text,
 } from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { TAG_KAFKA_ADDRESS } from "../../core/membership/node_view.ts";
 import { readOptions } from "../os/options.ts";
 import type { ProglogClient } from "./client.ts";
 import { createClient } from "./connect.ts";
@@ -47,6 +48,11 @@ export interface TestAgent extends AsyncDisposable {
    * })`.
    */
   readonly addr: string;
+  /**
+   * The "host:port" for Kafka clients, without TLS and with `--kafka-defaults`. If `args`
+   * has `--kafka-addr`, it is that listener's address, or "" for none.
+   */
+  readonly kafkaAddr: string;
   /** The base URL for HTTP clients and for the resumable store. */
   readonly url: string;
   /**
@@ -108,6 +114,7 @@ export async function startTestAgent(
   } = readOptions(options, OPTION_CHECKS, { call: "startTestAgent()" });
   const agent = new AgentProcess(executable, args);
   let addr: string;
+  let kafkaAddr: string;
   try {
     addr = await agent.waitForAddress(startTimeoutMs);
     const probeClient = createClient({
@@ -115,9 +122,9 @@ export async function startTestAgent(
       timeoutMs: startTimeoutMs,
     });
     // Only a leader responds to this call, so it waits for the election.
-    await probeClient.logs.describe("default").finally(() =>
-      probeClient.close()
-    );
+    const [member] = await probeClient.logs.describe("default")
+      .then(() => probeClient.members()).finally(() => probeClient.close());
+    kafkaAddr = member?.tags[TAG_KAFKA_ADDRESS] ?? "";
   } catch (error) {
     await agent.stop();
     throw error;
@@ -131,7 +138,8 @@ export async function startTestAgent(
     PROGLOG_CONFIG_DIR: agent.directory,
   };
   const url = `http://${addr}`;
-  return { addr, url, env, client, stop, [Symbol.asyncDispose]: stop };
+  const addresses = { addr, kafkaAddr, url };
+  return { ...addresses, env, client, stop, [Symbol.asyncDispose]: stop };
 }
 
 function findExecutable(): string {
@@ -164,6 +172,9 @@ class AgentProcess {
       ...[executable, "agent", "--insecure", "--bootstrap"],
       ...["--data-dir", join(directory, "data"), "--fsync", "never"],
       ...["--rpc-port", "0", "--bind-addr", "127.0.0.1:0"],
+      ...args.some((arg) => /^--kafka-addr(=|$)/.test(arg))
+        ? []
+        : ["--kafka-addr", "127.0.0.1:0", "--kafka-defaults"],
       ...["--http-addr", "none", ...args],
       ...["--log-format", "json", "--log-level", "info"],
     ];

@@ -22,6 +22,15 @@ Deno.test("startTestAgent()", async (t) => {
     await t.step("starts an agent, and stop() removes it", async () => {
       await using agent = await startTestAgent({ executable });
       assert.equal((await agent.client.produce("x")).offset, 0);
+      const [hostname, port] = agent.kafkaAddr.split(":");
+      using kafka = await Deno.connect({ hostname, port: Number(port) });
+      // ApiVersions, with the correlation ID 7.
+      await kafka.write(
+        Uint8Array.of(0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 255, 255),
+      );
+      const response = new Uint8Array(10);
+      await kafka.read(response);
+      assert.deepEqual([...response.subarray(4)], [0, 0, 0, 7, 0, 0]);
       await agent.stop();
       assert.ok(!existsSync(agent.env["PROGLOG_CONFIG_DIR"]));
       await assert.rejects(fetch(agent.url));

@@ -54,7 +54,7 @@ export function isKubernetesServiceVariable(
 }
 
 /**
- * Returns overrides that set every proglog setting in `variables` to "", which
+ * Returns overrides that set every proglog and Kafka setting in `variables` to "", which
  * counts as unset. They prevent child agents, which are configured entirely by
  * flags, from inheriting the user's settings.
  */
@@ -62,7 +62,8 @@ export function blankSettings(
   variables: Readonly<Record<string, string>>,
 ): Record<string, string> {
   const settings = Object.keys(variables).filter((name) =>
-    name.startsWith(PREFIX) && !DIRECTORY_VARIABLES.includes(name)
+    name.startsWith("KAFKA_") ||
+    (name.startsWith(PREFIX) && !DIRECTORY_VARIABLES.includes(name))
   );
   return Object.fromEntries(settings.map((name) => [name, ""]));
 }

@@ -28,6 +28,7 @@ import { selectToken } from "../../net/settings/token.ts";
 import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import {
   type ClientValues,
+  findOption,
   isActiveOption,
   isClientCommand,
   isCommandLineOnly,
@@ -310,6 +311,23 @@ function applySetting(
   } else {
     command.error(`the ${setting.origin} ${setting.problem ?? result.problem}`);
   }
+}
+
+/** The text of an option, and the name of the setting that it is derived from. */
+export type Fallback = { readonly text: string; readonly origin: string };
+
+/** Parses and stores the value of an option that nothing has set. A reload keeps it. */
+export function applyFallback(
+  command: AnyCommand,
+  name: string,
+  { text, origin }: Fallback,
+): void {
+  const option = findOption(command, name)!;
+  const key = option.attributeName();
+  if ((command.getOptionValueSource(key) ?? "default") !== "default") return;
+  const result = parseText(option, text, () => undefined);
+  if (!result.ok) command.error(`${origin}, as --${name}, ${result.problem}`);
+  command.setOptionValueWithSource(key, result.value, "cli");
 }
 
 /** Parses the value of an option. A list counts as the option given repeatedly. */

@@ -100,6 +100,10 @@ export interface AgentOptions {
    * transactions to `read_uncommitted` consumers.
    */
   readonly kafkaDefaults?: boolean | undefined;
+  /** Overrides whether `kafkaDefaults` creates topics on first use. */
+  readonly createsTopics?: boolean | undefined;
+  /** Whether to grant topics, groups and transactions to the anonymous subject, once. */
+  readonly grantsAnonymous?: boolean | undefined;
   /** The rack whose Kafka consumers this node serves even as a follower. */
   readonly kafkaRack?: string | undefined;
   /** The time after which a SASL client must authenticate again. The default is never. */

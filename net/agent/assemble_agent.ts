@@ -8,6 +8,7 @@ import type { Steps } from "../../core/timing/steps.ts";
 import { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { RootLogger } from "../telemetry/logger.ts";
 import type { AgentOptions } from "./agent_config.ts";
+import { afterGrants } from "./anonymous_access.ts";
 import { ArchiveAccess } from "./archive_access.ts";
 import { type AssembledNode, assembleNode } from "./assemble_node.ts";
 import { DiskMonitor } from "./disk_monitor.ts";
@@ -126,8 +127,7 @@ export function assembleAgent(
     isInSync: () => readiness.isInSync,
   });
   const http = new HttpPart({
-    options,
-    host,
+    ...{ options, host },
     checks: () => readiness.checks,
     metrics: createNodeMetrics({
       ...host,
@@ -140,12 +140,12 @@ export function assembleAgent(
       certificates: () => security.chainExpiries,
     }),
   });
+  const kafkaPart = options.grantsAnonymous && afterGrants(kafka, node, host);
   const parts = [
     ...[http, stalls, memory, rates, security],
     // Like the RPC port, the Kafka port closes after the leadership transfer.
-    ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafka),
-    disk,
-    readiness,
+    ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafkaPart || kafka),
+    ...[disk, readiness],
   ];
   return { parts, node, limits, disk, http, kafka, readiness };
 }

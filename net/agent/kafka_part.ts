@@ -284,7 +284,8 @@ export class KafkaPart implements Part {
       random,
       nodeBudget: this.#options.host.nodeBudget,
       partitionsDefault: options.kafkaPartitions ?? 1,
-      createsTopics: Boolean(options.autoCreate || options.kafkaDefaults),
+      createsTopics: options.autoCreate ||
+        (options.createsTopics ?? options.kafkaDefaults ?? false),
       servesUncommitted: options.kafkaDefaults ?? false,
       waits: this.#waits,
       fetchSessionStats: this.stats.fetchSessions,

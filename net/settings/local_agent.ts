@@ -64,6 +64,7 @@ const SYSTEM_DIRECTORY = "/run/proglog";
 export function writeAgentRecord(
   agent: Omit<LocalAgent, "configDirectory" | "writtenMs"> & {
     readonly dataDirectory: string;
+    readonly configDirectory?: string | undefined;
   },
   env: Environment,
 ): () => void {
@@ -77,7 +78,7 @@ export function writeAgentRecord(
     name,
     listens_at: formatEndpoint(agent.listenAddress),
     address: formatEndpoint(agent.address),
-    config_dir: resolve(configDirectory(env)),
+    config_dir: resolve(agent.configDirectory ?? configDirectory(env)),
     cluster_id: agent.clusterId,
     config_file: agent.configFile,
     settings: agent.settings,

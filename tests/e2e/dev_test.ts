@@ -1,6 +1,6 @@
 /** Tests `proglog dev`, which runs a local cluster of three agents. */
 import assert from "node:assert/strict";
-import { scriptProgram } from "../interop/programs.ts";
+import { kcat, scriptProgram } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import { FIRST_PORT } from "../support/thread_id.ts";
 import { program, until, Workspace } from "./support/process.ts";
@@ -54,6 +54,46 @@ async function checkDevCluster(
   assert.equal(await first.stop(), 0);
   assert.doesNotMatch(first.text, /node-[23] exited/);
 }
+
+testWith(
+  kcat(),
+  "dev --kafka serves a default Kafka client, and keeps its records",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const directory = workspace.path("dev");
+      const args = [
+        "dev",
+        "--kafka",
+        "--dir",
+        directory,
+        "--base-port",
+        `${FIRST_PORT}`,
+      ];
+      for (
+        const [script, expected] of [
+          ["echo hello | kcat -P -b $0 -t greetings", ""],
+          ["kcat -C -b $0 -t greetings -eq", "hello\n"],
+        ]
+      ) {
+        const dev = new CapturedProcess(workspace.spawn(args));
+        try {
+          await dev.untilPrinted("serving Kafka clients");
+          const [, address] = /kafka_addr=(\S+)/.exec(dev.text);
+          const { code, stdout } = await new Deno.Command("sh", {
+            args: ["-c", script, address],
+            stderr: "inherit",
+          }).output();
+          assert.deepEqual([code, new TextDecoder().decode(stdout)], [
+            0,
+            expected,
+          ]);
+        } finally {
+          assert.equal(await dev.stop(), 0, dev.text);
+        }
+      }
+    });
+  },
+);
 
 testWith(
   scriptProgram(),

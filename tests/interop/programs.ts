@@ -351,6 +351,15 @@ export function workerd() {
   };
 }
 
+/** Requires `nc`, which the container image installs. */
+export function netcat() {
+  return {
+    name: "nc",
+    isMet: succeeds("nc", ["-h"]),
+    remedy: "apt-get install netcat-openbsd",
+  };
+}
+
 /** Requires `kcat`. */
 export function kcat() {
   return {

@@ -2,8 +2,8 @@
  * Declares `proglog agent`. The code of a node is imported only when the command
  * runs, because help and completion load every declaration.
  */
-import type { AnyCommand } from "../../options/commander.ts";
-import { defineCommand } from "../../options/options.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
+import { commandLineOnly, defineCommand } from "../../options/options.ts";
 import { addAgentOptions } from "./agent_options.ts";
 
 /** Creates the `proglog agent` command. */
@@ -18,8 +18,13 @@ export function agentCommand(): AnyCommand {
       "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
     ],
   });
-  return addAgentOptions(command).action(async (_, cmd) => {
-    const { runAgent } = await import("./agent_run.ts");
-    await runAgent(cmd);
-  });
+  const kafkaEnv = new Option(
+    "--kafka-env",
+    "if KAFKA_LISTENERS or KAFKA_ADVERTISED_LISTENERS is set, replace a Kafka container: apply the KAFKA_* variables, and let anonymous clients use topics, groups and transactions",
+  ).helpGroup("Kafka:");
+  return addAgentOptions(command).addOption(commandLineOnly(kafkaEnv))
+    .action(async (_, cmd) => {
+      const { runAgent } = await import("./agent_run.ts");
+      await runAgent(cmd);
+    });
 }

@@ -54,7 +54,7 @@ const BRIEF_MESSAGES =
  * Starts an agent, and stops it after a signal or when it leaves the cluster.
  */
 export async function runAgent(
-  command: CommandWith<AgentValues & StartupWarnings>,
+  command: CommandWith<AgentValues & StartupWarnings & { kafkaEnv?: true }>,
 ): Promise<void> {
   const requestedOptions = readAgentOptions(command);
   const isBrief = isTerminal("stderr") &&
@@ -65,10 +65,13 @@ export async function runAgent(
     format: requestedOptions.logFormat,
     ...isBrief && { infoFilter: BRIEF_MESSAGES },
   });
+  const kafkaMode = command.opts().kafkaEnv &&
+    await (await import("./container/kafka_mode.ts"))
+      .applyKafkaMode(command, logger);
   const isDataDirSet = optionSource(command, "dataDir") !== "default";
   const { directory: dataDirectory, warnings: dataDirectoryWarnings } =
     isDataDirSet
-      ? { directory: requestedOptions.dataDirectory, warnings: [] }
+      ? { directory: resolve(command.opts().dataDir), warnings: [] }
       : chooseDataDirectory(getEnv);
   const warnings = [
     ...command.opts().startupWarnings ?? [],
@@ -84,6 +87,7 @@ export async function runAgent(
   const { stopSignal } = signals;
   const pendingOptions = resolveAgentAddresses({
     ...readAgentOptions(command),
+    ...kafkaMode?.options,
     dataDirectory,
   }, {
     command,
@@ -100,7 +104,7 @@ export async function runAgent(
   createMemory().releaseFreePages();
   handleReloadSignal = () => reloadSettings(command, { agent, logger });
   const register = () =>
-    registerLocalAgent(agent, { command, options, logger });
+    registerLocalAgent(agent, { ...kafkaMode, command, options, logger });
   let unregister = register();
   try {
     const { failure, leftCluster, joinedCluster } = agent;
@@ -126,7 +130,8 @@ export async function runAgent(
  */
 function registerLocalAgent(
   agent: Agent,
-  { command, options, logger }: {
+  { command, options, logger, configDirectory }: {
+    readonly configDirectory?: string | undefined;
     readonly command: AgentCommand;
     readonly options: AgentOptions;
     readonly logger: Logger;
@@ -140,6 +145,7 @@ function registerLocalAgent(
       {
         name,
         dataDirectory,
+        configDirectory,
         listenAddress,
         address,
         clusterId: agent.clusterId,

@@ -20,8 +20,12 @@ import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { type AgentProcessSpec, DevNode, superviseNodes } from "./dev_nodes.ts";
 import { chooseKafkaPorts, describeKafkaAccess } from "./dev_kafka.ts";
 import { V8_FLAGS } from "../../shared/v8_flags.ts";
-import { defineCommand, valueOption } from "../../options/options.ts";
-import { printLine } from "../../terminal/output.ts";
+import {
+  commandLineOnly,
+  defineCommand,
+  valueOption,
+} from "../../options/options.ts";
+import { EXIT, ExitError, printLine } from "../../terminal/output.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { pause } from "../../terminal/lines.ts";
 import { blankSettings } from "../../options/environment.ts";
@@ -77,13 +81,19 @@ export function devCommand(): AnyCommand {
       "serve open transactions to read_uncommitted Kafka consumers, as Kafka does",
       false,
     )
+    .addOption(commandLineOnly(
+      new Option(
+        "--kafka",
+        "run one node in place of a Kafka broker: plaintext on 127.0.0.1:9092, with --kafka-defaults",
+      ),
+    ))
     .action(async (_, cmd) => {
       const { dir: directory, basePort, kafkaDefaults, logLevel } = cmd.opts();
       // A cluster on other ports leaves the usual Kafka ports to the default one.
       const kafkaPorts = basePort === BASE_PORT_DEFAULT
-        ? await chooseKafkaPorts(NODE_COUNT)
+        ? await chooseKafkaPorts(cmd.opts().kafka ? 1 : NODE_COUNT)
         : [];
-      await runDev({
+      await (cmd.opts().kafka ? runKafkaNode : runDev)({
         directory,
         basePort,
         kafkaPorts,
@@ -91,6 +101,28 @@ export function devCommand(): AnyCommand {
         logLevel,
       });
     });
+}
+
+/** Runs one agent as the container image does, and shows its log. */
+async function runKafkaNode(options: DevOptions): Promise<void> {
+  const { directory, basePort, kafkaPorts: [port = 0], logLevel } = options;
+  checkDirectoryOwnership(directory);
+  const interrupted = waitForInterrupt();
+  const command = [
+    ...getProgramCommand([V8_FLAGS, "--quiet"]),
+    ...["agent", "--kafka-env", "--data-dir", join(directory, "kafka")],
+    ...["--rpc-port", `${basePort}`, "--log-level", logLevel ?? "info"],
+    ...["--bind-addr", `:${basePort + 1}`, "--http-addr", `:${basePort + 2}`],
+  ];
+  const env = {
+    ...blankSettings(getAllVariables()),
+    CONFIG_DIR: join(directory, "kafka", "certs"),
+    KAFKA_LISTENERS: `PLAINTEXT://127.0.0.1:${port}`,
+  };
+  const node = new DevNode(1, () => ({ command, env, showsLog: true }));
+  const isInterrupted = await Promise.race([interrupted, node.exited]);
+  await node.stop();
+  if (!isInterrupted) throw new ExitError(EXIT.failed);
 }
 
 async function runDev(options: DevOptions): Promise<void> {

@@ -18,7 +18,7 @@ const MOUNTED_FILES = ["/etc/resolv.conf", "/etc/hosts"];
 
 /**
  * A shell script that enters a container. Its arguments are the root directory,
- * "ro" or "rw", the user, the volumes as "from:to", "--", and the command.
+ * "ro" or "rw", the user as "UID:GID:GROUPS", the volumes as "from:to", "--", and the command.
  */
 const ENTER = `set -e
 root=$1 mode=$2 user=$3
@@ -29,6 +29,7 @@ mount -o remount,bind,ro "$root/usr"
 mount --bind "$root/.local" "$root/usr/local/bin"
 mount --bind /proc "$root/proc"
 mount --rbind /dev "$root/dev"
+mount -t tmpfs tmpfs "$root/dev/shm"
 while [ "$1" != -- ]; do
   mount --bind "\${1%%:*}" "$root/\${1#*:}"
   shift
@@ -37,11 +38,24 @@ shift
 rights=
 if [ "$mode" = ro ]; then
   mount -o remount,bind,ro "$root"
-  rights="--no-new-privs --bounding-set=-all --inh-caps=-all"
+  # Root keeps its capabilities, as it keeps those for files in Docker.
+  [ "$user" = 0:0:0 ] || rights="--no-new-privs --bounding-set=-all --inh-caps=-all"
 fi
-exec chroot "$root" setpriv --reuid "$user" --regid "$user" --groups "$user" \\
+IFS=: read -r uid gid groups <<END
+$user
+END
+exec chroot "$root" setpriv --reuid "$uid" --regid "$gid" --groups "$groups" \\
   $rights env -i "$@"
 `;
+
+/** A command that runs its further arguments with the first as the host name. */
+const SET_HOST_NAME = [
+  "unshare",
+  "--uts",
+  "sh",
+  "-ec",
+  'hostname "$0"; exec "$@"',
+];
 
 /** A bind mount from the host into a container. */
 export interface Volume {
@@ -57,9 +71,12 @@ export interface ContainerOptions {
   readonly namespace: string;
   /** Replaces the image's entry point. */
   readonly entrypoint?: readonly string[];
-  readonly args: readonly string[];
+  /** Replaces the image's command. */
+  readonly args?: readonly string[];
+  readonly hostName?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly volumes?: readonly Volume[];
+  /** The ID of the user and of its only group. */
   readonly user?: number;
   readonly stdin?: "piped" | "null";
 }
@@ -68,7 +85,10 @@ export interface ContainerOptions {
 export class Image {
   readonly #root: string;
   #env: Record<string, string> = { PATH };
-  #user = "0";
+  #user = "0:0:0";
+  #command: string[] = [];
+  /** The paths of the VOLUME instructions. */
+  readonly volumePaths: string[] = [];
   #entrypoint: string[] = [];
   /** The command of the HEALTHCHECK instruction. */
   healthCheck: string[] = [];
@@ -92,6 +112,7 @@ export class Image {
     for (const path of MOUNTED_FILES) {
       await Deno.writeTextFile(join(directory, path), "");
     }
+    await Deno.writeTextFile(join(directory, "etc/group"), "root:x:0:\n");
     for (const line of await readLastStage()) {
       await image.#applyInstruction(line);
     }
@@ -102,10 +123,23 @@ export class Image {
     const [instruction = ""] = line.split(" ");
     const rest = line.slice(instruction.length).trim();
     switch (instruction) {
-      case "COPY":
-        if (!rest.endsWith(" /usr/local/bin/proglog")) break;
-        return await installProgram(join(this.#root, ".local"));
+      case "COPY": {
+        const [, from = "", name] =
+          /^(.+) \/usr\/local\/bin\/(\S+)$/.exec(rest) ?? [];
+        const bin = join(this.#root, ".local");
+        if (name === undefined) break;
+        if (name === "proglog") return await installProgram(bin);
+        return await Deno.copyFile(
+          join(DOCKERFILE, "../../..", from),
+          join(bin, name),
+        );
+      }
       case "RUN":
+        if (rest.startsWith("apt-get ")) {
+          // The host's /usr provides the packages, and links to programs through /etc.
+          const args = ["-a", "/etc/alternatives", join(this.#root, "etc")];
+          return void await new Deno.Command("cp", { args }).output();
+        }
         return await this.#run(["sh", "-c", rest]);
       case "ENV":
         for (const pair of rest.split(/\s+/)) {
@@ -114,7 +148,7 @@ export class Image {
         }
         return;
       case "USER":
-        this.#user = rest.split(":")[0] ?? "";
+        this.#user = this.#resolveUser(rest);
         return;
       case "HEALTHCHECK":
         this.healthCheck = JSON.parse(rest.slice(rest.indexOf("[")));
@@ -123,11 +157,35 @@ export class Image {
         this.#entrypoint = JSON.parse(rest);
         return;
       case "CMD":
-      case "EXPOSE":
+        this.#command = JSON.parse(rest);
+        return;
       case "VOLUME":
+        this.volumePaths.push(rest);
+        return;
+      case "EXPOSE":
         return;
     }
     throw new Error(`${DOCKERFILE}: unsupported instruction "${line}"`);
+  }
+
+  /** Looks up the groups of a user ID in the image's files, as a runtime does. */
+  #resolveUser(uid: string): string {
+    const read = (name: string) =>
+      Deno.readTextFileSync(join(this.#root, "etc", name)).trim().split("\n")
+        .map((line) => line.split(":"));
+    const [name, , , gid] = read("passwd").find((user) => user[2] === uid)!;
+    const groups = read("group").filter((group) => group[3] === name)
+      .map((group) => group[2]);
+    return `${uid}:${gid}:${[gid, ...groups]}`;
+  }
+
+  /** Gives a new volume the owner and mode of the image's directory, as Docker does. */
+  initVolume({ from, to }: Volume): void {
+    Deno.mkdirSync(from, { recursive: true });
+    this.#makeMountPoint(to);
+    const { uid, gid, mode } = Deno.statSync(join(this.#root, to));
+    Deno.chownSync(from, uid, gid);
+    Deno.chmodSync(from, mode!);
   }
 
   async #run(command: readonly string[]): Promise<void> {
@@ -141,12 +199,16 @@ export class Image {
 
   /** Runs the entry point in a container with a read-only root directory. */
   start(options: ContainerOptions): Deno.ChildProcess {
-    const { namespace, args, env = {}, volumes = [] } = options;
+    const { namespace, hostName, env = {}, volumes = [] } = options;
+    const args = options.args ?? (options.entrypoint ? [] : this.#command);
     for (const { to } of volumes) this.#makeMountPoint(to);
-    const user = `${options.user ?? this.#user}`;
+    const user = options.user === undefined
+      ? this.#user
+      : Array(3).fill(options.user).join(":");
     return new Deno.Command("ip", {
       args: [
         ...["netns", "exec", namespace],
+        ...hostName ? [...SET_HOST_NAME, hostName] : [],
         ...this.#enter({ mode: "ro", volumes, user }),
         ...formatEnv({ ...this.#env, ...env }),
         ...options.entrypoint ?? this.#entrypoint,

@@ -1,0 +1,199 @@
+/** Translates the variables of Kafka's container images into settings of an agent. */
+import { ProglogError } from "../../../../core/errors.ts";
+import * as limits from "../../../../core/limits.ts";
+import { isKubernetesServiceVariable } from "../../../options/environment.ts";
+import type { Fallback } from "../../../options/settings.ts";
+
+/** Settings of an agent, by the name of their option. */
+type Settings = Record<string, Fallback>;
+type Listeners = Map<string, { host: string; port: string }>;
+
+/** Matches the keys that configure encryption, authentication or authorization. */
+const SECURITY_KEY =
+  /(^|[_.])(SSL|TLS|SASL|AUTHORIZER|SUPER.USERS|PRINCIPAL.BUILDER|CLIENT_(USERS|PASSWORDS))([_.]|$)/;
+const SECURITY_REASON =
+  "asks for security that would not be enforced: these variables configure only plaintext for anonymous clients. Remove it, or set the command to `agent` and use --kafka-addr with certificates";
+const CLUSTER_REASON =
+  "indicates several Kafka servers, but this node would be a cluster of its own. For a single broker, remove the variable. For a cluster, start from deploy/compose/three-nodes.yaml";
+/** The numeric keys, each with an option and a unit. The first key of an option prevails. */
+const NUMERIC_KEYS = [
+  ["NUM_PARTITIONS", "kafka-partitions", ""],
+  ["LOG_RETENTION_MS", "retention-age", "ms"],
+  ["LOG_RETENTION_MINUTES", "retention-age", "m"],
+  ["LOG_RETENTION_HOURS", "retention-age", "h"],
+  ["LOG_RETENTION_BYTES", "retention-bytes", ""],
+  ["MESSAGE_MAX_BYTES", "record-bytes-max", ""],
+  ["TRANSACTION_MAX_TIMEOUT_MS", "transaction-timeout-max", "ms"],
+  ["TRANSACTIONAL_ID_EXPIRATION_MS", "transactional-id-expiry", "ms"],
+  ["OFFSETS_RETENTION_MINUTES", "group-expiry", "m"],
+] as const;
+
+/** The broker's variables by key, which is the name without KAFKA_ or KAFKA_CFG_. */
+class Variables extends Map<string, Fallback> {
+  readonly used = new Set<string>();
+
+  /** Returns the elements of a variable, which then no longer counts as ignored. */
+  use(key: string): string[] {
+    this.used.add(key);
+    return this.get(key)?.text.split(/\s*,\s*/).filter(Boolean) ?? [];
+  }
+
+  /** Throws an error about a variable. It omits the value, which may be a secret. */
+  reject(key: string, reason: string): never {
+    const name = this.get(key)?.origin ?? `KAFKA_${key}`;
+    throw new ProglogError("invalid_argument", `${name} ${reason}`);
+  }
+}
+
+/**
+ * Returns the translation, or undefined if no variable declares a listener. Throws
+ * `invalid_argument` if the agent would not do what the variables ask for.
+ */
+export function translateKafkaVariables(
+  environment: Readonly<Record<string, string>>,
+  node: { readonly hostName: string; readonly isStandalone: boolean },
+) {
+  const variables = new Variables();
+  for (const [origin, value] of Object.entries(environment)) {
+    const [, cfg, key] = /^KAFKA_(CFG_)?(.+)$/.exec(origin) ?? [];
+    const text = value.trim();
+    if (!key || !text || isKubernetesServiceVariable(origin, text)) continue;
+    if (cfg || !variables.has(key)) variables.set(key, { text, origin });
+  }
+  addDefaultListeners(variables);
+  const listeners = translateListeners(variables, node.hostName);
+  if (listeners === undefined) return undefined;
+  for (const [key, { text }] of variables) {
+    // The node has no connections to ZooKeeper or a controller to protect.
+    if (/ZOOKEEPER|CONTROLLER/.test(key) || !SECURITY_KEY.test(key)) continue;
+    if (!isOff(text)) variables.reject(key, SECURITY_REASON);
+  }
+  const clusterKey = node.isStandalone && findClusterKey(variables);
+  if (clusterKey) variables.reject(clusterKey, CLUSTER_REASON);
+  return {
+    settings: { ...listeners, ...translateDefaults(variables) },
+    createsTopics: !variables.use("AUTO_CREATE_TOPICS_ENABLE").some(isOff),
+    logDirectories: [...variables.use("LOG_DIRS"), ...variables.use("LOG_DIR")],
+    /** Whether a server that may also serve other brokers coordinates this one. */
+    hasExternalController: variables.has("ZOOKEEPER_CONNECT") ||
+      variables.get("PROCESS_ROLES")?.text === "broker",
+    ignored: [...variables].filter(([key]) => !variables.used.has(key))
+      .map(([, { origin }]) => origin).sort(),
+  };
+}
+
+function isOff(text: string): boolean {
+  return /^(false|no|none)$/i.test(text);
+}
+
+/** Sets the listeners of the images that listen on 9092, whichever port they advertise. */
+function addDefaultListeners(variables: Variables): void {
+  const host = variables.get("ADVERTISED_HOST_NAME");
+  if (host !== undefined && !variables.has("ADVERTISED_LISTENERS")) {
+    const [name] = variables.use("ADVERTISED_HOST_NAME");
+    const [port = "9092"] = variables.use("ADVERTISED_PORT");
+    const text = `PLAINTEXT://${name}:${port}`;
+    variables.set("ADVERTISED_LISTENERS", { ...host, text });
+  }
+  const { text = "", origin = "" } = variables.get("ADVERTISED_LISTENERS") ??
+    {};
+  const isDefault = /_CFG_|HOST_NAME/.test(origin) &&
+    /^PLAINTEXT:[^,]*$/.test(text);
+  if (isDefault && !variables.has("LISTENERS")) {
+    variables.set("LISTENERS", { text: "PLAINTEXT://:9092", origin });
+  }
+}
+
+function translateListeners(variables: Variables, hostName: string) {
+  const key = variables.has("LISTENERS") ? "LISTENERS" : "ADVERTISED_LISTENERS";
+  const origin = variables.get(key)?.origin;
+  if (origin === undefined) return undefined;
+  const bound = parseListeners(variables, key);
+  const advertised = parseListeners(variables, "ADVERTISED_LISTENERS");
+  if (bound.size === 0) variables.reject(key, "has no listener for clients");
+  for (const name of advertised.keys()) {
+    if (!bound.has(name)) variables.reject(key, `lacks the advertised ${name}`);
+  }
+  const [listen, advertise]: [string[], string[]] = [[], []];
+  for (const [name, own] of bound) {
+    checkProtocol(variables, { key, name });
+    // Kafka's runtime resolves localhost to the IPv4 address.
+    const ownHost = own.host.replace(/^localhost$/, "127.0.0.1");
+    const bindHost = (key === "LISTENERS" && ownHost) || "0.0.0.0";
+    listen.push(`${name}=plaintext://${bindHost}:${own.port}`);
+    const { host, port } = advertised.get(name) ?? own;
+    const isWildcard = ["", "0.0.0.0", "[::]"].includes(host);
+    advertise.push(`${name}=${isWildcard ? hostName : host}:${port}`);
+  }
+  return {
+    "kafka-addr": { text: listen.join(), origin },
+    "advertise-kafka-addr": { text: advertise.join(), origin },
+  };
+}
+
+/** Returns the listeners of a variable by name, without those of the controller. */
+function parseListeners(variables: Variables, key: string): Listeners {
+  const listeners: Listeners = new Map();
+  for (const text of variables.use(key)) {
+    const [, name = "", host = "", port = ""] =
+      /^([\w-]+):\/\/(\[.+\]|[\w.-]*):(\d+)$/.exec(text) ??
+        variables.reject(key, "must be a list of NAME://HOST:PORT");
+    listeners.set(name.toUpperCase(), { host, port });
+  }
+  const names = variables.use("CONTROLLER_LISTENER_NAMES");
+  for (const name of [...names, "CONTROLLER"]) listeners.delete(name);
+  return listeners;
+}
+
+/** Throws unless a listener is plaintext. A name without a mapping is its protocol. */
+function checkProtocol(
+  variables: Variables,
+  { key, name }: { readonly key: string; readonly name: string },
+): void {
+  const mapKey = "LISTENER_SECURITY_PROTOCOL_MAP";
+  const mapped = variables.use(mapKey)
+    .map((pair) => pair.toUpperCase().split(/\s*:\s*/))
+    .find(([listener]) => listener === name)?.[1];
+  if ((mapped ?? name) === "PLAINTEXT") return;
+  if (mapped === undefined && !SECURITY_KEY.test(name)) {
+    variables.reject(mapKey, `has no protocol for ${name}`);
+  }
+  variables.reject(mapped === undefined ? key : mapKey, SECURITY_REASON);
+}
+
+/** Returns the key that shows that the broker is one of several servers, if any. */
+function findClusterKey(variables: Variables): string | undefined {
+  const get = (key: string): string => variables.get(key)?.text ?? "";
+  const voters = "CONTROLLER_QUORUM_VOTERS";
+  const quorumKey = [voters, "CONTROLLER_QUORUM_BOOTSTRAP_SERVERS"]
+    .find((key) => /,\s*\w/.test(get(key)));
+  // Brokers besides the only controller fail the checks below.
+  if (quorumKey || /controller/.test(get("PROCESS_ROLES"))) return quorumKey;
+  // People count IDs from one of these, so the later brokers of a cluster fail.
+  const firstIds = [-1, 0, 1, 1001, parseInt(get(voters)) + 1];
+  return ["OFFSETS_TOPIC_REPLICATION_FACTOR", "DEFAULT_REPLICATION_FACTOR"]
+    .find((key) => Number(get(key)) > 1) ??
+    ["NODE_ID", "BROKER_ID"].find((key) => !firstIds.includes(+get(key)));
+}
+
+function translateDefaults(variables: Variables): Settings {
+  const settings: Settings = {};
+  // With this policy, Kafka applies no retention by default.
+  const isCompacted = variables.get("LOG_CLEANUP_POLICY")?.text === "compact";
+  for (const [key, option, unit] of NUMERIC_KEYS) {
+    const isRetention = option.startsWith("retention");
+    const origin = variables.get(key)?.origin;
+    if (!origin || option in settings || (isRetention && isCompacted)) continue;
+    const text = variables.use(key).join();
+    if (!/^-?\d+$/.test(text)) variables.reject(key, "is not an integer");
+    // No duration or size of 16 digits is meant as a limit.
+    const isUnlimited = isRetention && /^-|\d{16}/.test(text);
+    settings[option] = { text: isUnlimited ? "none" : text + unit, origin };
+  }
+  const record = settings["record-bytes-max"];
+  const messageBytes = Number(record?.text) + limits.RECORD_FRAMING_BYTES;
+  if (record !== undefined && messageBytes > limits.MESSAGE_BYTES_DEFAULT) {
+    settings["message-bytes-max"] = { ...record, text: `${messageBytes}` };
+  }
+  return settings;
+}

@@ -1,0 +1,240 @@
+/** Tests the translation of Kafka's variables with the settings of public Compose files. */
+import assert from "node:assert/strict";
+import { translateKafkaVariables } from "../../../../../cli/commands/agent/container/kafka_variables.ts";
+
+/** Translates NAME=VALUE pairs, whose names lack the prefix KAFKA_. */
+function translate(pairs: string, { isStandalone = true } = {}) {
+  const variables = pairs.trim().split(/\s+/).map((pair) =>
+    `KAFKA_${pair}`.split(/=(.*)/)
+  );
+  const result = translateKafkaVariables(Object.fromEntries(variables), {
+    hostName: "c0ffee",
+    isStandalone,
+  });
+  const texts = Object.entries(result?.settings ?? {}).map((
+    [name, { text }],
+  ) => [name, text]);
+  return result && { ...result, settings: Object.fromEntries(texts) };
+}
+
+const KRAFT =
+  `PROCESS_ROLES=broker,controller NODE_ID=1 CONTROLLER_LISTENER_NAMES=CONTROLLER
+  CONTROLLER_QUORUM_VOTERS=1@broker:29093`;
+const HOST_MAP =
+  "LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
+const PLAIN = "LISTENERS=PLAINTEXT://:9092";
+
+/** The source of each case, its variables, and the expected settings. */
+const PUBLIC_FILES = [
+  [
+    "apache/kafka, docker/examples, single node",
+    `${KRAFT} ${HOST_MAP} LISTENERS=CONTROLLER://:29093,PLAINTEXT_HOST://:9092,PLAINTEXT://:19092
+    ADVERTISED_LISTENERS=PLAINTEXT_HOST://localhost:9092,PLAINTEXT://broker:19092
+    OFFSETS_TOPIC_REPLICATION_FACTOR=1 LOG_DIRS=/tmp/kraft-combined-logs`,
+    {
+      "kafka-addr":
+        "PLAINTEXT_HOST=plaintext://0.0.0.0:9092,PLAINTEXT=plaintext://0.0.0.0:19092",
+      "advertise-kafka-addr":
+        "PLAINTEXT_HOST=localhost:9092,PLAINTEXT=broker:19092",
+    },
+  ],
+  [
+    "confluentinc/cp-all-in-one, KRaft",
+    `${KRAFT} ${HOST_MAP} JMX_PORT=9101
+    LISTENERS=PLAINTEXT://broker:29092,CONTROLLER://broker:29093,PLAINTEXT_HOST://0.0.0.0:9092
+    ADVERTISED_LISTENERS=PLAINTEXT://broker:29092,PLAINTEXT_HOST://localhost:9092`,
+    {
+      "kafka-addr":
+        "PLAINTEXT=plaintext://broker:29092,PLAINTEXT_HOST=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr":
+        "PLAINTEXT=broker:29092,PLAINTEXT_HOST=localhost:9092",
+    },
+  ],
+  [
+    "conduktor/kafka-stack-docker-compose, one broker with ZooKeeper",
+    `BROKER_ID=1 ZOOKEEPER_CONNECT=zoo1:2181 OFFSETS_TOPIC_REPLICATION_FACTOR=1
+    ADVERTISED_LISTENERS=LISTENER_DOCKER_INTERNAL://kafka1:19092,LISTENER_DOCKER_EXTERNAL://127.0.0.1:9092
+    LISTENER_SECURITY_PROTOCOL_MAP=LISTENER_DOCKER_INTERNAL:PLAINTEXT,LISTENER_DOCKER_EXTERNAL:PLAINTEXT`,
+    {
+      "kafka-addr":
+        "LISTENER_DOCKER_INTERNAL=plaintext://0.0.0.0:19092,LISTENER_DOCKER_EXTERNAL=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr":
+        "LISTENER_DOCKER_INTERNAL=kafka1:19092,LISTENER_DOCKER_EXTERNAL=127.0.0.1:9092",
+    },
+  ],
+  [
+    "bitnami/containers, the README of kafka",
+    `CFG_NODE_ID=0 CFG_PROCESS_ROLES=controller,broker CFG_CONTROLLER_QUORUM_VOTERS=0@kafka:9093
+    CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093 CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER
+    CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT`,
+    {
+      "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr": "PLAINTEXT=c0ffee:9092",
+    },
+  ],
+  [
+    "getsentry/self-hosted, with ZooKeeper",
+    `ZOOKEEPER_CONNECT=zookeeper:2181 ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092
+    LOG_RETENTION_HOURS=24 MESSAGE_MAX_BYTES=50000000 MAX_REQUEST_SIZE=50000000`,
+    {
+      "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr": "PLAINTEXT=kafka:9092",
+      "retention-age": "24h",
+      "record-bytes-max": "50000000",
+      "message-bytes-max": "50001024",
+    },
+  ],
+  [
+    "PostHog's image ghcr.io/posthog/kafka-container",
+    `BROKER_ID=1001 CFG_RESERVED_BROKER_MAX_ID=1001 CFG_ZOOKEEPER_CONNECT=zookeeper:2181
+    CFG_LISTENERS=PLAINTEXT://:9092 CFG_ADVERTISED_LISTENERS=PLAINTEXT://kafka:9092
+    LOG_RETENTION_MS=3600000 LOG_RETENTION_HOURS=1`,
+    {
+      "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr": "PLAINTEXT=kafka:9092",
+      "retention-age": "3600000ms",
+    },
+  ],
+  [
+    "testcontainers/testcontainers-java, KafkaHelper",
+    `PROCESS_ROLES=broker,controller NODE_ID=1 CONTROLLER_LISTENER_NAMES=CONTROLLER
+    LISTENERS=PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094
+    LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+    LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807`,
+    {
+      "kafka-addr":
+        "PLAINTEXT=plaintext://0.0.0.0:9092,BROKER=plaintext://0.0.0.0:9093",
+      "advertise-kafka-addr": "PLAINTEXT=c0ffee:9092,BROKER=c0ffee:9093",
+    },
+  ],
+  [
+    "wurstmeister/kafka-docker, single broker",
+    "ADVERTISED_HOST_NAME=192.168.99.100 CREATE_TOPICS=test:1:1 ZOOKEEPER_CONNECT=zookeeper:2181",
+    {
+      "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr": "PLAINTEXT=192.168.99.100:9092",
+    },
+  ],
+];
+
+for (const [source, variables, settings] of PUBLIC_FILES) {
+  Deno.test(`translateKafkaVariables() accepts the settings of ${source}`, () => {
+    assert.deepEqual(translate(variables).settings, settings);
+  });
+}
+
+Deno.test("translateKafkaVariables() needs a listener variable", () => {
+  const injected =
+    `PORT=tcp://10.0.0.1:9092 SERVICE_HOST=10.0.0.1 SERVICE_PORT_SSL=9093
+    SSL_PORT=tcp://10.0.0.2:9093 PORT_9092_TCP_ADDR=10.0.0.1`;
+  assert.equal(translate(`${injected} SASL_PASSWORD=x LISTENERS=`), undefined);
+  assert.deepEqual(translate(`${injected} ${PLAIN}`).ignored, []);
+});
+
+Deno.test("translateKafkaVariables() translates the defaults of a broker", () => {
+  const read = (pairs) =>
+    Object.entries(translate(`${PLAIN} ${pairs}`).settings).slice(2).join(" ");
+  for (
+    const [pairs, expected] of [
+      ["NUM_PARTITIONS=2 CFG_NUM_PARTITIONS=3", "kafka-partitions,3"],
+      ["LOG_RETENTION_HOURS=1 LOG_RETENTION_MINUTES=5", "retention-age,5m"],
+      ["LOG_RETENTION_HOURS=1 LOG_RETENTION_MS=-1", "retention-age,none"],
+      ["LOG_RETENTION_MS=9223372036854775807", "retention-age,none"],
+      ["LOG_RETENTION_BYTES=1000", "retention-bytes,1000"],
+      ["LOG_RETENTION_HOURS=1 LOG_CLEANUP_POLICY=compact", ""],
+      ["MESSAGE_MAX_BYTES=2000000", "record-bytes-max,2000000"],
+      [
+        "TRANSACTION_MAX_TIMEOUT_MS=7200000",
+        "transaction-timeout-max,7200000ms",
+      ],
+      [
+        "TRANSACTIONAL_ID_EXPIRATION_MS=60000",
+        "transactional-id-expiry,60000ms",
+      ],
+      ["OFFSETS_RETENTION_MINUTES=10", "group-expiry,10m"],
+    ]
+  ) assert.equal(read(pairs), expected, pairs);
+  assert.equal(translate(PLAIN).createsTopics, true);
+  assert.equal(
+    translate(`${PLAIN} AUTO_CREATE_TOPICS_ENABLE=False`).createsTopics,
+    false,
+  );
+});
+
+Deno.test("translateKafkaVariables() keeps Bitnami's port if only the advertised one differs", () => {
+  assert.deepEqual(
+    translate("CFG_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092").settings,
+    {
+      "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
+      "advertise-kafka-addr": "PLAINTEXT=localhost:29092",
+    },
+  );
+});
+
+Deno.test("translateKafkaVariables() accepts security settings that protect no client", () => {
+  const { ignored } = translate(
+    `${PLAIN},CONTROLLER://:9093 ZOOKEEPER_SASL_ENABLED=true
+    LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:SSL
+    SSL_CLIENT_AUTH=none SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=`,
+  );
+  assert.deepEqual(ignored, [
+    "KAFKA_SSL_CLIENT_AUTH",
+    "KAFKA_ZOOKEEPER_SASL_ENABLED",
+  ]);
+});
+
+Deno.test("translateKafkaVariables() rejects the last variable of each case, without its value", () => {
+  const cases = {
+    "asks for security": [
+      "LISTENERS=SASL_PLAINTEXT://secret:9092",
+      "ADVERTISED_LISTENERS=PLAINTEXT://a:9092,SSL://secret:9093",
+      `${PLAIN} LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_SSL`,
+      `${PLAIN} SSL_KEYSTORE_PASSWORD=secret`,
+      `${PLAIN} LISTENER_NAME_A_PLAIN_SASL_JAAS_CONFIG=secret`,
+      `${PLAIN} CFG_AUTHORIZER_CLASS_NAME=secret`,
+      `${PLAIN} SUPER_USERS=User:secret`,
+      `${PLAIN} CLIENT_PASSWORDS=secret`,
+    ],
+    "indicates several Kafka servers": [
+      `${PLAIN} PROCESS_ROLES=broker,controller CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093`,
+      `${PLAIN} CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:9093,b:9093`,
+      `${PLAIN} PROCESS_ROLES=broker CONTROLLER_QUORUM_VOTERS=1@a:9093 NODE_ID=3`,
+      `${PLAIN} ZOOKEEPER_CONNECT=a:2181 BROKER_ID=2`,
+      `${PLAIN} BROKER_ID=1 OFFSETS_TOPIC_REPLICATION_FACTOR=3`,
+    ],
+    "has no listener for clients": [
+      "PROCESS_ROLES=controller LISTENERS=CONTROLLER://:9093",
+    ],
+    "lacks the advertised B": [`ADVERTISED_LISTENERS=B://a:1 ${PLAIN}`],
+    "has no protocol for A": [
+      "LISTENERS=A://:1 LISTENER_SECURITY_PROTOCOL_MAP=B:PLAINTEXT",
+    ],
+    "must be a list": [
+      "LISTENERS=secret:9092",
+      "LISTENERS=PLAINTEXT://${secret}:9092",
+    ],
+    "is not an integer": [`${PLAIN} NUM_PARTITIONS=secret`],
+  };
+  for (const [reason, all] of Object.entries(cases)) {
+    for (const pairs of all) {
+      const [name] = pairs.split(" ").at(-1).split("=");
+      const message = new RegExp(`^KAFKA_${name} ${reason}(?!.*secret)`);
+      assert.throws(() => translate(pairs), { message }, pairs);
+    }
+  }
+});
+
+Deno.test("translateKafkaVariables() accepts a lone broker, and any broker that joins a cluster", () => {
+  assert.equal(translate(`${PLAIN} ${KRAFT}`).hasExternalController, false);
+  assert.equal(
+    translate(`${PLAIN} ZOOKEEPER_CONNECT=a:2181`).hasExternalController,
+    true,
+  );
+  assert.ok(translate(`${PLAIN} ${KRAFT} DEFAULT_REPLICATION_FACTOR=3`));
+  assert.ok(
+    translate(
+      `${PLAIN} PROCESS_ROLES=broker CONTROLLER_QUORUM_VOTERS=1@a:9093 NODE_ID=2`,
+    ),
+  );
+  assert.ok(translate(`${PLAIN} BROKER_ID=3`, { isStandalone: false }));
+});

@@ -31,7 +31,7 @@ function testGroups(
       const [there, here] = [source, target].map(({ kafka }) =>
         new GroupClient(kafka, "g")
       );
-      await run({ copy, there, here, source, target });
+      await run({ copy, there, here, source, target, clusters });
     }, options));
 }
 
@@ -141,3 +141,22 @@ Deno.test("copyGroups() reports a denied group, and copies the others without an
       assert.equal((await nobody.groups.describe("g")).owner, undefined);
     })
   ));
+
+testGroups(
+  "copyGroups() reads a broker whose OffsetFetch has one group",
+  async ({ copy, source, target, clusters }) => {
+    const client = clusters.source;
+    clusters.source = {
+      fetchMetadata: () => client.fetchMetadata(),
+      send: (api, request, options) =>
+        client.send(api, request, {
+          ...options,
+          ...api.name === "OffsetFetch" && { versionMax: 5 },
+        }),
+    };
+    await new GroupClient(source.kafka, "a").commit("orders", 1);
+    await new GroupClient(source.kafka, "b").commit("orders", 2);
+    assert.deepEqual(await copy(), ["a current", "b current"]);
+    assert.equal(await new GroupClient(target.kafka, "b").fetch("orders"), 2);
+  },
+);

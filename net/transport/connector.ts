@@ -17,7 +17,10 @@ import {
   isConnectionRefused,
   isHangUp,
 } from "./tls_errors.ts";
-import type { TrustedConnections } from "./trusted_connections.ts";
+import {
+  ChainVerifier,
+  type TrustedConnections,
+} from "./trusted_connections.ts";
 import type { TlsMaterial } from "./types.ts";
 
 /**
@@ -222,7 +225,11 @@ function verifyServer(
       `the server does not speak ${options.protocol}`,
     );
   }
-  const reason = options.tls?.trustMonitor?.admit(socket);
+  // The runtime does not check the signature of an X.509 version 1 certificate.
+  const { ca, trustMonitor } = options.tls!;
+  const reason = trustMonitor === undefined
+    ? new ChainVerifier(ca).check(socket, Date.now())
+    : trustMonitor.admit(socket);
   return reason === undefined
     ? undefined
     : connectError(options, "unauthenticated", reason);

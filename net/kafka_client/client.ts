@@ -116,7 +116,13 @@ class ClusterClient implements KafkaClient {
     signal?.addEventListener("abort", abort);
     if (this.#isClosed || signal?.aborted) abort();
     try {
-      if (!idle) this.#admit(await handshake(connection, address, config));
+      let id = this.#clusterId;
+      if (idle === undefined) id = await handshake(connection, address, config);
+      this.#clusterId ??= id;
+      if (id !== this.#clusterId) {
+        const reason = `its cluster is "${id}", not "${this.#clusterId}"`;
+        throw new ProglogError("wrong_cluster", reason);
+      }
       const result = await run(connection);
       this.#preferred = [address];
       return result;
@@ -138,14 +144,6 @@ class ClusterClient implements KafkaClient {
       this.#connections.delete(connection);
     }
     return undefined;
-  }
-
-  /** Throws `wrong_cluster` unless a broker is in the cluster of the first broker. */
-  #admit(clusterId: string): void {
-    this.#clusterId ??= clusterId;
-    if (clusterId === this.#clusterId) return;
-    const reason = `its cluster is "${clusterId}", not "${this.#clusterId}"`;
-    throw new ProglogError("wrong_cluster", reason);
   }
 
   /** Adds the address, and a remedy unless the settings have already worked. */

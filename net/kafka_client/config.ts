@@ -144,6 +144,5 @@ function read(path: string, name: string): Uint8Array {
 }
 
 function fail(reason: string): never {
-  const message = `Invalid Kafka client properties: ${reason}`;
-  throw new ProglogError("invalid_argument", message);
+  throw new ProglogError("invalid_argument", `Invalid Kafka config: ${reason}`);
 }

@@ -18,7 +18,7 @@ export function openSocket(at: Endpoint, config: ClientConfig): net.Socket {
     ...config.tls.material,
     servername: net.isIP(at.host) === 0 ? at.host : undefined,
     rejectUnauthorized: config.tls.verifier !== undefined,
-    checkServerIdentity: () => undefined, // `verifyBroker` checks the host.
+    checkServerIdentity: () => undefined, // `verify` checks the host.
   });
 }
 
@@ -29,14 +29,13 @@ export async function handshake(
   config: ClientConfig,
 ): Promise<string> {
   await connection.negotiate();
-  const socket = connection.socket as TLSSocket;
-  if (config.tls) verifyBroker(socket, host, config.tls);
+  if (config.tls) verify(connection.socket as TLSSocket, host, config.tls);
   if (config.login) await logIn(connection, config.login);
   return (await connection.send(METADATA, { topics: [] })).clusterId ?? "";
 }
 
 /** Verifies a broker's certificate. No secret has been sent before. */
-function verifyBroker(socket: TLSSocket, host: string, tls: TlsConfig): void {
+function verify(socket: TLSSocket, host: string, tls: TlsConfig): void {
   if (tls.verifier === undefined) return;
   const certificate = socket.getPeerCertificate();
   let reason = tls.verifier.check(socket, Date.now());

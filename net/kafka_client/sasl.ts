@@ -33,8 +33,8 @@ export async function logIn(broker: Connection, login: Login): Promise<void> {
     fail("the port expects no login; remove SASL_ from security.protocol");
   }
   const exchange = async (text: string) => {
-    const request = { authBytes: Buffer.from(text) };
-    const response = await broker.send(apis.SASL_AUTHENTICATE, request);
+    const authBytes = Buffer.from(text);
+    const response = await broker.send(apis.SASL_AUTHENTICATE, { authBytes });
     // The broker's message is omitted, because it may quote the request.
     if (response.errorCode !== 0) {
       fail(`the user name or the password is wrong for ${mechanism}`);

@@ -177,7 +177,7 @@ async function copyKafkaCluster(
   const [, , brokers = "", ...path] = url.split("/");
   const addrs = brokers.split(",").filter(Boolean).map(parseHostPort)
     .map((addr) => addr.ok ? addr.value : command.error(addr.message));
-  const { to } = command.opts();
+  const { to, kafkaConfig: propertiesFile } = command.opts();
   const remote = to === undefined ? to : parseRemoteLog(command, `${to}/`);
   if (to === undefined) await useLocalAgent(command, getEnv);
   else if (remote?.log !== "") {
@@ -187,9 +187,12 @@ async function copyKafkaCluster(
   }
   const { copyFromKafka } = await import("./kafka/copy_from_kafka.ts");
   const target = remote?.options ?? readClientOptions(command);
-  const outageMsMax = readReconnectTimeoutMs(command);
-  const options = { addrs, selection: path.join("/") || "*", outageMsMax };
-  await copyFromKafka({ ...command.opts(), ...options, target });
+  const source = { addrs, propertiesFile, timeoutMs: target.timeoutMs };
+  await copyFromKafka({ source, target }, {
+    ...command.opts(),
+    selection: path.join("/") || "*",
+    outageMsMax: readReconnectTimeoutMs(command),
+  });
 }
 
 function readTarget(command: CopyCommand): string {

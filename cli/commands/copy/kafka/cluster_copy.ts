@@ -9,10 +9,21 @@ import { CommittedReader } from "../../../../net/kafka_client/committed_reader.t
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
+import { copyAccess } from "./access.ts";
+import { copyGroups, type GroupHistory } from "./groups.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
 import { CONCURRENCY, listLogs, readLabels, TopicCopy } from "./topic_copy.ts";
 import { readTopicSettings } from "./topic_settings.ts";
-import type { Clusters, CopiedTopic, Problem } from "./types.ts";
+import type { Clusters, Problem } from "./types.ts";
 import { verifyCopy } from "./verify.ts";
+
+/** The options of a copy. In `selection`, a * matches any text of a topic's name. */
+export interface CopyOptions
+  extends Record<"follow" | "dryRun" | "json", boolean> {
+  readonly selection: string;
+  readonly include?: readonly string[];
+  readonly outageMsMax: number;
+}
 
 const ROUND_LIMITS = { waitMs: 1_000, bytesMax: 8 * 1024 * 1024 };
 /** The delay before a round that has nothing to catch up with. */
@@ -27,9 +38,15 @@ const DELETED =
 /** The copy of the topics of a cluster whose names match a pattern. */
 export class ClusterCopy {
   topics: TopicCopy[] = [];
+  copiedBytes = 0;
   /** The problems of target topics that have lost their source. */
   deletions: Problem[] = [];
-  copiedBytes = 0;
+  #groups: Awaited<ReturnType<typeof copyGroups>> = {
+    groups: [],
+    problems: [],
+  };
+  #access: Awaited<ReturnType<typeof copyAccess>> | undefined;
+  readonly #history: GroupHistory = new Map();
   readonly #reader: CommittedReader;
   readonly #pattern: RegExp;
   #refreshCount = 0;
@@ -37,9 +54,9 @@ export class ClusterCopy {
   constructor(
     readonly clusters: Clusters,
     public metadata: ClusterMetadata,
-    selection: string,
+    readonly options: CopyOptions,
   ) {
-    const pattern = selection.split("*").map(RegExp.escape).join(".*");
+    const pattern = options.selection.split("*").map(RegExp.escape).join(".*");
     this.#pattern = new RegExp(`^(?!__remote_log_metadata$)${pattern}$`);
     this.#reader = new CommittedReader(clusters.source);
   }
@@ -49,11 +66,10 @@ export class ClusterCopy {
     return this.topics.flatMap((topic) => topic.error ? [] : topic.partitions);
   }
 
-  /** The end of the copied offsets in each partition. */
-  get positions(): CopiedTopic[] {
-    return this.topics.map(({ name, partitions, error }) => (
-      { name, nextOffsets: error ? [] : partitions.map((p) => p.nextOffset) }
-    ));
+  /** A failure of a topic or partition that is expected to pass. */
+  get outage() {
+    const parts = [...this.topics, ...this.partitions];
+    return parts.find(({ error }) => isOutage(error))?.error;
   }
 
   /** Whether every partition has reached its goal, or cannot without the user's help. */
@@ -63,6 +79,17 @@ export class ClusterCopy {
         (error && !isOutage(error)) ||
         (state !== "unchecked" && nextOffset >= goalOffset!)
       );
+  }
+
+  /** Returns the groups, the changes of access and the problems. */
+  listFindings({ omitsOutages = false } = {}) {
+    const { changes: accessChanges = [], problems: last = [] } = this.#access ??
+      {};
+    const problems = this.topics.flatMap((t) =>
+      t.listProblems({ omitsOutages })
+    )
+      .concat(this.deletions, this.#groups.problems, last);
+    return { groups: this.#groups.groups, accessChanges, problems };
   }
 
   /** Opens the target topics, and checks their partitions. No transfer may be running. */
@@ -81,12 +108,9 @@ export class ClusterCopy {
     );
     const settings = await readTopicSettings(source, due.map((t) => t.name));
     await forEachConcurrently(selected, CONCURRENCY, async (topic) => {
-      const metadata = topics.get(topic.name)!;
-      const identified = { ...metadata, id: `${clusterId}/${metadata.id}` };
-      topic.settings = settings.get(topic.name) ?? topic.settings;
-      await topic.open(identified, logs.get(topic.name), mode).catch(
-        topic.fail,
-      );
+      const { name, settings: previous, fail } = topic;
+      topic.settings = settings.get(name) ?? previous;
+      await topic.open(this.metadata, logs.get(name), mode).catch(fail);
     });
     this.topics = selected;
     this.deletions = [...logs].flatMap(([name, [log]]) => {
@@ -106,17 +130,17 @@ export class ClusterCopy {
     return forEachConcurrently(open, CONCURRENCY, (t) => step(t).catch(t.fail));
   }
 
-  /** Copies up to the goals, or up to the source's ends, until `isDue` returns true. */
-  async transfer(limit: "goals" | "ends", isDue: () => boolean): Promise<void> {
-    const { target, signal } = this.clusters;
+  /** Copies until `isDue` returns true or, without --follow, up to the goals. */
+  async transfer(isDue: () => boolean): Promise<void> {
+    const { clusters: { target, signal }, options: { follow } } = this;
     let appending = Promise.resolve();
     do {
       const active = this.partitions.filter(({ state }) => state === "copying");
-      const behind = active.filter(({ offset, ends, goalOffset }) =>
-        offset < (limit === "ends" ? ends.stableOffset : goalOffset!)
+      const behind = active.filter(({ offset, ends, goalOffset, error }) =>
+        offset < (follow || error ? ends.stableOffset : goalOffset!)
       );
       if (behind.length === 0) await pause(IDLE_MS);
-      if (behind.length === 0 && limit === "goals") break;
+      if (behind.length === 0 && !follow) break;
       const fetched = behind.length > 0 ? behind : active;
       const [results] = await Promise.all([
         this.#reader.fetch(this.metadata, fetched, { ...ROUND_LIMITS, signal }),
@@ -134,14 +158,27 @@ export class ClusterCopy {
     await appending;
   }
 
+  /** Copies the offsets of the groups and, once, the ACLs and quotas. */
+  async copyExtras(): Promise<void> {
+    const { clusters, options: { include = [], dryRun: isDryRun } } = this;
+    const topics = this.#listRanges((p) => p.nextOffset);
+    const options = { isDryRun, history: this.#history };
+    this.#groups = await copyGroups(clusters, topics, options);
+    // A copied quota or denial may apply to the copy itself, so the records go first.
+    if (!isDryRun && !this.isSettled) return;
+    const [acls, quotas] = [
+      include.includes("acls"),
+      include.includes("quotas"),
+    ];
+    this.#access ??= await copyAccess(clusters, { acls, quotas, isDryRun });
+  }
+
   /** Compares the records that have been copied since the last call. */
   async verify(onProgress: (done: number, total: number) => void) {
-    const { clusters, positions, partitions } = this;
+    const { clusters, partitions } = this;
     const previous = partitions.flatMap(({ verdict }) => verdict ?? []);
-    const rows = await verifyCopy(clusters, positions, {
-      previous,
-      onProgress,
-    });
+    const topics = this.#listRanges((p) => p.nextOffset);
+    const rows = await verifyCopy(clusters, topics, { previous, onProgress });
     for (const [n, row] of rows.entries()) partitions[n]!.verdict = row;
   }
 
@@ -150,15 +187,20 @@ export class ClusterCopy {
     const { partitions, clusters } = this;
     const ends = await listEnds(clusters.source, this.metadata, partitions);
     const tails = new Map(partitions.map((p, n) => [p, p.observe(ends[n]!)]));
-    const byTopic = [...Map.groupBy(partitions, ({ topic }) => topic)];
-    const ranges = byTopic.map(([name, list]) => {
-      const nextOffsets = list.map((partition) => tails.get(partition) ?? 0);
-      const fromOffsets = nextOffsets.map((n) => Math.max(0, n - TAIL_OFFSETS));
+    const ranges = this.#listRanges((p) => tails.get(p) ?? 0, TAIL_OFFSETS);
+    for (const [n, row] of (await verifyCopy(clusters, ranges)).entries()) {
+      if (tails.get(partitions[n]!) !== undefined) partitions[n]!.confirm(row);
+    }
+  }
+
+  /** Returns up to `countMax` offsets before an end, for each of `partitions`. */
+  #listRanges(getEnd: (p: PartitionCopy) => number, countMax = Infinity) {
+    return this.topics.map(({ name, partitions, error }) => {
+      const nextOffsets = error ? [] : partitions.map(getEnd);
+      const fromOffsets = nextOffsets.map((end, n) =>
+        Math.min(end, Math.max(end - countMax, partitions[n]!.ownStart))
+      );
       return { name, fromOffsets, nextOffsets };
     });
-    const rows = await verifyCopy(clusters, ranges);
-    for (const [n, partition] of partitions.entries()) {
-      if (tails.get(partition) !== undefined) partition.confirm(rows[n]!);
-    }
   }
 }

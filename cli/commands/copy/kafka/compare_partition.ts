@@ -104,7 +104,7 @@ async function explain(
   for (
     const [side, range] of [
       ["source", { ...rest, end: Infinity }],
-      ["target", rest],
+      ["target", { ...rest, end: Infinity }],
       ["source", earlier],
       ["target", earlier],
     ] as const

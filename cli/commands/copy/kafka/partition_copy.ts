@@ -2,7 +2,8 @@
  * The state machine of one partition of a copy from Kafka.
  *
  *   unchecked   The target's tail has not been compared with the source. A partition
- *               starts here, and returns after a failure or another writer's append.
+ *               starts here, and returns after a failure, another writer's append or
+ *               a change of the source's leader, which may have lost records.
  *   copying     The target ends at `nextOffset`, and its tail is the source's.
  *   moved       The target has all of the source, and other records after them.
  *
@@ -12,6 +13,7 @@
  * 3. Only an empty target skips offsets that the source has deleted.
  */
 import { assert } from "../../../../core/assert.ts";
+import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import type { CommittedRange } from "../../../../net/kafka_client/types.ts";
@@ -28,6 +30,7 @@ export class PartitionCopy {
   /** The offset of the next fetch, which may be one range ahead of `nextOffset`. */
   offset = 0;
   verdict: Verdict[number] | undefined;
+  #leaderId: number | undefined;
 
   /** `nextOffset` is the end of the offsets that are known to be from the source. */
   constructor(
@@ -36,6 +39,20 @@ export class PartitionCopy {
     public log: LogInfo,
     public nextOffset: number,
   ) {}
+
+  /** Takes the state of the target's log, and the source's leader. */
+  update(log: LogInfo, leaderId: number): this {
+    if (leaderId !== this.#leaderId) this.#fail(this.error);
+    [this.log, this.#leaderId] = [log, leaderId];
+    return this;
+  }
+
+  /** The start of a target whose own clients may have deleted records, or else 0. */
+  get ownStart(): number {
+    const { labels, nextOffset, lowestOffset = 0 } = this.log;
+    const isHeld = labels[PAUSE_LABEL] && nextOffset <= this.ends.stableOffset;
+    return isHeld ? 0 : lowestOffset;
+  }
 
   /**
    * Takes the source's ends, which must be newer than `log`, while no append is in

@@ -2,7 +2,6 @@
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
-import { formatSize } from "../../../../core/text/units.ts";
 import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topics.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
 import type { Problem } from "./types.ts";
@@ -18,10 +17,13 @@ export async function planCopy(copy: ClusterCopy) {
     ? "the source is the target; select another target with --to"
     : status && (status.featureLevel?.level ?? 0) < level &&
       `the target needs feature level ${level}; upgrade its agents to ${version}, and run \`proglog cluster feature-level raise\``;
-  if (obstacle) {
-    throw new ProglogError("invalid_argument", `Cannot copy: ${obstacle}`);
-  }
+  if (obstacle) throw cannotCopy(obstacle);
   await copy.refresh("dry_run");
+  const { selection, follow } = copy.options;
+  const mayAppear = selection === "*" || (follow && selection.includes("*"));
+  if (copy.topics.length + copy.deletions.length === 0 && !mayAppear) {
+    throw cannotCopy(`the source shows no topic "${selection}"`);
+  }
   const sizes = await readSizes(copy);
   const problems: Problem[] = [];
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
@@ -49,9 +51,7 @@ export async function planCopy(copy: ClusterCopy) {
   const message = logs && newCount > Math.max(0, logs.limit - logs.used)
     ? `${newCount} more partitions exceed its limit of ${logs.limit}; select fewer topics`
     : neededBytes > (freeBytes ?? Infinity) && !status?.storage?.archive &&
-      `Each node needs ${
-        formatSize(neededBytes)
-      }; add space or an archive, or select fewer topics`;
+      "It lacks the space; add space or an archive, or select fewer topics";
   if (message) {
     problems.push({ kind: "target", name: "", message, isBlocking: true });
   }
@@ -63,13 +63,10 @@ export async function planCopy(copy: ClusterCopy) {
 async function readSizes({ metadata, clusters: { source } }: ClusterCopy) {
   const sizes = new Map<string, number>();
   for (const brokerId of metadata.brokers.keys()) {
-    const request = source.send(DESCRIBE_LOG_DIRS, { topics: null }, {
-      brokerId,
-    });
-    const { results } = await request.catch((error) => {
-      if (!isProglogError(error)) throw error;
-      return { results: [] };
-    });
+    const { results = [] } = await source
+      .send(DESCRIBE_LOG_DIRS, { topics: null }, { brokerId })
+      .catch((error) => isProglogError(error) ? null : Promise.reject(error)) ??
+      {};
     for (const { name, partitions } of results.flatMap((dir) => dir.topics)) {
       for (const { partitionIndex, sizeBytes } of partitions) {
         const key = `${name}/${partitionIndex}`;
@@ -78,4 +75,8 @@ async function readSizes({ metadata, clusters: { source } }: ClusterCopy) {
     }
   }
   return sizes;
+}
+
+function cannotCopy(reason: string): ProglogError {
+  return new ProglogError("invalid_argument", `Cannot copy: ${reason}`);
 }

@@ -1,150 +1,138 @@
 /** Prints the output of a copy from Kafka. Lists are cut short, except with --json. */
 import { formatSize } from "../../../../core/text/units.ts";
-import { createOutageReporter } from "../../../shared/outages.ts";
 import * as output from "../../../terminal/output.ts";
 import { StatusLine } from "../../../terminal/status_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import { formatTable } from "../../../text/table.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
-import type { CopiedGroup } from "./groups.ts";
 import type { planCopy } from "./plan.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
 
-/** The facts that every report has. */
-export interface Findings {
-  readonly groups: readonly CopiedGroup[];
-  readonly accessChanges: readonly string[];
-  readonly problems: readonly Problem[];
-}
+type Findings = ReturnType<ClusterCopy["listFindings"]>;
 
 const ITEMS_MAX = 10;
-const { ok, needsAttention, failed } = output.EXIT;
-const EXIT_CODES = {
-  can_switch: ok,
-  caught_up: needsAttention,
-  blocked: failed,
+const CONCLUSIONS = {
+  can_switch: "Producers can switch: the target has all records of the source",
+  caught_up:
+    "Producers cannot switch until they have stopped, and all is verified",
+  blocked: "Producers cannot switch until the problems are solved",
 };
+
+/** Decides whether the producers can switch. */
+export function judge(copy: ClusterCopy, { problems } = copy.listFindings()) {
+  const pending = copy.partitions.filter(({ state, verdict, ends }) =>
+    state === "unchecked" || verdict?.nextOffset !== ends.endOffset
+  );
+  const pendingTopics = [...new Set(pending.map(({ topic }) => topic))];
+  let event: keyof typeof CONCLUSIONS = "can_switch";
+  if (problems.some(({ isBlocking }) => isBlocking)) event = "blocked";
+  else if (pending.length > 0) event = "caught_up";
+  const names = formatNames(pendingTopics, pendingTopics.length);
+  const text = CONCLUSIONS[event] + (event === "caught_up" ? `: ${names}` : "");
+  return { event, text, pendingTopics };
+}
 
 /** The output of one run. */
 export class Reporter {
-  readonly status = new StatusLine();
-  readonly onOutage = createOutageReporter();
+  readonly #status = new StatusLine();
   /** The last announcement about each subject. */
-  readonly #announced = new Map<string, unknown>();
+  readonly #announced = new Map<string, string>();
 
-  constructor(readonly copy: ClusterCopy, readonly isJson: boolean) {}
-
-  /** Decides whether the producers can switch. */
-  judge({ problems }: Findings) {
-    const pending = this.copy.partitions.filter(({ state, verdict, ends }) =>
-      state === "unchecked" || verdict?.nextOffset !== ends.endOffset
-    );
-    const pendingTopics = [...new Set(pending.map(({ topic }) => topic))];
-    const names = formatNames(pendingTopics, pendingTopics.length);
-    const [event, text] = problems.some(({ isBlocking }) => isBlocking)
-      ? [
-        "blocked",
-        "Producers cannot switch until the problems are solved",
-      ] as const
-      : pending.length > 0
-      ? [
-        "caught_up",
-        `Producers cannot switch until the source is quiet and verified: stop those of ${names}`,
-      ] as const
-      : [
-        "can_switch",
-        "Producers can switch: the target has all records of the source",
-      ] as const;
-    return { event, text, pendingTopics };
-  }
+  constructor(readonly copy: ClusterCopy) {}
 
   showProgress(): void {
-    let left = 0;
-    for (const p of this.copy.partitions) {
-      left += Math.max(0, (p.goalOffset ?? 0) - p.nextOffset);
-    }
-    const size = formatSize(this.copy.copiedBytes);
-    if (left > 0) this.status.show(`copied ${size}; ${left} offsets are left`);
+    const { partitions, copiedBytes } = this.copy;
+    const counts = partitions.map((p) => (p.goalOffset ?? 0) - p.nextOffset);
+    const left = counts.reduce((sum, count) => sum + Math.max(count, 0), 0);
+    const text = `copied ${formatSize(copiedBytes)}; ${left} offsets are left`;
+    if (left > 0) this.#status.show(text);
   }
 
+  /** Shows the progress of a verification, unless it only follows the copy. */
+  readonly showVerified = (count: number, total: number): void => {
+    if (this.copy.partitions[0]?.verdict !== undefined) return;
+    this.#status.show(`verified ${count} of ${total} partitions`);
+  };
+
   /** Prints what has changed since the last refresh. */
-  announce(findings: Findings): void {
-    const isNew = (subject: string, value: unknown): boolean => {
+  announce(): void {
+    const isNew = (subject: string, value = ""): boolean => {
       const previous = this.#announced.get(subject);
       this.#announced.set(subject, value);
       return previous !== value;
     };
-    const problems = findings.problems.filter(({ name, message }) =>
-      isNew(`${name} ${message.replace(/\d+/g, "")}`, true)
-    );
-    // A busy group alternates between "behind" and "current".
-    const groups = findings.groups.filter(({ name, state, hasMembers }) =>
-      state !== "behind" && isNew(`group ${name}`, `${state} ${hasMembers}`)
-    );
-    const accessChanges = findings.accessChanges.filter((it) =>
-      isNew(it, true)
-    );
-    const isQuiet = !isNew(
+    const all = this.copy.listFindings({ omitsOutages: true });
+    const { event, text, pendingTopics } = judge(this.copy, all);
+    const findings = {
+      // A busy group alternates between "behind" and "current".
+      groups: all.groups.filter(({ name, state, hasMembers }) =>
+        state !== "behind" && isNew(`group ${name}`, `${state} ${hasMembers}`)
+      ),
+      accessChanges: all.accessChanges.filter((line) => isNew(line)),
+      problems: all.problems.filter(({ name, message }) =>
+        isNew(`${name} ${message.replace(/\d+/g, "")}`)
+      ),
+    };
+    const hasGrown = isNew(
       "ends",
-      this.copy.topics.map((t) => t.sourceTotal).join(),
+      `${this.copy.topics.map((t) => t.endTotal)}`,
     );
-    const { event, text, pendingTopics } = this.judge(findings);
-    const isDue = this.copy.isSettled && (isQuiet || event !== "can_switch") &&
-      isNew("event", event);
-    if (!isDue && [...problems, ...groups, ...accessChanges].length === 0) {
-      return;
+    const isEarly = !this.copy.isSettled ||
+      (event === "can_switch" && hasGrown);
+    if (Object.values(findings).flat().length > 0) {
+      this.#print({ event: "update", ...findings }, formatFindings(findings));
     }
-    const facts = { event: isDue ? event : "update", pendingTopics };
-    const last = event === "caught_up" ? `Caught up. ${text}` : text;
-    this.#print(
-      { ...facts, groups, accessChanges, problems },
-      [],
-      isDue ? [last] : [],
-    );
+    if (isEarly || !isNew("event", event)) return;
+    const line = event === "blocked" ? text : `Caught up. ${text}`;
+    this.#print({ event, pendingTopics }, [line]);
   }
 
   /** Prints the largest topics and the space that all need. Returns the exit code. */
-  printPlan(plan: Awaited<ReturnType<typeof planCopy>>, findings: Findings) {
+  printPlan(plan: Awaited<ReturnType<typeof planCopy>>): number {
     const size = (n: number | null) => n === null ? "unknown" : formatSize(n);
-    const rows = plan.topics.toSorted((a, b) => b.sizeBytes! - a.sizeBytes!)
-      .map((
+    const sorted = plan.topics.toSorted((a, b) => b.sizeBytes! - a.sizeBytes!);
+    const table = formatTable([
+      ["TOPIC", "PARTITIONS", "OFFSETS", "SIZE"],
+      ...sorted.map((
         t,
-      ) => [t.name, `${t.partitions}`, `${t.offsets}`, size(t.sizeBytes)]);
-    const headings = ["TOPIC", "PARTITIONS", "OFFSETS", "SIZE"];
-    const table = formatTable([headings, ...rows], { rightAligned: [1, 2, 3] });
-    const problems = [...plan.problems, ...findings.problems];
-    this.#print({ event: "plan", ...plan, ...findings, problems }, [
+      ) => [t.name, `${t.partitions}`, `${t.offsets}`, size(t.sizeBytes)]),
+    ], { rightAligned: [1, 2, 3] });
+    const findings = this.copy.listFindings();
+    findings.problems.unshift(...plan.problems);
+    const [needed, free] = [plan.neededBytes, plan.freeBytes].map(size);
+    this.#print({ event: "plan", ...plan, ...findings }, [
       ...shorten(table, ITEMS_MAX + 1),
-      `Space on each node: ${size(plan.neededBytes)} needed, ${
-        size(plan.freeBytes)
-      } free`,
-    ], ["Nothing was changed"]);
-    return problems.some(({ isBlocking }) => isBlocking) ? failed : ok;
+      `Space on each node: ${needed} needed, ${free} free`,
+      ...formatFindings(findings),
+      "Nothing was changed",
+    ]);
+    const isBlocked = judge(this.copy, findings).event === "blocked";
+    return isBlocked ? output.EXIT.failed : output.EXIT.ok;
   }
 
   /** Prints the last report, and returns the exit code. */
-  printVerdict(findings: Findings): number {
-    const { event, text, pendingTopics } = this.judge(findings);
+  printVerdict(): number {
+    const findings = this.copy.listFindings();
+    const { event, text, pendingTopics } = judge(this.copy);
     const rows = this.copy.partitions.flatMap(({ verdict }) => verdict ?? []);
     const canSwitch = event === "can_switch";
     const facts = { canSwitch, pendingTopics, partitions: toVerdictJson(rows) };
+    const advice =
+      ". Then run the copy again; until then, retention is paused on the target";
     this.#print({ event: "verdict", ...facts, ...findings }, [
       formatVerdict(rows),
-    ], [
-      canSwitch
-        ? text
-        : `${text}. Then run the copy again; until then, the target's retention is paused`,
+      ...formatFindings(findings),
+      canSwitch ? text : text + advice,
     ]);
-    return EXIT_CODES[event];
+    const { ok, needsAttention, failed } = output.EXIT;
+    return canSwitch ? ok : event === "blocked" ? failed : needsAttention;
   }
 
-  #print(facts: Findings & { event: string }, head: string[], foot: string[]) {
-    this.status.clear();
-    if (this.isJson) return output.printJson(output.toPlainJson(facts));
-    for (const line of [...head, ...formatFindings(facts), ...foot]) {
-      output.printEscaped(line);
-    }
+  #print(facts: object, lines: readonly string[]): void {
+    this.#status.clear();
+    if (this.copy.options.json) output.printJson(output.toPlainJson(facts));
+    else lines.forEach(output.printEscaped);
   }
 }
 
@@ -159,16 +147,17 @@ function formatFindings({ groups, accessChanges, problems }: Findings) {
     `Groups that ${state}: ${shorten(list.map(({ name }) => name)).join(", ")}`
   );
   const sorted = problems.toSorted((a, b) => +b.isBlocking - +a.isBlocking);
-  const lines = [...Map.groupBy(sorted, (p) => p.message)].map(
-    ([text, list]) => {
-      const { kind, name, isBlocking } = list[0]!;
-      const names = formatNames(list.map(({ name }) => name), list.length);
-      const subject = `${kind === "setting" ? "topic" : kind} ${names}`.trim();
-      if (list.length === 1) text = text.replace(/\bTOPIC\b/g, name);
-      return `${isBlocking ? "Problem" : "Note"}: ${subject}: ${text}`;
-    },
-  );
-  return [...groupLines, ...shorten(accessChanges), ...shorten(lines)];
+  const byMessage = [...Map.groupBy(sorted, ({ message }) => message).values()];
+  const lines = [accessChanges, byMessage.map(formatProblem)];
+  return [...groupLines, ...lines.flatMap((list) => shorten(list))];
+}
+
+function formatProblem(equals: readonly Problem[]): string {
+  const { kind, name, message, isBlocking } = equals[0]!;
+  const names = formatNames(equals.map(({ name }) => name), equals.length);
+  const subject = `${kind === "setting" ? "topic" : kind} ${names}`.trim();
+  const text = message.replace(/\bTOPIC\b/g, equals[1] ? "TOPIC" : name);
+  return `${isBlocking ? "Problem" : "Note"}: ${subject}: ${text}`;
 }
 
 function shorten(items: readonly string[], countMax = ITEMS_MAX): string[] {

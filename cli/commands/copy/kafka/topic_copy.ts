@@ -5,19 +5,21 @@
  */
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
-import type { TopicMetadata } from "../../../../net/kafka_client/types.ts";
+import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { growTarget } from "../topic_target.ts";
 import { PartitionCopy } from "./partition_copy.ts";
-import type { TopicSettings } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The label `CLUSTER_ID/TOPIC_ID OFFSET`, with the position after the last run. */
 const SOURCE_LABEL = "copy.kafka";
 /** Maximum number of topics, and of partitions of each, with a request in flight. */
 export const CONCURRENCY = 16;
+/** The log of a partition that a dry run has not created. */
+const MISSING_LOG = { id: -1, nextOffset: 0, labels: {} } as LogInfo;
 const REMEDY =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
 
@@ -38,7 +40,10 @@ export function readLabels({ labels }: LogInfo) {
 /** The copy of one topic. */
 export class TopicCopy {
   partitions: PartitionCopy[] = [];
-  settings: TopicSettings = { configs: {}, problems: [] };
+  settings = {
+    configs: {} as Record<string, string>,
+    problems: [] as Problem[],
+  };
   /** The reason why none of the partitions is copied. */
   error: ProglogError | undefined;
   #sourceId = "";
@@ -50,18 +55,20 @@ export class TopicCopy {
   constructor(readonly name: string, readonly target: ProglogClient) {}
 
   /** The total of the source's end offsets. */
-  get sourceTotal(): number {
+  get endTotal(): number {
     return this.partitions.reduce((sum, { ends }) => sum + ends.endOffset, 0);
   }
 
   /** Returns the notices of the topic, and its first failure. */
-  listProblems(): Problem[] {
+  listProblems({ omitsOutages }: { omitsOutages: boolean }): Problem[] {
     const { name, partitions, settings: { problems } } = this;
-    const error = this.error ??
-      partitions.map((p) => p.error ?? p.verdict?.error).find(Boolean);
+    const errors = partitions.flatMap((p) => [p.error, p.verdict?.error]);
+    const error = [this.error, ...errors].find((e) =>
+      e && !(omitsOutages && isOutage(e))
+    );
     const failure = error
       ? error.message + (error.code === "conflict" ? REMEDY : "")
-      : this.sourceTotal > this.#movedTotal &&
+      : this.endTotal > this.#movedTotal &&
         "Producers write to both clusters; stop those of one, and copy again";
     const [message, isBlocking] = [failure || this.#notice, Boolean(failure)];
     return problems.filter((problem) => !problem.isBlocking)
@@ -76,12 +83,14 @@ export class TopicCopy {
 
   /** Creates or grows the target. Throws `conflict` if its `logs` are another's. */
   async open(
-    source: TopicMetadata,
+    source: ClusterMetadata,
     logs: readonly LogInfo[] = [],
     mode: "do" | "dry_run",
   ): Promise<void> {
     const { name, target, settings: { configs, problems } } = this;
-    const { id, errorCode, leaderIds: { length: partitionCount } } = source;
+    const { id: topicId, errorCode, leaderIds } = source.topics.get(name)!;
+    const id = `${source.clusterId}/${topicId}`;
+    const partitionCount = leaderIds.length;
     if (errorCode !== 0) throw toSourceError(errorCode, "describe the topic");
     const problem = problems.find(({ isBlocking }) => isBlocking);
     if (problem) throw new ProglogError("invalid_argument", problem.message);
@@ -95,26 +104,23 @@ export class TopicCopy {
       throw new ProglogError("conflict", reason);
     }
     if (logs.length < partitionCount) {
-      const { id: logId } = await target.topics.ensure(name, {
-        partitionCount,
-        configs,
-      }, mode);
+      const settings = { partitionCount, configs };
+      const topic = await target.topics.ensure(name, settings, mode);
       if (mode === "do") {
-        await growTarget({ client: target, topic: name }, {
-          id: logId,
-          partitionCount,
-        });
+        const wanted = { ...topic, partitionCount };
+        await growTarget({ client: target, topic: name }, wanted);
         const created = (await listLogs(target, name)).get(name) ?? [];
         return await this.open(source, created, "dry_run");
       }
     }
     [this.#sourceId, this.error] = [id, undefined];
-    this.partitions = Array.from({ length: partitionCount }, (_, n) => {
+    this.partitions = leaderIds.map((leaderId, n) => {
       const [log, known] = [logs[n] ?? MISSING_LOG, this.partitions[n]];
-      if (known?.log.id === log.id) return Object.assign(known, { log });
+      if (known?.log.id === log.id) return known.update(log, leaderId);
       this.#appliedConfigs = this.#notice = "";
       this.#movedTotal = Infinity;
-      return new PartitionCopy(name, n, log, readLabels(log).offset);
+      const { offset } = readLabels(log);
+      return new PartitionCopy(name, n, log, offset).update(log, leaderId);
     });
   }
 
@@ -129,7 +135,7 @@ export class TopicCopy {
       await this.#label(partition, pauses.UNCHECKED);
     });
     if (hasMoved) {
-      this.#movedTotal = Math.min(this.#movedTotal, this.sourceTotal);
+      this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
       this.#notice ||= "It has moved: producers write to the target";
       return await this.finish("release");
     }
@@ -141,15 +147,12 @@ export class TopicCopy {
       await target.topics.set(name, { configs, unset });
       this.#appliedConfigs = text;
     }
-    await forEachConcurrently(
-      checked,
-      CONCURRENCY,
-      (p) => p.followStart(target),
-    );
+    const followStart = (p: PartitionCopy) => p.followStart(target);
+    await forEachConcurrently(checked, CONCURRENCY, followStart);
   }
 
   /** Stores the positions, from which a later run detects a truncated source. */
-  async finish(retention: "release" | "keep_paused"): Promise<void> {
+  async finish(retention: "release" | "keep"): Promise<void> {
     const hasSizeLimit = Number(this.settings.configs["retention.bytes"]) >= 0;
     await forEachConcurrently(this.partitions, CONCURRENCY, async (p) => {
       const { pause, offset } = readLabels(p.log);
@@ -172,6 +175,3 @@ export class TopicCopy {
     return plan;
   }
 }
-
-/** The log of a partition that a dry run has not created. */
-const MISSING_LOG = { id: -1, nextOffset: 0, labels: {} } as LogInfo;

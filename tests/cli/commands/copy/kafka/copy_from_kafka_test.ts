@@ -1,0 +1,98 @@
+/** Tests `proglog copy --from kafka://`, with an agent as the source. */
+import assert from "node:assert/strict";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import {
+  KAFKA_LOOPBACK,
+  KafkaClient,
+} from "../../../../support/kafka_client.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+
+Deno.test("copy from Kafka", async (t) => {
+  await using source = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using target = await TestCluster.start();
+  const url = `kafka://127.0.0.1:${source.kafkaPort}`;
+  const copy = (path: string, ...args: string[]) =>
+    target.run(["copy", "--from", url + path, ...args]);
+  await source.create("orders", "a", "b", "c");
+  await using kafka = await KafkaClient.connect(source.kafkaPort);
+  await new GroupClient(kafka, "billing").commit("orders", 2);
+
+  await t.step("rejects options and addresses that do not apply", async () => {
+    const native = ["--from", "a", "--to", "b"];
+    for (
+      const [args, message] of [
+        [["--from", "a"], /required option '--to <log>'/],
+        [[...native, "--dry-run"], /--dry-run needs --from kafka:/],
+        [[...native, "--include", "acls"], /--include needs --from kafka:/],
+        [[...native, "--kafka-config", "x"], /--kafka-config needs/],
+        [["--from", url, "--offset", "latest"], /--offset cannot be used/],
+        [["--topic", url], /--topic cannot be used/],
+        [["--from", url, "--include", "users"], /expected acls or quotas/],
+        [["--from", url, "--to", "orders"], /not a context or HOST:PORT/],
+        [["--from", "kafka://host"], /host:port/i],
+      ]
+    ) {
+      const { code, err } = await target.run(["copy", ...args]);
+      assert.match(err, message);
+      assert.equal(code, 2, err);
+    }
+    assert.match((await copy("/order")).err, /shows no topic "order"/);
+    const self = await copy("", "--to", source.address);
+    assert.match(self.err, /the source is the target/);
+  });
+
+  await t.step("changes nothing in a dry run", async () => {
+    const { code, out } = await copy("/orders", "--dry-run");
+    assert.match(
+      out,
+      /^TOPIC .*\norders +1 +3 .*B\nSpace on each node: .*B needed, .*B free\nGroups .*: billing\nNothing was changed\n$/,
+    );
+    assert.equal(code, 0);
+    await assert.rejects(target.client.topics.describe("orders"));
+  });
+
+  await t.step("copies all topics, and ends with the verdict", async () => {
+    assert.deepEqual(await copy(""), {
+      code: 0,
+      out: "Verified 3 records: 2 of 2 partitions are equal\n" +
+        "Groups that can move now: billing\n" +
+        "Producers can switch: the target has all records of the source\n",
+      err: "",
+    });
+    assert.deepEqual(await target.values("orders"), ["a", "b", "c"]);
+    const { labels } = await target.client.logs.describe("orders");
+    assert.deepEqual(Object.keys(labels), ["copy.kafka"]);
+  });
+
+  await t.step("ends although a producer keeps writing", async () => {
+    await source.create("busy", "0");
+    let isDone = false;
+    const producing = (async () => {
+      while (!isDone) await source.client.produce(["x"], { log: "busy" });
+    })();
+    const { code, out } = await copy("/busy", "--json");
+    isDone = true;
+    await producing;
+    const { can_switch, pending_topics, problems } = JSON.parse(out);
+    assert.deepEqual(
+      [code, can_switch, pending_topics, problems],
+      [3, false, ["busy"], []],
+    );
+  });
+
+  await t.step("summarizes many problems, and copies the rest", async () => {
+    for (let n = 10; n < 25; n++) {
+      await source.create(`t${n}`, "theirs");
+      if (n > 10) await target.create(`t${n}`, "ours");
+    }
+    const { code, out } = await copy("/t*");
+    assert.match(
+      out,
+      /^Verified 1 record.*\nProblem: topic t11, t12, t13 and 11 more: .*\nProducers cannot switch.*\n$/,
+    );
+    assert.equal(code, 1);
+    assert.deepEqual(await target.values("t10"), ["theirs"]);
+  });
+});

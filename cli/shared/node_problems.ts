@@ -89,11 +89,11 @@ export function* checkNodeStatus(
   if (status.pausedLogCount > 0) {
     yield {
       kind: "retention_paused",
-      summary: `a restore has paused the retention of ${
+      summary: `a restore or copy has paused the retention of ${
         formatNames(status.pausedLogs, status.pausedLogCount)
       }`,
       detail:
-        "a paused log keeps its restored records, and grows without limit",
+        "a paused log keeps its records, and grows without limit",
     };
   }
   if (status.oldestTransaction?.id !== fillingId) {

@@ -554,7 +554,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
-              summary: "A restore has paused the retention of some logs"
+              summary: "A restore or copy has paused the retention of some logs"
               description: "They grow until you run `proglog topics release`. `proglog doctor` names them."
               runbook: docs/reference/disaster_recovery.md#retention-after-a-restore
       - alertname: ProglogPossibleLoss

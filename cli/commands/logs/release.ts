@@ -35,7 +35,7 @@ const LISTED_MAX = 100;
 export function releaseCommand(): AnyCommand {
   const command = defineCommand("release", {
     summary:
-      "resume the retention that a restore has paused, which deletes records",
+      "resume the retention that a restore or copy has paused, which deletes records",
     examples: [
       "proglog topics release --all --dry-run",
       "proglog topics release orders/eu",

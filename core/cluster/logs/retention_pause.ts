@@ -1,6 +1,6 @@
 /**
- * Defines the pause of retention that protects restored records. While a log is
- * paused, neither its limits nor its expiry delete anything.
+ * Defines the pause of retention that protects restored or copied records. The limits
+ * and the expiry of a paused log delete nothing, and its own label also keeps tombstones.
  *
  *   unchecked   A restore sets this. When the restore is complete, the leader removes
  *               the pause unless retention would delete records at once.

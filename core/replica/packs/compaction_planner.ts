@@ -8,6 +8,7 @@ import {
   isCompacted,
 } from "../../cluster/logs/compaction_settings.ts";
 import type { Logs, LogState } from "../../cluster/logs/logs.ts";
+import { PAUSE_LABEL } from "../../cluster/logs/retention_pause.ts";
 import type { Erasure } from "../../cluster/storage/storage_state.ts";
 import type { Topics } from "../../cluster/topics/topics.ts";
 import type { LogId } from "../../ids.ts";
@@ -207,9 +208,10 @@ async function* listCompactedLogs(
       : [firstNew.timeMinMs, progress.nextTimeMs].filter((timeMs) =>
         !isFutureTime(timeMs, nowMs)
       );
+    const isPaused = state.labels.has(PAUSE_LABEL);
     yield {
       lagMs: settings.lagMs,
-      tombstoneAgeMs: settings.tombstoneAgeMs,
+      tombstoneAgeMs: isPaused ? Infinity : settings.tombstoneAgeMs,
       state,
       spans: [...manifest.spansIn(state.id, { fromOffset, endOffset })],
       newTimeMs: Math.max(0, ...timesMs),

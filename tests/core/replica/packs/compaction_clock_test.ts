@@ -1,6 +1,11 @@
 /** Tests that no jump of the clock makes compaction delete a record early. */
 import assert from "node:assert/strict";
 import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
+import {
+  CONFIRMED,
+  createPauseCommand,
+  PAUSE_LABEL,
+} from "../../../../core/cluster/logs/retention_pause.ts";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
@@ -12,7 +17,7 @@ import { createCluster, packAll, requestErasure } from "./pack_world.ts";
 const AGE_MS = 100_000;
 
 /** Returns a sole node with a compacted log, and a clock that a test can move. */
-async function createNode(label: string) {
+async function createNode(label: string, otherLabels = []) {
   const cluster = await createCluster(["a"]);
   const { time, world } = cluster;
   const clock = {
@@ -27,7 +32,7 @@ async function createNode(label: string) {
   const labels = new Map([[COMPACTION_LABELS.mode, "on"], [
     label,
     `${AGE_MS}`,
-  ]]);
+  ], ...otherLabels]);
   const id = await time.settled(createLog(await restart(), "log", { labels }));
   const getLog = () => world.node("a").replica.log(id);
   const append = (...pairs) =>
@@ -65,6 +70,22 @@ Deno.test("a tombstone outlasts a jump ahead", async () => {
   await cluster.time.run(10_000);
   clock.aheadMs = 0;
   await checkLifetime(0);
+});
+
+Deno.test("a tombstone outlasts a pause of retention", async () => {
+  const { cluster, append, hasRecord } = await createNode(
+    COMPACTION_LABELS.tombstoneAgeMs,
+    [[PAUSE_LABEL, CONFIRMED]],
+  );
+  await using _ = cluster;
+  await append(["b", "0"], ["a", null], ["b", "1"]);
+  const { replica } = await packAll(cluster);
+  await cluster.time.run(3 * AGE_MS);
+  assert.deepEqual([await hasRecord(0), await hasRecord(1)], [false, true]);
+  const release = createPauseCommand(replica.sections.logs.findId("log"), "");
+  await cluster.time.settled(replica.execute(release));
+  await cluster.time.run(2 * AGE_MS);
+  assert.ok(!await hasRecord(1));
 });
 
 Deno.test("the lag protects a superseded record during a jump ahead", async () => {

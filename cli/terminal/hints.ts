@@ -197,7 +197,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   second_agent:
     "To run a second agent on this machine, add --data-dir DIR --node-name NAME FLAGS",
   listen:
-    "Stop the process that uses it, or choose another address with --rpc-port, --bind-addr or --http-addr",
+    "Stop the process that uses it, or choose another address with --rpc-port, --bind-addr, --http-addr or --kafka-addr",
   long_line: "Split the line, or set another record delimiter with --delimiter",
   log_files:
     "Keep the files, and start this node with an empty directory if the other nodes have the records",

@@ -63,6 +63,19 @@ testWith(
           "--json",
         ),
       );
+      await cluster.run("access", "quotas", "set", "*anonymous", "bytes=1MB");
+      const rules = await cluster.run("access", "export");
+      assert.match(rules, /^quota \*anonymous bytes=1000000$/m);
+      Deno.writeTextFileSync(workspace.path("rules"), rules);
+      assert.match(
+        await cluster.run(
+          "access",
+          "apply",
+          workspace.path("rules"),
+          "--dry-run",
+        ),
+        /0 changes/,
+      );
       const open = ["-b", addresses("open").join()];
       const login = [
         ...["-b", addresses("login").join(), "-X", "broker.address.family=v4"],

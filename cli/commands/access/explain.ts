@@ -1,6 +1,6 @@
 /** `proglog access explain`: explains the access of a subject, or to a resource. */
 import {
-  encodeName,
+  encodeSubject,
   formatPermission,
   parseResource,
   type Permission,
@@ -89,7 +89,7 @@ async function explainResource(
     ({ access }) => access.listHolders(resource),
   );
   const rows = result.holders.map(({ subject, isAllowed, actions, reason }) => [
-    subject === "*" ? subject : encodeName(subject),
+    encodeSubject(subject),
     isAllowed ? "allow" : "deny",
     actions.join(","),
     reason,

@@ -7,6 +7,7 @@ import {
   type Permission,
 } from "../../../core/cluster/access/notation.ts";
 import {
+  ANONYMOUS,
   type Grant,
   GRANTS_ONLY,
   type Principal,
@@ -135,15 +136,18 @@ async function warnOfUnknownSubject(
   command: ClientCommand,
   { kind, name }: Principal,
 ): Promise<void> {
-  if (kind !== "user") return;
+  if (kind !== "user" || name === ANONYMOUS) return;
   const users = await listEntries(command, { kinds: ["user"], subject: name })
     .catch((error) => {
       // The change itself reports the permission that it needs.
       if (!isProglogError(error, "permission_denied")) throw error;
     });
   if (users?.length !== 0) return;
+  const advice = /^anonymous$/i.test(name)
+    ? `For plaintext Kafka clients, write '${ANONYMOUS}'`
+    : `For a role, write role:${name}`;
   printNotice(
-    `${name} is not a user: the rule applies to certificates and tokens with this subject. For a role, write role:${name}`,
+    `${name} is not a user: the rule applies to certificates and tokens with this subject. ${advice}`,
   );
 }
 

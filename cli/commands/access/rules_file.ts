@@ -5,6 +5,7 @@
 import {
   decodeName,
   encodeName,
+  encodeSubject,
   formatGrant,
   parsePermissions,
   parsePrincipal,
@@ -76,9 +77,7 @@ export function ruleKey(rule: Rule): string {
     case "grant":
       return formatGrant(rule);
     case "quota":
-      return `quota ${
-        rule.subject === "*" ? "*" : encodeName(rule.subject)
-      } ${rule.resource}`;
+      return `quota ${encodeSubject(rule.subject)} ${rule.resource}`;
   }
 }
 

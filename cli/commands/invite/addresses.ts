@@ -129,7 +129,11 @@ export function planRestarts(
     // If both addresses move, the new --bind-addr also sets the RPC host.
     if (routable && rpc !== node.rpc) flags["rpc-addr"] = formatEndpoint(rpc);
     if (kafka && kafka !== node.kafka) {
-      flags["kafka-addr"] = formatWildcard(kafka);
+      const address = formatWildcard(kafka);
+      if (!node.hasKafkaList) flags["kafka-addr"] = address;
+      else {printNotice(
+          `in --kafka-addr of ${node.name}, move the ssl listener to ${address}`,
+        );}
     }
     const isLocal = node.name === local?.name;
     if (isLocal && !isLoopback(host)) {

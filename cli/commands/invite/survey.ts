@@ -62,6 +62,8 @@ export interface SurveyedNode {
   readonly gossip: Endpoint;
   readonly rpc: Endpoint;
   readonly kafka: Endpoint | undefined;
+  /** Whether --kafka-addr has more than the address in `kafka`. */
+  readonly hasKafkaList?: boolean;
 }
 
 /** The state of the cluster that issues an invitation. */
@@ -156,12 +158,12 @@ async function listNodes(client: ProglogClient): Promise<SurveyedNode[]> {
   return (await client.members()).flatMap(({ name, address, status, tags }) => {
     const gossip = parseEndpoint(address);
     const rpc = parseEndpoint(tags[TAG_RPC_ADDRESS] ?? "");
-    const primary = parseEndpoint(tags[TAG_KAFKA_ADDRESS] ?? "");
-    // Moving one of several listeners off loopback would replace the whole list.
-    const isFixed = hasListenerTags(tags) && isLoopback(primary?.host ?? "");
-    const kafka = isFixed ? undefined : primary;
+    const kafka = parseEndpoint(tags[TAG_KAFKA_ADDRESS] ?? "");
+    const hasKafkaList = hasListenerTags(tags);
     const isAlive = status === "alive";
-    return gossip && rpc ? [{ name, isAlive, gossip, rpc, kafka }] : [];
+    return gossip && rpc
+      ? [{ name, isAlive, gossip, rpc, kafka, hasKafkaList }]
+      : [];
   }).sort((left, right) => Number(right.isAlive) - Number(left.isAlive));
 }
 

@@ -35,6 +35,11 @@ export function encodeName(name: string): string {
   );
 }
 
+/** Like `encodeName` for a subject, of which * and *anonymous keep their "*". */
+export function encodeSubject(name: string): string {
+  return name === "*" || name === ANONYMOUS ? name : encodeName(name);
+}
+
 /** Reverses `encodeName`. A percent sign that starts no valid sequence is literal. */
 export function decodeName(text: string): string {
   return text.replace(/(%[0-9a-f]{2})+/gi, (sequence) => {

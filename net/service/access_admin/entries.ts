@@ -1,6 +1,7 @@
 /** Converts stored entries to the forms that responses and the audit log show, without secrets. */
 import {
   encodeName,
+  encodeSubject,
   formatGrant,
 } from "../../../core/cluster/access/notation.ts";
 import type {
@@ -59,7 +60,7 @@ export function formatEntry(entry: AccessInput<SettingInfo>): string {
   const { kind, subject = "" } = entry;
   return [
     kind,
-    subject === "*" ? subject : encodeName(subject),
+    encodeSubject(subject),
     formatDetail(entry),
     "isRevoked" in entry && entry.isRevoked && "revoked",
   ].filter(Boolean).join(" ");

@@ -1,5 +1,6 @@
 /** Tests the path from the two Kafka address options to listeners and gossip tags. */
 import assert from "node:assert/strict";
+import { planRestarts } from "../../../cli/commands/invite/addresses.ts";
 import {
   formatKafkaAddresses,
   parseKafkaAddresses,
@@ -122,4 +123,22 @@ Deno.test("invalid listeners are rejected with their cause", () => {
 Deno.test("formatKafkaAddresses() reverses parseKafkaAddresses()", () => {
   const text = "[::]:1,a=plaintext://host:2,sasl_ssl://host:3,b=host:4";
   assert.equal(formatKafkaAddresses(parse(text)), text);
+});
+
+Deno.test("planRestarts() does not replace a list of listeners", () => {
+  const plan = (hasKafkaList: boolean) => {
+    const [gossip, rpc] = [1, 2].map((port) => ({ host: "10.0.0.1", port }));
+    const kafka = { host: "127.0.0.1", port: 3 };
+    const nodes = [{
+      name: "a",
+      isAlive: true,
+      gossip,
+      rpc,
+      kafka,
+      hasKafkaList,
+    }];
+    return planRestarts({ nodes, connection: {} }, { destinations: [] }).steps;
+  };
+  assert.match(plan(false)[0].command, /--kafka-addr '?0.0.0.0:3/);
+  assert.deepEqual(plan(true), []);
 });

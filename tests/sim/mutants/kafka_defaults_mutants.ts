@@ -1,4 +1,4 @@
-/** Mutants of the reads of open transactions under --kafka-defaults. */
+/** Mutants of the options --kafka-defaults and --kafka-addr. */
 import { type Edit, type Mutant, mutant } from "./mutant.ts";
 
 const TEST = "tests/net/gateway/kafka/uncommitted_test.ts";
@@ -25,6 +25,11 @@ export const KAFKA_DEFAULTS_MUTANTS: readonly Mutant[] = [
     file: "net/agent/kafka_part.ts",
     find: "servesUncommitted: options.kafkaDefaults ?? false",
     replace: "servesUncommitted: true",
+  }),
+  killedBySeeds("brokers_are_named_by_the_primary_listener", {
+    file: "core/membership/kafka_tags.ts",
+    find: "const { name, protocol, isPrimary } = listener;",
+    replace: 'const [name, protocol, isPrimary] = ["ssl", "ssl", true];',
   }),
   mutant("open_records_are_never_served", TEST, {
     file: FETCH,

@@ -89,6 +89,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   /** The addresses that machines have moved away from. */
   readonly #oldAddresses = new Set<string>();
   #addressCount = 0;
+  #kafkaClientCount = 0;
 
   constructor(options: NodeSimOptions, trace: Trace) {
     super(options.seed ^ 0x90de, trace);
@@ -135,6 +136,11 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     return this.#options.hasOuterListener
       ? [KAFKA_PORT, OUTER_KAFKA_PORT]
       : [KAFKA_PORT];
+  }
+
+  /** Returns the port for a new Kafka client. Clients take the listeners in turn. */
+  nextKafkaPort(): number {
+    return this.kafkaPorts[++this.#kafkaClientCount % this.kafkaPorts.length];
   }
 
   /** Adds a machine that is not yet started. */

@@ -3,7 +3,6 @@
  * it uses its bootstrap addresses only if it knows no broker that responds, and
  * keeps asking a broker for metadata for as long as that broker responds.
  */
-import { crc32 } from "../../../../core/bytes/crc32.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -55,8 +54,7 @@ export class KafkaSession {
     this.#machine = machine;
     this.#subject = subject;
     this.#timeoutMs = timeoutMs;
-    const ports = machine.world.kafkaPorts;
-    this.#port = ports[crc32(machine.name) % ports.length];
+    this.#port = machine.world.nextKafkaPort();
   }
 
   /** Returns the connection to the leader, or undefined if none is known. */

@@ -7,6 +7,7 @@ import {
   decodeGapMarker,
   encodeGapMarker,
 } from "../../../core/log/record/gap_marker.ts";
+import { encodeImportMarker } from "../../../core/log/record/import_marker.ts";
 import { Log } from "../../../core/log/log.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { createNoopEntry } from "../../../core/replica/stored/entries.ts";
@@ -116,4 +117,32 @@ Deno.test("propose() skips no offsets in a log that was never compacted", async 
     /not compacted/,
   );
   await log.stop();
+});
+
+Deno.test("an old imported entry does not expire an earlier one from the future", async () => {
+  const { log } = await openLog([]);
+  const meta = encodeImportMarker({
+    skipCount: 0,
+    originalTimeMs: 5,
+    isPlaceholder: false,
+  });
+  const entries = [
+    { appendTimeMs: 900, meta },
+    { appendTimeMs: 2_000 },
+    { appendTimeMs: 950, meta },
+  ];
+  for (const [n, fields] of entries.entries()) {
+    log.append({
+      ...{ index: logIndex(n + 1), term: term(1), kind: "data" },
+      ...{ logId: DEFAULT_LOG_ID, baseOffset: offset(n), recordCount: 1 },
+      records: RECORD,
+      ...fields,
+    });
+  }
+  const query = { logId: DEFAULT_LOG_ID, fromMs: 500, nowMs: 1_000 };
+  assert.equal(log.records.offsetAtTime(query), 1);
+  assert.equal(
+    log.records.offsetAtTime({ ...query, followsCandidate: true }),
+    0,
+  );
 });

@@ -5,6 +5,7 @@ import { until } from "../../../e2e/support/process.ts";
 import {
   buildSourceBatch,
   createSourceRecord,
+  LOG_APPEND_TIME,
 } from "../../../support/source_batches.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
@@ -136,4 +137,26 @@ Deno.test("a queue works off imported records", async () => {
     if (offsets.length === 3) break;
   }
   assert.deepEqual(offsets, [1, 4, 9]);
+});
+
+Deno.test("an old record in a pack does not expire an earlier one from the future", async () => {
+  await using fixture = await setUp();
+  const { cluster: { client }, run, read } = fixture;
+  await client.topics.create("a");
+  const batches = [NOW_MS + DAY_MS, OLD_MS].map((timeMs, offset) =>
+    buildSourceBatch([createSourceRecord(offset, timeMs)], {
+      attributes: LOG_APPEND_TIME,
+    })
+  );
+  const { id: expectLogId } = await client.topics.describe("a");
+  await client.importBatches({
+    log: "a",
+    expectLogId,
+    fromOffset: 0,
+    nextOffset: 2,
+    batches,
+  });
+  await run("storage", "pack");
+  await client.trim({ log: "a", before: new Date(NOW_MS - DAY_MS) });
+  assert.deepEqual(await read("a"), [0, 1]);
 });

@@ -173,7 +173,10 @@ async function checkRecords({ open }) {
 testWithAgent(
   "an import keeps offsets, fields, codecs and a trailing gap across a restart",
   async (context) => {
-    const topic = await context.create("orders");
+    const topic = await context.create("orders", {
+      "message.timestamp.before.max.ms": "1000",
+      "message.timestamp.after.max.ms": "1000",
+    });
     await topic.append(0, BASE + 2, []);
     await context.client.trim({ log: "orders", before: BASE + 2 });
     await topic.append(BASE + 2, END, [
@@ -302,6 +305,29 @@ testWithAgent(
     assert.equal((await young.describe()).lowestOffset, 0);
     const native = await Array.fromAsync(client.records({ log: "native" }));
     assert.equal(native.length, 1);
+  },
+);
+
+testWithAgent(
+  "a search by time finds imported records across many segments",
+  async ({ client, create }) => {
+    const topic = await create("long");
+    const value = "5f".repeat(100_000);
+    const getTimeMs = (offset) => OLD_MS + offset * 60_000;
+    await topic.append(
+      0,
+      60,
+      sequence(0, 60).map((offset) =>
+        buildSourceBatch([
+          createSourceRecord(offset, getTimeMs(offset), { value }),
+        ])
+      ),
+    );
+    for (const offset of [45, 58, 15, 45, 0]) {
+      const range = { log: "long", start: "time", offset: getTimeMs(offset) };
+      const [first] = await Array.fromAsync(client.records(range));
+      assert.equal(first.offset, offset);
+    }
   },
 );
 

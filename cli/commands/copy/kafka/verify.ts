@@ -18,7 +18,7 @@ type Row = TopicPartition & typeof NO_TOTALS & { error?: ProglogError };
 export type Verdict = readonly Row[];
 
 const PARTITIONS_IN_FLIGHT = 4;
-/** The delay before each attempt. Leaders change, and retention overtakes reads. */
+/** The delays before consecutive attempts that complete no partition. */
 const DELAYS_MS = [0, 0, 500, 1000, 2000, 4000, 8000];
 const RETRIED = new Set([
   "unavailable",
@@ -77,11 +77,12 @@ export async function verifyCopy(
     const run = (n: number) => compare(n).catch(fail([pending[n]!]));
     await forEachConcurrently(pending.keys(), PARTITIONS_IN_FLIGHT, run);
   };
-  for (const delayMs of DELAYS_MS) {
-    if (pending.length === 0) break;
-    await sleep(createScheduler(), delayMs, signal);
+  for (let n = 0; n < DELAYS_MS.length && pending.length > 0; n++) {
+    await sleep(createScheduler(), DELAYS_MS[n]!, signal);
+    const doneBefore = doneCount;
     await attempt().catch(fail(pending));
     pending = pending.filter(({ row }) => RETRIED.has(row.error?.code ?? ""));
+    if (doneCount > doneBefore) n = 0;
   }
   return tasks.map(({ row }) => row);
 }

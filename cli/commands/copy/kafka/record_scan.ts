@@ -1,5 +1,7 @@
 /** Reads the records of either side of a copy in their stored encoding, and hashes them. */
 import { byteWindow, EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
+import { crc32 } from "../../../../core/bytes/crc32.ts";
+import { releaseBytes } from "../../../../core/bytes/releasable_bytes.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import * as format from "../../../../core/log/kafka/batch_format.ts";
 import { decompress } from "../../../../core/log/kafka/decompress.ts";
@@ -19,7 +21,9 @@ export interface Sides extends Clusters, kafka.TopicPartition {
 }
 
 type Batch = Omit<ConsumeBatch, "nextOffset">;
-const FETCH_OPTIONS = { waitMs: 0, bytesMax: 2 * 1024 * 1024 };
+const FETCH_OPTIONS = { waitMs: 0, bytesMax: 1024 * 1024 };
+/** The size from which the native CRC is faster than a loop. */
+const CRC_BYTES_MIN = 256;
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
 
 /** A cursor over the records of one side, from offset `from` up to `end`. */
@@ -53,6 +57,7 @@ export class RecordScan implements AsyncDisposable {
   /** Moves to the first record of the following batches. */
   async load(): Promise<void> {
     do {
+      releaseBytes(this.record.bytes);
       const { done, value } = await this.#batches.next();
       // An aborted read of the target ends without an error.
       this.sides.signal.throwIfAborted();
@@ -71,7 +76,9 @@ export class RecordScan implements AsyncDisposable {
   /** Returns a 32-bit hash of the record's offset, time and fields. */
   hash(): number {
     const seed = mix(mix(0, this.offset), this.timeMs);
-    return this.#hashBytes(seed, this.record.bodyStart, this.record.end);
+    const { bytes, bodyStart, end } = this.record;
+    if (end - bodyStart < CRC_BYTES_MIN) return this.#hashBytes(seed, bodyStart, end);
+    return crc32(bytes.subarray(bodyStart, end), seed >>> 0);
   }
 
   /** Returns a 53-bit hash of the record's key. */
@@ -109,6 +116,7 @@ export class RecordScan implements AsyncDisposable {
       const range = (await reader.fetch(metadata, positions, options))[0]!;
       if (isProglogError(range)) throw range;
       for (const batch of range.batches) yield transcode(batch);
+      releaseBytes(range.batches[0] ?? EMPTY_BYTES);
       offset = range.nextOffset;
       if (offset < range.ends.stableOffset) continue;
       if (offset >= this.range.end || this.range.end === Infinity) return;

@@ -96,8 +96,9 @@ export class CommittedReader {
       state.stallCount = isStalled ? state.stallCount + 1 : 0;
       return selectCommitted(row, state, round);
     });
+    // A lagging follower also responds to Fetch. Only a leader responds to ListOffsets.
     const isOutside = (n: number) =>
-      isProglogError(rows[n], "offset_out_of_range");
+      isProglogError(results[n], "offset_out_of_range");
     const outside = states.filter((_, n) => isOutside(n));
     const ends = await listEnds(this.#client, metadata, outside, { signal });
     return results.map((result, n) =>
@@ -158,7 +159,7 @@ function selectCommitted(
 ): Result {
   const { records, highWatermark: endOffset, divergingEpoch } = row;
   if (divergingEpoch.endOffset >= 0) {
-    return truncatedError(state, divergingEpoch);
+    return readError("offset_out_of_range", state, "its epoch has diverged");
   }
   if (state.stallCount >= STALL_COUNT_MAX) {
     return readError("unavailable", state, "the broker sends no records");
@@ -230,14 +231,11 @@ function outOfRangeError(
   ends: kafka.PartitionEnds | ProglogError,
 ) {
   if (isProglogError(ends)) return ends;
-  if (p.offset >= ends.startOffset) return truncatedError(p, ends);
-  const reason = `retention has deleted the records before ${ends.startOffset}`;
-  return readError("offset_out_of_range", p, reason);
-}
-
-function truncatedError(p: Position, { endOffset }: { endOffset: number }) {
-  const reason = `it was truncated to offset ${endOffset}, or recreated`;
-  return readError("conflict", p, reason);
+  const reason = p.offset < ends.startOffset
+    ? `retention has deleted the records before ${ends.startOffset}`
+    : `it was truncated or recreated, and now ends at ${ends.endOffset}`;
+  const code = p.offset < ends.startOffset ? "offset_out_of_range" : "conflict";
+  return readError(code, p, reason);
 }
 
 function readError(code: ProglogError["code"], p: Position, reason: string) {

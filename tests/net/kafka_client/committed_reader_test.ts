@@ -115,7 +115,7 @@ Deno.test("CommittedReader reports each fault for its partition alone", async ()
     ["corrupt", /t\/0 of the source at offset 1: .*CRC/],
     ["invalid_argument", /t\/1 .* message formats 0 and 1/],
     ["offset_out_of_range", /t\/2 .* retention .* before 2/],
-    ["conflict", /t\/3 .* truncated to offset 3/],
+    ["conflict", /t\/3 .* truncated .* ends at 3/],
     ["permission_denied", /t\/4/],
     ["unavailable", /t\/5/],
     ["unavailable", /down/],
@@ -135,7 +135,19 @@ Deno.test("CommittedReader notices a truncation that later writes have covered",
   log.epochEnds.set(0, 1);
   const [error] = await fetch([2]);
   assert.equal(error.code, "conflict");
-  assert.match(error.message, /at offset 2: it was truncated to offset 1/);
+  assert.match(error.message, /at offset 2: it was truncated/);
+});
+
+Deno.test("CommittedReader does not take a lagging follower for a truncation", async () => {
+  const { source, partitions: [log], fetch } = setUp([plain(0), plain(1)]);
+  await fetch([0]);
+  log.epochEnds.set(0, 1);
+  const send = source.send.bind(source);
+  source.send = (api, ...rest) => {
+    log.errorCode = api.name === "ListOffsets" ? 6 : 0;
+    return send(api, ...rest);
+  };
+  assert.equal((await fetch([2]))[0].code, "unavailable");
 });
 
 Deno.test("CommittedReader fetches by topic ID if the topic has one", async () => {

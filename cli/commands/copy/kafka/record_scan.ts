@@ -3,11 +3,13 @@ import { byteWindow, EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
 import { crc32 } from "../../../../core/bytes/crc32.ts";
 import { releaseBytes } from "../../../../core/bytes/releasable_bytes.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import * as format from "../../../../core/log/kafka/batch_format.ts";
 import { decompress } from "../../../../core/log/kafka/decompress.ts";
 import { transcodeRecords } from "../../../../core/log/kafka/record_decoder.ts";
 import { recordOffset } from "../../../../core/log/record/batch_offsets.ts";
 import { RecordCursor } from "../../../../core/log/record/record_walk.ts";
+import { hashKey } from "../../../../core/pack/key_table.ts";
 import type { ConsumeBatch, TopicInfo } from "../../../../net/client/mod.ts";
 import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
 import type * as kafka from "../../../../net/kafka_client/types.ts";
@@ -21,9 +23,7 @@ export interface Sides extends Clusters, kafka.TopicPartition {
 }
 
 type Batch = Omit<ConsumeBatch, "nextOffset">;
-const FETCH_OPTIONS = { waitMs: 0, bytesMax: 1024 * 1024 };
-/** The size from which the native CRC is faster than a loop. */
-const CRC_BYTES_MIN = 256;
+const FETCH_BYTES_MAX = 1024 * 1024;
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
 
 /** A cursor over the records of one side, from offset `from` up to `end`. */
@@ -31,7 +31,6 @@ export class RecordScan implements AsyncDisposable {
   /** The offset of the current record, or Infinity after the last. */
   offset = -1;
   record = new RecordCursor(EMPTY_BYTES);
-  #view = byteWindow(EMPTY_BYTES).view;
   #batch: Batch | undefined;
   #index = 0;
   readonly #batches: AsyncGenerator<Batch, void>;
@@ -64,7 +63,6 @@ export class RecordScan implements AsyncDisposable {
       if (done) return void (this.offset = Infinity);
       [this.#batch, this.#index] = [value, 0];
       this.record = new RecordCursor(value.records);
-      this.#view = byteWindow(value.records).view;
     } while (!this.step());
   }
 
@@ -73,30 +71,22 @@ export class RecordScan implements AsyncDisposable {
     return usesAppendTime ? this.#batch!.appendTimeMs : timestampMs;
   }
 
-  /** Returns a 32-bit hash of the record's offset, time and fields. */
+  /** Returns the CRC-32 of the record's fields, seeded with its offset and time. */
   hash(): number {
-    const seed = mix(mix(0, this.offset), this.timeMs);
     const { bytes, bodyStart, end } = this.record;
-    if (end - bodyStart < CRC_BYTES_MIN) return this.#hashBytes(seed, bodyStart, end);
+    const seed = Math.imul(this.offset, 0x9e3779b1) ^ this.timeMs;
     return crc32(bytes.subarray(bodyStart, end), seed >>> 0);
   }
 
-  /** Returns a 53-bit hash of the record's key. */
+  /** Returns a 53-bit hash of the record's key, from two independent functions. */
   hashKey(): number {
-    const { keyStart, keyEnd } = this.record;
-    const high = this.#hashBytes(1, keyStart, keyEnd) >>> 11;
-    return high * 2 ** 32 + this.#hashBytes(2, keyStart, keyEnd);
+    const { bytes, keyStart, keyEnd } = this.record;
+    const high = hashKey(DEFAULT_LOG_ID, this.record) >>> 11;
+    return high * 2 ** 32 + crc32(bytes.subarray(keyStart, keyEnd));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#batches.return();
-  }
-
-  #hashBytes(seed: number, at: number, end: number): number {
-    let hash = mix(mix(0, seed), end - at);
-    for (; at + 4 <= end; at += 4) hash = mix(hash, this.#view.getInt32(at));
-    for (; at < end; at++) hash = mix(hash, this.#view.getUint8(at));
-    return hash >>> 0;
   }
 
   #consume(): AsyncGenerator<Batch, void> {
@@ -110,7 +100,7 @@ export class RecordScan implements AsyncDisposable {
   async *#fetch(): AsyncGenerator<Batch, void> {
     const { source, metadata, topic, partition, signal } = this.sides;
     const reader = new CommittedReader(source);
-    const options = { ...FETCH_OPTIONS, signal };
+    const options = { waitMs: 0, bytesMax: FETCH_BYTES_MAX, signal };
     for (let offset = this.range.from; offset < this.range.end;) {
       const positions = [{ topic, partition, offset }];
       const range = (await reader.fetch(metadata, positions, options))[0]!;
@@ -140,11 +130,4 @@ function transcode(batch: Uint8Array): Batch {
     count: offsetDeltas.length,
     offsetDeltas,
   };
-}
-
-/** Adds the low 32 bits of `word` to a hash. It is a bijection in each argument. */
-function mix(hash: number, word: number): number {
-  const product = Math.imul(word, 0xcc9e2d51);
-  const sum = Math.imul(hash ^ product ^ product >>> 15, 0x85ebca6b);
-  return sum ^ sum >>> 13;
 }

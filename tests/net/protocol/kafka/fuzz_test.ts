@@ -44,6 +44,8 @@ const APIS: readonly Api[] = [
   transactions,
 ]
   .flatMap((module): Api[] => Object.values(module));
+/** The tagged fields of a fetched partition, which the fast encoder does not write. */
+const TAGGED_FIELDS = ["currentLeader", "divergingEpoch"];
 const SAMPLES_PER_VERSION = 5;
 const MUTATIONS_PER_SAMPLE = 20;
 const BOUNDARY_BYTES = [0, 1, 2, 0x7f, 0x80, 0xff];
@@ -113,7 +115,9 @@ function omitFields(value, random: SeededRandom) {
   if (value?.constructor !== Object) return value;
   return Object.fromEntries(
     Object.entries(value)
-      .filter(([name]) => name !== "currentLeader" && random.nextU32() % 4 > 0)
+      .filter(([name]) =>
+        !TAGGED_FIELDS.includes(name) && random.nextU32() % 4 > 0
+      )
       .map(([name, field]) => [name, omitFields(field, random)]),
   );
 }

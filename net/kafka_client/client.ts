@@ -10,7 +10,7 @@ import type { ValueOf } from "../protocol/kafka/schema.ts";
 import { type ClientConfig, type Options, readConfig } from "./config.ts";
 import { Connection } from "./connection.ts";
 import { findRemedy, handshake, openSocket } from "./handshake.ts";
-import type { KafkaClient, TopicMetadata } from "./types.ts";
+import type { ClusterMetadata, KafkaClient, TopicMetadata } from "./types.ts";
 
 type Metadata = ValueOf<typeof METADATA.response>;
 
@@ -40,6 +40,7 @@ class ClusterClient implements KafkaClient {
     this.#config = config;
   }
 
+  /** Learns the brokers, and connects to the first that is reachable. */
   async bootstrap(): Promise<void> {
     await this.#refresh([]);
     const probe = (at: Endpoint) => this.#use(at, () => Promise.resolve());
@@ -50,7 +51,7 @@ class ClusterClient implements KafkaClient {
     });
   }
 
-  readonly fetchMetadata: KafkaClient["fetchMetadata"] = async (signal) => {
+  async fetchMetadata(signal?: AbortSignal): Promise<ClusterMetadata> {
     const topics = new Map<string, TopicMetadata>();
     for (const topic of (await this.#refresh(null, signal)).topics) {
       const { name, topicId, isInternal, errorCode, partitions } = topic;
@@ -63,7 +64,7 @@ class ClusterClient implements KafkaClient {
       topics.set(name, { name, id, isInternal, leaderIds, errorCode });
     }
     return { clusterId: this.#clusterId!, brokers: this.#brokers, topics };
-  };
+  }
 
   readonly send: KafkaClient["send"] = async (api, request, options = {}) => {
     const { brokerId, signal } = options;
@@ -107,7 +108,8 @@ class ClusterClient implements KafkaClient {
     run: (connection: Connection) => Promise<T>,
     signal?: AbortSignal,
   ): Promise<T> {
-    const [name, config] = [formatEndpoint(address), this.#config];
+    const name = formatEndpoint(address);
+    const config = this.#config;
     const idle = this.#findIdle(name);
     const connection = idle ??
       new Connection(openSocket(address, config), config.timeoutMs);
@@ -116,12 +118,8 @@ class ClusterClient implements KafkaClient {
     signal?.addEventListener("abort", abort);
     if (this.#isClosed || signal?.aborted) abort();
     try {
-      let id = this.#clusterId;
-      if (idle === undefined) id = await handshake(connection, address, config);
-      this.#clusterId ??= id;
-      if (id !== this.#clusterId) {
-        const reason = `its cluster is "${id}", not "${this.#clusterId}"`;
-        throw new ProglogError("wrong_cluster", reason);
+      if (idle === undefined) {
+        this.#checkCluster(await handshake(connection, address, config));
       }
       const result = await run(connection);
       this.#preferred = [address];
@@ -144,6 +142,14 @@ class ClusterClient implements KafkaClient {
       this.#connections.delete(connection);
     }
     return undefined;
+  }
+
+  /** Throws `wrong_cluster` unless a broker is in the cluster of the first broker. */
+  #checkCluster(clusterId: string): void {
+    this.#clusterId ??= clusterId;
+    if (clusterId === this.#clusterId) return;
+    const reason = `its cluster is "${clusterId}", not "${this.#clusterId}"`;
+    throw new ProglogError("wrong_cluster", reason);
   }
 
   /** Adds the address, and a remedy unless the settings have already worked. */

@@ -10,10 +10,13 @@ import { ChainVerifier } from "../transport/trusted_connections.ts";
 import { findJaasOption, parseProperties } from "./properties.ts";
 import { type Login, MECHANISMS } from "./sasl.ts";
 
+/** Maximum size of a properties file or a store. */
 const BYTES_MAX = 4 * 1024 * 1024;
 const UNSUPPORTED = "Kerberos, OAUTHBEARER and AWS_MSK_IAM are not supported";
+/** The keys whose values name or contain the trusted CAs. */
 const TRUST_KEYS =
   /^ssl\.(truststore\.(location|certificates)|ca\.(location|pem))$/;
+/** The keys whose values name or contain the client's key and certificates. */
 const IDENTITY_KEYS =
   /^ssl\.(keystore\.(location|key|certificate\.chain)|(key|certificate)\.(location|pem))$/;
 
@@ -96,10 +99,11 @@ function readTls(properties: Properties): TlsConfig {
 
 /** Returns the client's key and its certificate chain as PEM, if it has one. */
 function readIdentity(properties: Properties): object | undefined {
-  const passwords = ["ssl.keystore.password", "ssl.key.password"];
+  const storePassword = get(properties, "ssl.keystore.password");
+  const keyPassword = get(properties, "ssl.key.password");
   return readStore(properties, IDENTITY_KEYS, (bytes) => {
-    const store = parseKeyStore(bytes, get(properties, ...passwords) ?? "");
-    const key = store.readKey(get(properties, ...passwords.toReversed()) ?? "");
+    const store = parseKeyStore(bytes, storePassword ?? keyPassword ?? "");
+    const key = store.readKey(keyPassword ?? storePassword ?? "");
     const leaf = store.certificates.find((it) => it.checkPrivateKey(key)) ??
       fail("no client certificate matches the private key");
     const issuers = store.certificates.filter((it) => it !== leaf && it.ca);

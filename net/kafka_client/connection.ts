@@ -9,17 +9,34 @@ import { toMessageVersion } from "../protocol/kafka/header.ts";
 import { MessageReader } from "../protocol/kafka/message_reader.ts";
 import { MessageWriter } from "../protocol/kafka/message_writer.ts";
 import { API_VERSIONS } from "../protocol/kafka/messages/connection.ts";
+import type { Api } from "../protocol/kafka/schema.ts";
 import { explainServerFailure, isHangUp } from "../transport/tls_errors.ts";
 import type { KafkaClient } from "./types.ts";
 
 /** The keys of the only APIs that are sent. None of them changes the cluster. */
-const READ_ONLY_KEYS = [1, 2, 3, 9, 15, 16, 17, 18, 29, 32, 35, 36, 48, 50];
+const READ_ONLY_KEYS = [
+  1, // Fetch
+  2, // ListOffsets
+  3, // Metadata
+  9, // OffsetFetch
+  15, // DescribeGroups
+  16, // ListGroups
+  17, // SaslHandshake
+  18, // ApiVersions
+  29, // DescribeAcls
+  32, // DescribeConfigs
+  35, // DescribeLogDirs
+  36, // SaslAuthenticate
+  48, // DescribeClientQuotas
+  50, // DescribeUserScramCredentials
+];
 /** Maximum size of a response. The first bytes of TLS, HTTP and SSH announce more. */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
 /** Maximum number of array elements in a response, enough for 500,000 partitions. */
 const RESPONSE_ELEMENTS_MAX = 4_000_000;
 /** The size of the parts of a response, after each of which its timeout restarts. */
 const PROGRESS_BYTES = 256 * 1024;
+/** Maximum timeout, including the delay that a quota announces. */
 const TIMEOUT_MAX_MS = 3_600_000;
 
 /** A connection to a broker. Its errors state a reason, and callers add the action. */
@@ -79,17 +96,8 @@ export class Connection {
       throw new ProglogError("invalid_argument", reason, { details });
     }
     if (this.#failure !== undefined) throw this.#failure;
-    const id = this.#correlationId = (this.#correlationId + 1) | 0;
-    const header = new MessageWriter({ version: 1, isFlexible: false });
-    header.int16(api.key);
-    header.int16(version);
-    header.int32(id);
-    header.string("proglog-copy");
-    const body = new MessageWriter(toMessageVersion(api, version));
-    body.endStruct();
-    const fields = { ...request as object, allowAutoTopicCreation: false };
-    api.request.write(body, fields as never);
-    const frame = encodeFrame([...header.finish(), ...body.finish()]);
+    this.#correlationId = (this.#correlationId + 1) | 0;
+    const id = this.#correlationId;
     const { maxWaitMs = 0 } = request as { maxWaitMs?: number };
     const delayMs = this.#timeoutMs + maxWaitMs + this.#throttleMs;
     this.#timer = setTimeout(
@@ -97,9 +105,10 @@ export class Connection {
       Math.min(delayMs, TIMEOUT_MAX_MS),
     );
     this.#response = Promise.withResolvers();
-    this.socket.write(concatBytes(frame));
+    this.socket.write(encodeRequest(api, { version, id }, request));
     const bytes = await this.#response.promise;
-    const reader = new MessageReader(bytes, body, RESPONSE_ELEMENTS_MAX);
+    const encoding = toMessageVersion(api, version);
+    const reader = new MessageReader(bytes, encoding, RESPONSE_ELEMENTS_MAX);
     if (reader.int32() !== id) reader.fail("it responds to another request");
     if (api.key !== API_VERSIONS.key) reader.skipTaggedFields();
     const response = api.response.read(reader) as { throttleTimeMs?: number };
@@ -135,4 +144,22 @@ export class Connection {
     }
     this.#frames.retain();
   }
+}
+
+/** Returns the frame of a request. It never allows the creation of a topic. */
+function encodeRequest(
+  api: Api,
+  { version, id }: { version: number; id: number },
+  request: unknown,
+): Uint8Array {
+  const header = new MessageWriter({ version: 1, isFlexible: false });
+  header.int16(api.key);
+  header.int16(version);
+  header.int32(id);
+  header.string("proglog-copy");
+  const body = new MessageWriter(toMessageVersion(api, version));
+  body.endStruct();
+  const fields = { ...request as object, allowAutoTopicCreation: false };
+  api.request.write(body, fields as never);
+  return concatBytes(encodeFrame([...header.finish(), ...body.finish()]));
 }

@@ -51,7 +51,8 @@ function verify(socket: TLSSocket, host: string, tls: TlsConfig): void {
 
 /** Returns the remedy for the reason of a failed handshake, if one is known. */
 export function findRemedy(reason: string, config: ClientConfig): string {
-  const [own, other] = config.tls ? ["SSL", "PLAINTEXT"] : ["PLAINTEXT", "SSL"];
+  const own = config.tls ? "SSL" : "PLAINTEXT";
+  const other = config.tls ? "PLAINTEXT" : "SSL";
   if (/client cert|rejected/.test(reason)) return "check ssl.keystore.location";
   if (/not signed/.test(reason)) return "set ssl.truststore.location to its CA";
   if (/closed at once|not speak/.test(reason)) {

@@ -7,6 +7,7 @@ const ENTRY = /^(?:[#!].*|([^\s=:]+)[ \t]*[=:]?((?:\\[^]|[^\\\n])*))/gm;
 const LITERAL_KEY =
   /^(sasl\.(username|password)|ssl\.(ca|key|certificate)\.location)$/;
 const ESCAPES: Record<string, string> = { t: "\t", n: "\n", r: "\r", f: "\f" };
+/** An option's name, and its value with or without quotes. */
 const JAAS_OPTION =
   /\b(\w+)\s*=\s*(?:(["'])((?:\\.|[^\\])*?)\2|([\w.$@+/=-]+))/g;
 

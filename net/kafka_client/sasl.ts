@@ -44,15 +44,24 @@ export async function logIn(broker: Connection, login: Login): Promise<void> {
     return Buffer.from(response.authBytes).toString();
   };
   if (mechanism === "PLAIN") {
-    return void await exchange(`\0${user}\0${password}`);
+    await exchange(`\0${user}\0${password}`);
+  } else {
+    await runScram({ mechanism, user, password }, exchange);
   }
+}
 
+/** Runs the client's side of SCRAM, and verifies the server's signature. */
+async function runScram(
+  { mechanism, user, password }: Login & { mechanism: scram.ScramMechanism },
+  exchange: (message: string) => Promise<string>,
+): Promise<void> {
   const ownNonce = crypto.randomUUID();
   const name = user.replaceAll("=", "=3D").replaceAll(",", "=2C");
   const first = `n=${name},r=${ownNonce}`;
   const challenge = await exchange(`n,,${first}`);
   const [, nonce = "", saltText = "", count] = CHALLENGE.exec(challenge) ?? [];
-  const [salt, iterations] = [Buffer.from(saltText, "base64"), Number(count)];
+  const salt = Buffer.from(saltText, "base64");
+  const iterations = Number(count);
   if (!nonce.startsWith(ownNonce) || iterations < scram.ITERATIONS_MIN) {
     fail("its SCRAM challenge is invalid");
   }

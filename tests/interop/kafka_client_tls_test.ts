@@ -2,11 +2,16 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { TLSSocket } from "node:tls";
-import { isProglogError } from "../../../core/errors.ts";
-import { readConfig } from "../../../net/kafka_client/config.ts";
-import { fc } from "../../support/property.ts";
-import { succeeds, testWith } from "../../support/requirements.ts";
-import { assertFails, connect, login, startFakeBroker } from "./fake_broker.ts";
+import { isProglogError } from "../../core/errors.ts";
+import { readConfig } from "../../net/kafka_client/config.ts";
+import { fc } from "../support/property.ts";
+import { succeeds, testWith } from "../support/requirements.ts";
+import {
+  assertFails,
+  connect,
+  login,
+  startFakeBroker,
+} from "../net/kafka_client/fake_broker.ts";
 
 const OPENSSL = {
   name: "openssl",

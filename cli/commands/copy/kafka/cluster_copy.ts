@@ -3,6 +3,7 @@
  * appended, the next round is fetched. A periodic refresh reads the state of both
  * clusters, and derives all other work and all problems from it.
  */
+import type { ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
@@ -10,26 +11,33 @@ import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
 import { copyAccess } from "./access.ts";
-import { copyGroups, type GroupHistory } from "./groups.ts";
+import { type CopiedGroup, copyGroups, type GroupHistory } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { CONCURRENCY, listLogs, readLabels, TopicCopy } from "./topic_copy.ts";
 import { readTopicSettings } from "./topic_settings.ts";
-import type { Clusters, Problem } from "./types.ts";
+import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 import { verifyCopy } from "./verify.ts";
 
 /** The options of a copy. In `selection`, a * matches any text of a topic's name. */
-export interface CopyOptions
-  extends Record<"follow" | "dryRun" | "json", boolean> {
+export interface CopyOptions {
+  readonly follow: boolean;
+  readonly dryRun: boolean;
+  readonly json: boolean;
   readonly selection: string;
   readonly include?: readonly string[];
   readonly outageMsMax: number;
 }
 
+/** The facts that every report has. */
+export interface Findings {
+  readonly groups: readonly CopiedGroup[];
+  readonly accessChanges: readonly string[];
+  readonly problems: Problem[];
+}
+
 const ROUND_LIMITS = { waitMs: 1_000, bytesMax: 8 * 1024 * 1024 };
 /** The delay before a round that has nothing to catch up with. */
 const IDLE_MS = 100;
-/** The number of topics whose settings a refresh reads again. */
-const SETTINGS_PER_REFRESH = 200;
 /** The number of offsets at the end of a target partition that a check compares. */
 const TAIL_OFFSETS = 32;
 const DELETED =
@@ -41,15 +49,11 @@ export class ClusterCopy {
   copiedBytes = 0;
   /** The problems of target topics that have lost their source. */
   deletions: Problem[] = [];
-  #groups: Awaited<ReturnType<typeof copyGroups>> = {
-    groups: [],
-    problems: [],
-  };
+  #groups = { groups: [] as CopiedGroup[], problems: [] as Problem[] };
   #access: Awaited<ReturnType<typeof copyAccess>> | undefined;
   readonly #history: GroupHistory = new Map();
   readonly #reader: CommittedReader;
   readonly #pattern: RegExp;
-  #refreshCount = 0;
 
   constructor(
     readonly clusters: Clusters,
@@ -62,12 +66,12 @@ export class ClusterCopy {
   }
 
   /** The partitions of the topics that are open. */
-  get partitions() {
+  get partitions(): PartitionCopy[] {
     return this.topics.flatMap((topic) => topic.error ? [] : topic.partitions);
   }
 
   /** A failure of a topic or partition that is expected to pass. */
-  get outage() {
+  get outage(): ProglogError | undefined {
     const parts = [...this.topics, ...this.partitions];
     return parts.find(({ error }) => isOutage(error))?.error;
   }
@@ -82,7 +86,7 @@ export class ClusterCopy {
   }
 
   /** Returns the groups, the changes of access and the problems. */
-  listFindings({ omitsOutages = false } = {}) {
+  listFindings({ omitsOutages = false } = {}): Findings {
     const { changes: accessChanges = [], problems: last = [] } = this.#access ??
       {};
     const problems = this.topics.flatMap((t) =>
@@ -98,18 +102,16 @@ export class ClusterCopy {
     const logs = await listLogs(target);
     const { clusterId, topics } = this.metadata = await source.fetchMetadata();
     const known = new Map(this.topics.map((topic) => [topic.name, topic]));
-    const selected = [...topics.keys()].sort().filter((name) =>
+    const names = [...topics.keys()].sort().filter((name) =>
       !topics.get(name)!.isInternal && this.#pattern.test(name)
-    ).map((name) => known.get(name) ?? new TopicCopy(name, target));
-    const stride = Math.ceil(selected.length / SETTINGS_PER_REFRESH);
-    const turn = this.#refreshCount++ % stride;
-    const due = selected.filter(({ name, error }, n) =>
-      error || !known.has(name) || n % stride === turn
     );
-    const settings = await readTopicSettings(source, due.map((t) => t.name));
+    const settings = await readTopicSettings(source, names);
+    const selected = names.map((name) =>
+      known.get(name) ?? new TopicCopy(name, target)
+    );
     await forEachConcurrently(selected, CONCURRENCY, async (topic) => {
-      const { name, settings: previous, fail } = topic;
-      topic.settings = settings.get(name) ?? previous;
+      const { name, fail } = topic;
+      topic.settings = settings.get(name)!;
       await topic.open(this.metadata, logs.get(name), mode).catch(fail);
     });
     this.topics = selected;
@@ -166,15 +168,13 @@ export class ClusterCopy {
     this.#groups = await copyGroups(clusters, topics, options);
     // A copied quota or denial may apply to the copy itself, so the records go first.
     if (!isDryRun && !this.isSettled) return;
-    const [acls, quotas] = [
-      include.includes("acls"),
-      include.includes("quotas"),
-    ];
+    const acls = include.includes("acls");
+    const quotas = include.includes("quotas");
     this.#access ??= await copyAccess(clusters, { acls, quotas, isDryRun });
   }
 
   /** Compares the records that have been copied since the last call. */
-  async verify(onProgress: (done: number, total: number) => void) {
+  async verify(onProgress: (done: number, of: number) => void): Promise<void> {
     const { clusters, partitions } = this;
     const previous = partitions.flatMap(({ verdict }) => verdict ?? []);
     const topics = this.#listRanges((p) => p.nextOffset);
@@ -194,7 +194,10 @@ export class ClusterCopy {
   }
 
   /** Returns up to `countMax` offsets before an end, for each of `partitions`. */
-  #listRanges(getEnd: (p: PartitionCopy) => number, countMax = Infinity) {
+  #listRanges(
+    getEnd: (p: PartitionCopy) => number,
+    countMax = Infinity,
+  ): CopiedTopic[] {
     return this.topics.map(({ name, partitions, error }) => {
       const nextOffsets = error ? [] : partitions.map(getEnd);
       const fromOffsets = nextOffsets.map((end, n) =>

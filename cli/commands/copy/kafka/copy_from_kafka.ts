@@ -9,7 +9,10 @@ import { createScheduler } from "../../../../net/os/clock.ts";
 import { exitProcess, onSignal } from "../../../../net/os/process.ts";
 import type { ClientOptions } from "../../../options/options.ts";
 import { withClient } from "../../../shared/connection.ts";
-import * as outages from "../../../shared/outages.ts";
+import {
+  createOutageReporter,
+  retryUntilStopped,
+} from "../../../shared/outages.ts";
 import { EXIT, ExitError, printNotice } from "../../../terminal/output.ts";
 import { ClusterCopy, type CopyOptions } from "./cluster_copy.ts";
 import { planCopy } from "./plan.ts";
@@ -42,14 +45,15 @@ export async function copyFromKafka(
 /** Runs a copy, and returns the exit code. */
 async function run(copy: ClusterCopy): Promise<number> {
   const { dryRun, follow, outageMsMax } = copy.options;
-  const [reporter, stop] = [new Reporter(copy), new AbortController()];
-  const onWait = outages.createOutageReporter();
+  const reporter = new Reporter(copy);
+  const stop = new AbortController();
+  const onWait = createOutageReporter();
   const ended = AbortSignal.any([stop.signal, copy.clusters.signal]);
   // Only a step of --follow that Ctrl-C can end waits without a limit.
   const retry = (step: () => Promise<unknown>, signal = ended) => {
     const isLimited = outageMsMax === Infinity && !(follow && signal === ended);
     const reconnectTimeoutMs = isLimited ? OUTAGE_MS_MAX : outageMsMax;
-    return outages.retryUntilStopped(step, {
+    return retryUntilStopped(step, {
       signal,
       onWait,
       reconnectTimeoutMs,
@@ -64,7 +68,8 @@ async function run(copy: ClusterCopy): Promise<number> {
   const advance = async (): Promise<void> => {
     await copy.refresh("do");
     if (follow) reporter.announce();
-    const [dueMs, bytes] = [performance.now() + REFRESH_MS, copy.copiedBytes];
+    const dueMs = performance.now() + REFRESH_MS;
+    const bytes = copy.copiedBytes;
     await copy.transfer(() => {
       reporter.showProgress();
       return ended.aborted || performance.now() > dueMs;

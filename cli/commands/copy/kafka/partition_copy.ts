@@ -19,6 +19,8 @@ import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import type { CommittedRange } from "../../../../net/kafka_client/types.ts";
 import type { Verdict } from "./verify.ts";
 
+type Range = Omit<CommittedRange, "ends">;
+
 /** The copy of one partition. */
 export class PartitionCopy {
   state: "unchecked" | "copying" | "moved" = "unchecked";
@@ -43,7 +45,8 @@ export class PartitionCopy {
   /** Takes the state of the target's log, and the source's leader. */
   update(log: LogInfo, leaderId: number): this {
     if (leaderId !== this.#leaderId) this.#fail(this.error);
-    [this.log, this.#leaderId] = [log, leaderId];
+    this.log = log;
+    this.#leaderId = leaderId;
     return this;
   }
 
@@ -61,13 +64,12 @@ export class PartitionCopy {
   observe(ends: CommittedRange["ends"] | ProglogError): number | void {
     if (isProglogError(ends)) return this.#fail(ends);
     const { startOffset: start, stableOffset, endOffset } = this.ends = ends;
-    const [copied, end] = [this.nextOffset, this.log.nextOffset];
+    const { nextOffset: copied, log: { nextOffset: end } } = this;
     this.goalOffset ??= stableOffset;
     if (this.state === "moved") {
-      if (endOffset <= copied) this.error = undefined;
-      else {this.#diverge(
-          `both clusters have new records from offset ${copied}`,
-        );}
+      this.error = undefined;
+      if (endOffset <= copied) return;
+      this.#diverge(`both clusters have new records from offset ${copied}`);
     } else if (endOffset < copied) {
       this.#diverge(`the source was truncated from ${copied} to ${endOffset}`);
     } else if (end > 0 && end < start) {
@@ -107,20 +109,25 @@ export class PartitionCopy {
   /** Takes the result of a fetch, and reports whether it must be appended. */
   receive(result: CommittedRange | ProglogError): result is CommittedRange {
     if (this.state !== "copying") return false;
-    if (isProglogError(result)) this.#fail(result);
-    else [this.ends, this.offset] = [result.ends, result.nextOffset];
-    return this.state === "copying" && this.offset > this.nextOffset;
+    if (isProglogError(result)) {
+      this.#fail(result);
+      return false;
+    }
+    this.ends = result.ends;
+    this.offset = result.nextOffset;
+    return this.offset > this.nextOffset;
   }
 
   /** Appends a range. After a failure, the next check finds out what was appended. */
-  async append(target: ProglogClient, range: Omit<CommittedRange, "ends">) {
+  async append(target: ProglogClient, range: Range): Promise<void> {
     const { fromOffset, nextOffset } = range;
     assert(this.state === "copying", "an unchecked partition has an append");
     assert(fromOffset === this.nextOffset, "an append is not at the position");
     const { name: log, id: expectLogId } = this.log;
     try {
       await target.importBatches({ ...range, log, expectLogId });
-      [this.nextOffset, this.error] = [nextOffset, undefined];
+      this.nextOffset = nextOffset;
+      this.error = undefined;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // The other writer may be a copy, or an earlier attempt of this append.

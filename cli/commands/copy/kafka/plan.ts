@@ -6,8 +6,23 @@ import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topic
 import type { ClusterCopy } from "./cluster_copy.ts";
 import type { Problem } from "./types.ts";
 
-/** Returns the sizes, which are null if their cluster hides them, and the problems. */
-export async function planCopy(copy: ClusterCopy) {
+/** The work that remains. A size is null if its cluster does not report it. */
+export interface Plan {
+  readonly topics: readonly TopicSize[];
+  readonly neededBytes: number | null;
+  readonly freeBytes: number | null;
+  readonly problems: readonly Problem[];
+}
+
+type TopicSize = {
+  name: string;
+  partitions: number;
+  offsets: number;
+  sizeBytes: number | null;
+};
+
+/** Returns the plan of a copy. Throws if the target cannot take any copy. */
+export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   const { target } = copy.clusters;
   const status = await target.status().catch((error) => {
     if (!isProglogError(error, "permission_denied")) throw error;
@@ -29,13 +44,15 @@ export async function planCopy(copy: ClusterCopy) {
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
   let neededBytes = 0;
   const topics = copy.topics.map(({ name, partitions, settings }) => {
-    let [offsets, bytes] = [0, 0];
+    let offsets = 0;
+    let bytes = 0;
     for (const { ends, partition, nextOffset } of partitions) {
       const size = sizes.get(`${name}/${partition}`) ?? 0;
       const count = ends.stableOffset - ends.startOffset;
       const left = Math.min(count, ends.stableOffset - nextOffset);
       if (left > 0) neededBytes += Math.ceil(size * left / count);
-      [offsets, bytes] = [offsets + count, bytes + size];
+      offsets += count;
+      bytes += size;
     }
     if (Number(settings.configs["max.message.bytes"]) > bytesMax) {
       const message =
@@ -60,13 +77,15 @@ export async function planCopy(copy: ClusterCopy) {
 }
 
 /** Returns the size of the largest replica of each partition, where it is permitted. */
-async function readSizes({ metadata, clusters: { source } }: ClusterCopy) {
+async function readSizes(copy: ClusterCopy): Promise<Map<string, number>> {
   const sizes = new Map<string, number>();
-  for (const brokerId of metadata.brokers.keys()) {
-    const { results = [] } = await source
+  for (const brokerId of copy.metadata.brokers.keys()) {
+    const { results } = await copy.clusters.source
       .send(DESCRIBE_LOG_DIRS, { topics: null }, { brokerId })
-      .catch((error) => isProglogError(error) ? null : Promise.reject(error)) ??
-      {};
+      .catch((error) => {
+        if (!isProglogError(error)) throw error;
+        return { results: [] };
+      });
     for (const { name, partitions } of results.flatMap((dir) => dir.topics)) {
       for (const { partitionIndex, sizeBytes } of partitions) {
         const key = `${name}/${partitionIndex}`;

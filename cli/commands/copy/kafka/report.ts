@@ -1,15 +1,18 @@
 /** Prints the output of a copy from Kafka. Lists are cut short, except with --json. */
 import { formatSize } from "../../../../core/text/units.ts";
-import * as output from "../../../terminal/output.ts";
+import {
+  EXIT,
+  printEscaped,
+  printJson,
+  toPlainJson,
+} from "../../../terminal/output.ts";
 import { StatusLine } from "../../../terminal/status_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import { formatTable } from "../../../text/table.ts";
-import type { ClusterCopy } from "./cluster_copy.ts";
-import type { planCopy } from "./plan.ts";
+import type { ClusterCopy, Findings } from "./cluster_copy.ts";
+import type { Plan } from "./plan.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
-
-type Findings = ReturnType<ClusterCopy["listFindings"]>;
 
 const ITEMS_MAX = 10;
 const CONCLUSIONS = {
@@ -20,7 +23,10 @@ const CONCLUSIONS = {
 };
 
 /** Decides whether the producers can switch. */
-export function judge(copy: ClusterCopy, { problems } = copy.listFindings()) {
+export function judge(
+  copy: ClusterCopy,
+  { problems } = copy.listFindings(),
+): { event: keyof typeof CONCLUSIONS; text: string; pendingTopics: string[] } {
   const pending = copy.partitions.filter(({ state, verdict, ends }) =>
     state === "unchecked" || verdict?.nextOffset !== ends.endOffset
   );
@@ -41,6 +47,7 @@ export class Reporter {
 
   constructor(readonly copy: ClusterCopy) {}
 
+  /** Shows how far the copy is from catching up. */
   showProgress(): void {
     const { partitions, copiedBytes } = this.copy;
     const counts = partitions.map((p) => (p.goalOffset ?? 0) - p.nextOffset);
@@ -78,7 +85,9 @@ export class Reporter {
       "ends",
       `${this.copy.topics.map((t) => t.endTotal)}`,
     );
+    // Producers should not stop before the first verification, which is the long one.
     const isEarly = !this.copy.isSettled ||
+      (event === "caught_up" && this.copy.partitions.some((p) => !p.verdict)) ||
       (event === "can_switch" && hasGrown);
     if (Object.values(findings).flat().length > 0) {
       this.#print({ event: "update", ...findings }, formatFindings(findings));
@@ -89,7 +98,7 @@ export class Reporter {
   }
 
   /** Prints the largest topics and the space that all need. Returns the exit code. */
-  printPlan(plan: Awaited<ReturnType<typeof planCopy>>): number {
+  printPlan(plan: Plan): number {
     const size = (n: number | null) => n === null ? "unknown" : formatSize(n);
     const sorted = plan.topics.toSorted((a, b) => b.sizeBytes! - a.sizeBytes!);
     const table = formatTable([
@@ -100,15 +109,15 @@ export class Reporter {
     ], { rightAligned: [1, 2, 3] });
     const findings = this.copy.listFindings();
     findings.problems.unshift(...plan.problems);
-    const [needed, free] = [plan.neededBytes, plan.freeBytes].map(size);
+    const needed = size(plan.neededBytes);
     this.#print({ event: "plan", ...plan, ...findings }, [
       ...shorten(table, ITEMS_MAX + 1),
-      `Space on each node: ${needed} needed, ${free} free`,
+      `Space on each node: ${needed} needed, ${size(plan.freeBytes)} free`,
       ...formatFindings(findings),
       "Nothing was changed",
     ]);
     const isBlocked = judge(this.copy, findings).event === "blocked";
-    return isBlocked ? output.EXIT.failed : output.EXIT.ok;
+    return isBlocked ? EXIT.failed : EXIT.ok;
   }
 
   /** Prints the last report, and returns the exit code. */
@@ -125,19 +134,20 @@ export class Reporter {
       ...formatFindings(findings),
       canSwitch ? text : text + advice,
     ]);
-    const { ok, needsAttention, failed } = output.EXIT;
-    return canSwitch ? ok : event === "blocked" ? failed : needsAttention;
+    if (canSwitch) return EXIT.ok;
+    return event === "blocked" ? EXIT.failed : EXIT.needsAttention;
   }
 
   #print(facts: object, lines: readonly string[]): void {
     this.#status.clear();
-    if (this.copy.options.json) output.printJson(output.toPlainJson(facts));
-    else lines.forEach(output.printEscaped);
+    if (this.copy.options.json) printJson(toPlainJson(facts));
+    else lines.forEach(printEscaped);
   }
 }
 
 /** Formats one line for each state of a group, and for each distinct problem. */
-function formatFindings({ groups, accessChanges, problems }: Findings) {
+function formatFindings(findings: Findings): string[] {
+  const { groups, accessChanges, problems } = findings;
   const byState = Map.groupBy(groups, ({ state, hasMembers }) => {
     if (state === "moved") return "have moved";
     if (hasMembers) return "can move after their consumers stop on the source";
@@ -148,8 +158,8 @@ function formatFindings({ groups, accessChanges, problems }: Findings) {
   );
   const sorted = problems.toSorted((a, b) => +b.isBlocking - +a.isBlocking);
   const byMessage = [...Map.groupBy(sorted, ({ message }) => message).values()];
-  const lines = [accessChanges, byMessage.map(formatProblem)];
-  return [...groupLines, ...lines.flatMap((list) => shorten(list))];
+  const problemLines = byMessage.map(formatProblem);
+  return [...groupLines, ...shorten(accessChanges), ...shorten(problemLines)];
 }
 
 function formatProblem(equals: readonly Problem[]): string {

@@ -24,14 +24,19 @@ const REMEDY =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
 
 /** Returns the logs of the target's topics, in the order of their partitions. */
-export async function listLogs(target: ProglogClient, prefix = "") {
+export async function listLogs(
+  target: ProglogClient,
+  prefix = "",
+): Promise<Map<string, LogInfo[]>> {
   const logs = await Array.fromAsync(target.logs.list({ prefix }));
   logs.sort((a, b) => (a.partition ?? 0) - (b.partition ?? 0));
   return Map.groupBy(logs, (log) => log.topic ?? log.name);
 }
 
 /** Returns the source and the position in a log's label, and its pause. */
-export function readLabels({ labels }: LogInfo) {
+export function readLabels(
+  { labels }: LogInfo,
+): { sourceId: string; offset: number; pause: string } {
   const [sourceId = "", offset] = (labels[SOURCE_LABEL] ?? "").split(" ");
   const pause = labels[pauses.PAUSE_LABEL] ?? "";
   return { sourceId, offset: Number(offset) || 0, pause };
@@ -70,7 +75,8 @@ export class TopicCopy {
       ? error.message + (error.code === "conflict" ? REMEDY : "")
       : this.endTotal > this.#movedTotal &&
         "Producers write to both clusters; stop those of one, and copy again";
-    const [message, isBlocking] = [failure || this.#notice, Boolean(failure)];
+    const message = failure || this.#notice;
+    const isBlocking = Boolean(failure);
     return problems.filter((problem) => !problem.isBlocking)
       .concat(message ? { kind: "topic", name, message, isBlocking } : []);
   }
@@ -110,12 +116,15 @@ export class TopicCopy {
         const wanted = { ...topic, partitionCount };
         await growTarget({ client: target, topic: name }, wanted);
         const created = (await listLogs(target, name)).get(name) ?? [];
+        // Another writer may have been faster, so these logs are checked too.
         return await this.open(source, created, "dry_run");
       }
     }
-    [this.#sourceId, this.error] = [id, undefined];
+    this.#sourceId = id;
+    this.error = undefined;
     this.partitions = leaderIds.map((leaderId, n) => {
-      const [log, known] = [logs[n] ?? MISSING_LOG, this.partitions[n]];
+      const log = logs[n] ?? MISSING_LOG;
+      const known = this.partitions[n];
       if (known?.log.id === log.id) return known.update(log, leaderId);
       this.#appliedConfigs = this.#notice = "";
       this.#movedTotal = Infinity;
@@ -157,8 +166,10 @@ export class TopicCopy {
     await forEachConcurrently(this.partitions, CONCURRENCY, async (p) => {
       const { pause, offset } = readLabels(p.log);
       if (pause === pauses.UNCHECKED && retention === "release") {
-        const isAtRisk = hasSizeLimit &&
-          (await this.#label(p, "", "dry_run")).records > 0;
+        const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
+        const preview = hasSizeLimit &&
+          await this.target.logs.alter(p.log.name, change, "dry_run");
+        const isAtRisk = preview && preview.plan.records > 0;
         await this.#label(p, isAtRisk ? pauses.CONFIRMED : "");
         if (!isAtRisk) return;
         this.#notice =
@@ -167,11 +178,10 @@ export class TopicCopy {
     });
   }
 
-  async #label(p: PartitionCopy, pause: string, mode?: "dry_run") {
+  async #label(p: PartitionCopy, pause: string): Promise<void> {
     const source = `${this.#sourceId} ${p.nextOffset}`;
     const labels = { [SOURCE_LABEL]: source, [pauses.PAUSE_LABEL]: pause };
-    const { plan } = await this.target.logs.alter(p.log.name, { labels }, mode);
-    if (mode === undefined) p.log = { ...p.log, labels };
-    return plan;
+    await this.target.logs.alter(p.log.name, { labels });
+    p.log = { ...p.log, labels };
   }
 }

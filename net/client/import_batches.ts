@@ -1,7 +1,10 @@
 /** Implements `ProglogClient.importBatches`. */
 import { byteWindow, concatBytes, readU64 } from "../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import * as messages from "../rpc/log_messages.ts";
+import {
+  decodeProduceResponse,
+  encodeProduceRequest,
+} from "../rpc/log_messages.ts";
 
 /** Maximum size of the batches in one request, unless a single batch is larger. */
 const REQUEST_BYTES_MAX = 2 * 1024 * 1024;
@@ -20,7 +23,9 @@ export async function importBatches(
   send: (request: Uint8Array) => Promise<Uint8Array>,
   { log, expectLogId, fromOffset, nextOffset, batches }: BatchImport,
 ): Promise<void> {
-  let [from, first, sizeBytes] = [fromOffset, 0, 0];
+  let from = fromOffset;
+  let first = 0;
+  let sizeBytes = 0;
   for (const [index, next] of [...batches, undefined].entries()) {
     sizeBytes += next?.length ?? 0;
     if (next && (index === 0 || sizeBytes <= REQUEST_BYTES_MAX)) continue;
@@ -31,11 +36,12 @@ export async function importBatches(
     };
     while (from < kafkaImport.nextOffset) {
       const fields = { log, expectLogId, expectNextOffset: from, kafkaImport };
-      const request = messages.encodeProduceRequest(fields);
+      const request = encodeProduceRequest(fields);
       const response = await send(request).catch(explainOlderAgent);
-      from = messages.decodeProduceResponse(response).offset;
+      from = decodeProduceResponse(response).offset;
     }
-    [first, sizeBytes] = [index, next?.length ?? 0];
+    first = index;
+    sizeBytes = next?.length ?? 0;
   }
 }
 

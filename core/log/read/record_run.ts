@@ -346,7 +346,8 @@ export class RecordRun {
       ? Math.max(0, this.#limits.offset - header.baseOffset)
       : 0;
     const start = skipRecords(bytes, recordsAt, skipCount);
-    const [appendTimeMs, term] = [getVisibleTimeMs(header), header.term];
+    const { term } = header;
+    const appendTimeMs = getVisibleTimeMs(header);
     const codec = header.codec === "zstd" ? "zstd" : "none";
     const baseOffset = header.baseOffset + skipCount as Offset;
     this.#firstEntry = { bytes, start, baseOffset, codec, appendTimeMs, term };

@@ -41,8 +41,11 @@ export function decodeImportMarker(
   if (length !== MARKER_BYTES) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, length);
   if (view.getUint32(0) !== MARKER_MAGIC) return undefined;
-  const [skipCount, originalTimeMs] = [readU64(view, 5), readU64(view, 13)];
-  return { skipCount, originalTimeMs, isPlaceholder: view.getUint8(4) === 1 };
+  return {
+    isPlaceholder: view.getUint8(4) === 1,
+    skipCount: readU64(view, 5),
+    originalTimeMs: readU64(view, 13),
+  };
 }
 
 /** Returns the append time that readers see for the records of an entry. */

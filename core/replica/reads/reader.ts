@@ -497,14 +497,15 @@ export class ReplicaReader {
     if (packed.isFinal && packedOffset < firstUnpacked) return packedOffset;
     const followsCandidate = packedOffset < firstUnpacked;
     // No index has the times of imported entries, so their scan takes several turns.
-    const [searches, key] = [
-      this.#searches,
-      `${log.records.generation} ${logId}`,
-    ];
+    const searches = this.#searches;
+    const key = `${log.records.generation} ${logId}`;
     const last = searches.get(`${key} ${fromMs}`) ?? searches.get(key);
     const resumeIndex = last && last.fromMs <= fromMs ? last.index + 1 : 0;
     const unpacked = log.records.offsetAtTime({
-      ...{ logId, fromMs, nowMs, followsCandidate },
+      logId,
+      fromMs,
+      nowMs,
+      followsCandidate,
       places: places.map(({ fromIndex = 0, limitIndex = Infinity }) => (
         { fromIndex: Math.max(fromIndex, resumeIndex), limitIndex }
       )),

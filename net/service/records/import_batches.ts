@@ -11,7 +11,10 @@ import {
 import { APPEND_RUNS_MAX, PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import { EMPTY_RECORD } from "../../../core/pack/abort_marker.ts";
 import type { Trace } from "../../../core/trace.ts";
-import * as kafka from "../../protocol/kafka/records/decode_import.ts";
+import {
+  decodeImportedBatch,
+  splitBatches,
+} from "../../protocol/kafka/records/decode_import.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Dispatcher } from "../requests/dispatcher.ts";
@@ -19,7 +22,11 @@ import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { admitAppend, requiresKeys } from "./admit_append.ts";
 import { cancelledError } from "./produce.ts";
-import * as sparse from "./sparse_append.ts";
+import {
+  proposeInOrder,
+  type RunProposal,
+  toRunProposals,
+} from "./sparse_append.ts";
 
 /** The size of the records from which an import waits for their commit. */
 const PENDING_BYTES_MAX = 1024 * 1024;
@@ -54,7 +61,7 @@ export async function importBatches(
       const error = admitAppend(replica, append);
       if (error !== undefined) throw error;
       if (trace !== undefined && end === from) runs[0] = { ...runs[0]!, trace };
-      const results = sparse.proposeInOrder(target, runs);
+      const results = proposeInOrder(target, runs);
       for (const result of await Promise.allSettled(results)) {
         if (result.status === "rejected") throw result.reason;
         end = result.value.offset + result.value.count;
@@ -73,7 +80,7 @@ async function* decodeRuns(
   { node: { raftGroup }, quota }: Dispatcher,
   { call, target, kafkaImport }: Import,
   from: number,
-): AsyncGenerator<sparse.RunProposal[]> {
+): AsyncGenerator<RunProposal[]> {
   const { replica, timeSlicer, clock } = raftGroup;
   const { batches, nextOffset: end } = kafkaImport!;
   const settings = replica.topics.findByLog(getLogId(target))?.topic.settings;
@@ -81,14 +88,18 @@ async function* decodeRuns(
     throw new ProglogError("not_found", "The log was deleted");
   }
   const isCompacted = requiresKeys(replica, getLogId(target));
-  let [pending, pendingBytes]: [sparse.RunProposal[], number] = [[], 0];
-  for (const bytes of kafka.splitBatches(batches)) {
+  const pending: RunProposal[] = [];
+  let pendingBytes = 0;
+  for (const bytes of splitBatches(batches)) {
     while (timeSlicer.isSpent("transcode")) {
       await timeSlicer.nextTurn("transcode");
     }
     const budget = { remainingBytes: PROPOSAL_BYTES_MAX };
-    const batch = kafka.decodeImportedBatch(bytes, {
-      ...{ from, end, budget, nowMs: clock.wallMs() },
+    const batch = decodeImportedBatch(bytes, {
+      from,
+      end,
+      budget,
+      nowMs: clock.wallMs(),
       recordBytesMax: raftGroup.getBatchRecordBytesMax(settings, bytes.length),
       mayStayCompressed: () => settings.keepsCompression,
       keepsUncompressed: settings.keepsCompression && !isCompacted,
@@ -97,18 +108,18 @@ async function* decodeRuns(
     timeSlicer.charge("transcode", bytes.length + decompressedBytes);
     quota.chargeExpansion(call.peer, decompressedBytes - bytes.length);
     if (batch === undefined) continue;
-    const { records, runs, expansionBytes, timeMs } = batch;
-    const imported = { originalTimeMs: timeMs, isPlaceholder: false };
+    const { records, runs, expansionBytes, originalTimeMs } = batch;
+    const imported = { originalTimeMs, isPlaceholder: false };
     const proposals = expansionBytes === undefined
-      ? sparse.toRunProposals(records, { from, runs })
+      ? toRunProposals(records, { from, runs })
       : [{ ...runs[0]!, records, expansionBytes, expectedOffset: from }];
     for (const proposal of proposals) {
       from += proposal.skipCount + proposal.count;
       pendingBytes += proposal.records.length;
       const count = pending.push({ ...proposal, imported, isImmutable: true });
       if (count < APPEND_RUNS_MAX && pendingBytes < PENDING_BYTES_MAX) continue;
-      yield pending;
-      [pending, pendingBytes] = [[], 0];
+      yield pending.splice(0);
+      pendingBytes = 0;
     }
   }
   if (from < end) {

@@ -64,7 +64,6 @@ export function authorizeProduce(
   const planned = raftGroup.plan.findLog(call.peer, request.log, "produce");
   const log = planned?.name ?? parseLogName(request.log);
   if (planned === undefined) node.guard.authorize(call.peer, log, "produce");
-  const input = request;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
     raftGroup,
@@ -72,7 +71,13 @@ export function authorizeProduce(
     request,
     isRepeatable,
     execute: (trace) =>
-      append(raftGroup, call, { log, isRepeatable, input, trace, write }),
+      append(raftGroup, call, {
+        log,
+        isRepeatable,
+        input: request,
+        trace,
+        write,
+      }),
   };
 }
 

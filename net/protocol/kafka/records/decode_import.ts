@@ -5,7 +5,10 @@
 import { byteWindow } from "../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import * as format from "../../../../core/log/kafka/batch_format.ts";
-import { toRuns } from "../../../../core/log/record/batch_offsets.ts";
+import {
+  type OffsetRun,
+  toRuns,
+} from "../../../../core/log/record/batch_offsets.ts";
 import { skipRecords } from "../../../../core/log/record/record_walk.ts";
 import * as decoder from "./decode_batch.ts";
 
@@ -15,6 +18,17 @@ interface ImportOptions extends Omit<decoder.DecodeOptions, "keepsTimestamps"> {
   readonly from: number;
   readonly end: number;
   readonly nowMs: number;
+}
+
+/** The records of a batch that are in a range of offsets. */
+interface ImportedBatch {
+  /** The records in their stored encoding, or a Kafka batch if `expansionBytes` is set. */
+  readonly records: Uint8Array;
+  readonly expansionBytes: number | undefined;
+  /** The offsets of the records. The first gap begins at the start of the range. */
+  readonly runs: readonly OffsetRun[];
+  /** The time from which the records age, or 0 for the present. */
+  readonly originalTimeMs: number;
 }
 
 /** Yields the batches of a concatenation. `decodeImportedBatch` rejects a wrong length. */
@@ -28,10 +42,13 @@ export function* splitBatches(bytes: Uint8Array): Generator<Uint8Array> {
 }
 
 /**
- * Returns the records of a batch with their runs of offsets and their original time, or
- * undefined if none is in the range. Throws `invalid_argument` or `too_large`.
+ * Returns the records of a batch that are in the range, or undefined if it has none.
+ * Throws `invalid_argument` or `too_large`.
  */
-export function decodeImportedBatch(bytes: Uint8Array, options: ImportOptions) {
+export function decodeImportedBatch(
+  bytes: Uint8Array,
+  options: ImportOptions,
+): ImportedBatch | undefined {
   const { from, end, nowMs, budget, recordBytesMax } = options;
   const { view } = byteWindow(bytes);
   try {
@@ -45,7 +62,7 @@ export function decodeImportedBatch(bytes: Uint8Array, options: ImportOptions) {
     const keepsTimestamps = !format.hasLogAppendTime(bytes);
     const mayKeep = base >= from && base + count <= end;
     const deltas: number[] = [];
-    const { records: all, expansionBytes } = decoder.convertRecords(bytes, {
+    const { records, expansionBytes } = decoder.convertRecords(bytes, {
       ...mayKeep ? options : { budget, recordBytesMax },
       keepsTimestamps,
       offsetDeltas: deltas,
@@ -61,12 +78,13 @@ export function decodeImportedBatch(bytes: Uint8Array, options: ImportOptions) {
     // Rounding lets small batches share an entry. A LogAppendTime must stay exact.
     if (keepsTimestamps) timeMs = Math.ceil(timeMs / 1_000) * 1_000;
     const isValid = timeMs > 0 && timeMs < (keepsTimestamps ? nowMs : 2 ** 52);
-    const start = skipRecords(all, 0, deltas.indexOf(selected[0]!));
-    const [records, runs] = [
-      all.subarray(start),
-      toRuns(selected, from - base),
-    ];
-    return { records, expansionBytes, runs, timeMs: isValid ? timeMs : 0 };
+    const start = skipRecords(records, 0, deltas.indexOf(selected[0]!));
+    return {
+      records: records.subarray(start),
+      expansionBytes,
+      runs: toRuns(selected, from - base),
+      originalTimeMs: isValid ? timeMs : 0,
+    };
   } catch (cause) {
     if (!(cause instanceof format.BatchError)) throw cause;
     const isLarge = cause.fault === "MESSAGE_TOO_LARGE";

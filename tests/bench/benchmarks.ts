@@ -50,6 +50,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: "a comparison with a Kafka broker, and topics with many keys",
   },
   {
+    name: "migration",
+    file: "migration.ts",
+    summary: "the copy from Kafka, compared with MirrorMaker",
+  },
+  {
     name: "transactions",
     file: "transactions.ts",
     summary: "the goals of Kafka transactions",

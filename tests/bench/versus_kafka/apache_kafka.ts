@@ -114,13 +114,17 @@ function startTools() {
   };
 }
 
-function getJavaArguments(heapSize: string): string[] {
+/** Returns the arguments of `java` before the main class, as in Kafka's start scripts. */
+export function getJavaArguments(
+  heapSize: string,
+  classPath = installKafka(),
+): string[] {
   return [
     ...[`-Xms${heapSize}`, `-Xmx${heapSize}`, ...COLLECTOR],
     // The CPU time of a compiler thread is unknown once the thread has exited.
     "-XX:-UseDynamicNumberOfCompilerThreads",
     "--enable-native-access=ALL-UNNAMED",
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-    ...["-cp", installKafka()],
+    ...["-cp", classPath],
   ];
 }

@@ -3,7 +3,9 @@
  * Only the port differs from the originals.
  */
 import assert from "node:assert/strict";
+import { parse } from "yaml";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
+import { readCodeBlocks } from "../support/code_blocks.ts";
 import { freePort } from "../support/free_port.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
@@ -83,6 +85,15 @@ function checkExample(example: Example): Promise<void> {
   });
 }
 
+Deno.test("docs/kafka.md: the service is that of one-node.yaml, which the container's test runs", async () => {
+  const blocks = await readCodeBlocks("docs/kafka.md");
+  const { code } = blocks.find(({ name }) => name === "service")!;
+  const file = new URL("../../deploy/compose/one-node.yaml", import.meta.url);
+  const { image, environment } =
+    parse(await Deno.readTextFile(file)).services.kafka;
+  assert.deepEqual(parse(code).services.kafka, { image, environment });
+});
+
 const JARS = kafkaJars();
 testWith(
   allOf(kcat(), JARS),
@@ -90,6 +101,7 @@ testWith(
   () =>
     runPage("docs/kafka.md", {
       before: ["proglog certs init"],
+      coveredElsewhere: ["copy"],
       replacements: {
         "kafka-console-consumer.sh": [
           "java",

@@ -91,8 +91,7 @@ async function move(
   );
   await writeInput(source, application, 1);
 
-  const { code, stdout, stderr } = await migration.copy([], `${prefix}-*`);
-  assert.equal(code, 0, stdout + stderr);
+  await migration.copy(0, { pattern: `${prefix}-*` });
 
   await writeInput(target, application, 2);
   const side = { clients: target, settings: cluster.withKeystore() };

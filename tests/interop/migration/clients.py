@@ -31,6 +31,18 @@ from confluent_kafka.admin import (
 TIMEOUT_SECONDS = 180
 MESSAGE_BYTES_MAX = 10_000_000
 INTERNAL_TOPICS = {"__consumer_offsets", "__transaction_state"}
+# The errors of a partition or group that has no leader yet. Kafka starts to lead a new
+# partition only after it has responded to its creation.
+NO_LEADER = {
+    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.FENCED_LEADER_EPOCH,
+    KafkaError.LEADER_NOT_AVAILABLE,
+    KafkaError.NOT_COORDINATOR,
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.UNKNOWN_LEADER_EPOCH,
+    KafkaError.UNKNOWN_TOPIC_OR_PART,
+}
 
 
 def wait_for_all(futures):
@@ -42,6 +54,22 @@ def until(what, condition):
     while not condition():
         assert time.monotonic() < deadline, f"Timed out waiting until {what}"
         time.sleep(0.1)
+
+
+def waits_for_leader(query):
+    """Makes a query wait for a leader, as Java's admin client does and librdkafka's does not."""
+
+    def wrapper(*args, **kwargs):
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while True:
+            try:
+                return query(*args, **kwargs)
+            except KafkaException as exception:
+                if exception.args[0].code() not in NO_LEADER or time.monotonic() > deadline:
+                    raise
+            time.sleep(0.1)
+
+    return wrapper
 
 
 def describe_bytes(data):
@@ -107,7 +135,7 @@ class Broker:
 
     def __init__(self, settings):
         self.settings = settings
-        self.admin = AdminClient(settings)
+        self.admin = AdminClient({**settings, "socket.timeout.ms": TIMEOUT_SECONDS * 1_000})
 
     def writer(self, settings=None):
         return Writer({**self.settings, **(settings or {})})
@@ -188,10 +216,12 @@ class Broker:
             for resource, entries in wait_for_all(self.admin.describe_configs(resources)).items()
         }
 
+    @waits_for_leader
     def groups(self):
         """Returns the offset and metadata of each group that has any, by "TOPIC/PARTITION"."""
         listing = self.admin.list_consumer_groups().result(TIMEOUT_SECONDS)
-        assert not listing.errors, listing.errors
+        if listing.errors:
+            raise KafkaException(listing.errors[0])
         groups = {}
         for group in [group.group_id for group in listing.valid]:
             request = [ConsumerGroupTopicPartitions(group)]
@@ -202,6 +232,7 @@ class Broker:
                     groups.setdefault(group, {})[f"{it.topic}/{it.partition}"] = position
         return groups
 
+    @waits_for_leader
     def offsets(self, topics, at="latest", isolation="READ_UNCOMMITTED"):
         """Returns an offset by "TOPIC/PARTITION": "earliest", "latest" or that of a time."""
         spec = getattr(OffsetSpec, at)() if isinstance(at, str) else OffsetSpec.for_timestamp(at)
@@ -246,21 +277,8 @@ class Broker:
         return [TopicPartition(topic, n) for topic in topics for n in range(counts[topic])]
 
     def _until_served(self, topic, partitions):
-        """Waits for a topic's partitions, which Kafka starts to lead after it has responded."""
-
-        def is_served():
-            try:
-                return self.topics().get(topic) == partitions and self.offsets([topic])
-            except KafkaException as exception:
-                if exception.args[0].code() in (
-                    KafkaError.NOT_LEADER_FOR_PARTITION,
-                    KafkaError.LEADER_NOT_AVAILABLE,
-                    KafkaError.UNKNOWN_TOPIC_OR_PART,
-                ):
-                    return False
-                raise
-
-        until(f"{topic} has {partitions} partitions", is_served)
+        until(f"{topic} has {partitions} partitions", lambda: self.topics().get(topic) == partitions)
+        self.offsets([topic])
 
 
 if __name__ == "__main__":

@@ -176,7 +176,7 @@ def fill(broker):
 
 
 def traffic(broker):
-    """Prints "held" once the transactions are open, and each number after its commit."""
+    """Opens the held transactions, and then prints a line for each round of writes."""
     held = {}
     plain = broker.writer({"compression.type": "zstd"})
     for partition, outcome in enumerate(["commit", "abort"]):
@@ -187,7 +187,6 @@ def traffic(broker):
         held[outcome].send("held", outcome, partition)
         held[outcome].flush()
         write_numbered(plain, "held", [1], partition)
-    print("held", flush=True)
 
     lines = queue.SimpleQueue()
     threading.Thread(target=forward_stdin, args=[lines], daemon=True).start()

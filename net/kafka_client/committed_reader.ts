@@ -7,7 +7,11 @@
  *    sends the first batch of a response whatever its size, so no partition starves.
  */
 import { byteWindow } from "../../core/bytes/bytes.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  type ErrorCode,
+  isProglogError,
+  ProglogError,
+} from "../../core/errors.ts";
 import * as format from "../../core/log/kafka/batch_format.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { createScheduler } from "../os/clock.ts";
@@ -43,6 +47,7 @@ const NEW_STATE = {
   servedRound: 0,
   stallCount: 0,
 };
+/** The least that a request asks of a partition, unless its own limit is lower. */
 const PARTITION_BYTES_MIN = 1024 * 1024;
 const STALL_COUNT_MAX = 10;
 /** The last version of Fetch that names topics instead of their IDs. */
@@ -61,6 +66,7 @@ export class CommittedReader {
   /**
    * Sends one Fetch request to each leader, and returns a range or an error for each
    * position, in order. Each response may exceed its share of `bytesMax` by one batch.
+   * The brokers wait up to `waitMs`, unless a partition is known to have records.
    * After `unavailable`, retry with new metadata. The code is `offset_out_of_range` if
    * retention has passed a position, and `conflict` if the source was truncated.
    */
@@ -86,7 +92,9 @@ export class CommittedReader {
       const maxBytes = Math.ceil(bytesMax / count);
       return this.#send(id, led, { maxWaitMs, maxBytes }, signal);
     });
-    const isIdle = rows.every((r) => isProglogError(r) || !r.records.length);
+    const isIdle = rows.every((r) =>
+      isProglogError(r) || r.records.length === 0
+    );
     const round = ++this.#round;
     const results = states.map((state, n): Result => {
       const row = rows[n]!;
@@ -171,7 +179,8 @@ function selectCommitted(
   const aborted = [...row.abortedTransactions ?? []];
   aborted.sort((a, b) => b.firstOffset - a.firstOffset);
   const abortedProducers = new Set<bigint>();
-  const [fromOffset, batches] = [state.offset, [] as Uint8Array[]];
+  const fromOffset = state.offset;
+  const batches: Uint8Array[] = [];
   for (let at = 0, end; at + format.MAGIC_AT < records.length; at = end) {
     end = at + format.LEADER_EPOCH_AT + view.getInt32(at + format.LENGTH_AT);
     if (end > records.length) break;
@@ -206,6 +215,7 @@ function selectCommitted(
   return { fromOffset, nextOffset: state.offset, batches, ends };
 }
 
+/** Returns the error for a batch that is damaged or has an old format. */
 function checkBatch(batch: Uint8Array, p: Position): ProglogError | undefined {
   if (batch[format.MAGIC_AT]! < format.MAGIC) {
     const reason = "message formats 0 and 1 are not supported; use MirrorMaker";
@@ -222,23 +232,30 @@ function checkBatch(batch: Uint8Array, p: Position): ProglogError | undefined {
 function isAbortMarker(batch: Uint8Array): boolean {
   let at = format.BATCH_HEADER_BYTES;
   // The length, attributes, two deltas and key length precede the key.
-  for (let field = 0; field < 5; field++, at++) while (batch[at]! >= 0x80) at++;
+  for (let field = 0; field < 5; field++) {
+    while (batch[at]! >= 0x80) at++;
+    at++;
+  }
   return batch[at + 2] === 0 && batch[at + 3] === 0;
 }
 
+/** Returns the cause of a rejected position: retention or truncation. */
 function outOfRangeError(
   p: Position,
   ends: kafka.PartitionEnds | ProglogError,
-) {
+): ProglogError {
   if (isProglogError(ends)) return ends;
-  const reason = p.offset < ends.startOffset
-    ? `retention has deleted the records before ${ends.startOffset}`
-    : `it was truncated or recreated, and now ends at ${ends.endOffset}`;
-  const code = p.offset < ends.startOffset ? "offset_out_of_range" : "conflict";
-  return readError(code, p, reason);
+  if (p.offset < ends.startOffset) {
+    const reason =
+      `retention has deleted the records before ${ends.startOffset}`;
+    return readError("offset_out_of_range", p, reason);
+  }
+  const reason =
+    `it was truncated or recreated, and now ends at ${ends.endOffset}`;
+  return readError("conflict", p, reason);
 }
 
-function readError(code: ProglogError["code"], p: Position, reason: string) {
+function readError(code: ErrorCode, p: Position, reason: string): ProglogError {
   const subject = `${formatPartition(p)} of the source at offset ${p.offset}`;
   return new ProglogError(code, `Cannot read ${subject}: ${reason}`);
 }

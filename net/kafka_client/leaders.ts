@@ -46,4 +46,5 @@ export async function sendToLeaders<
   });
 }
 
+/** The topics of a response. */
 type Topics<R> = Promise<readonly { name: string; partitions: readonly R[] }[]>;

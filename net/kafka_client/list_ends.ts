@@ -4,9 +4,12 @@ import { LIST_OFFSETS } from "../protocol/kafka/messages/records.ts";
 import { sendToLeaders } from "./leaders.ts";
 import type * as kafka from "./types.ts";
 
-const [EARLIEST, LATEST] = [-2, -1];
-/** The isolation levels of ListOffsets and Fetch. */
-export const [READ_UNCOMMITTED, READ_COMMITTED] = [0, 1];
+/** The timestamps with which ListOffsets selects the start and the end. */
+const EARLIEST = -2;
+const LATEST = -1;
+const READ_UNCOMMITTED = 0;
+/** The isolation level that hides open and aborted transactions. */
+export const READ_COMMITTED = 1;
 
 /** Returns the ends of each partition, or its error, in the order of `partitions`. */
 export async function listEnds(
@@ -17,9 +20,8 @@ export async function listEnds(
 ): Promise<(kafka.PartitionEnds | ProglogError)[]> {
   const list = (timestamp: number, isolationLevel: number) =>
     sendToLeaders(metadata, partitions, async (brokerId, led) => {
-      const topics = [...Map.groupBy(led, (p) => p.topic)].map((
-        [name, ps],
-      ) => ({
+      const byTopic = [...Map.groupBy(led, (p) => p.topic)];
+      const topics = byTopic.map(([name, ps]) => ({
         name,
         partitions: ps.map((p) => ({ partitionIndex: p.partition, timestamp })),
       }));
@@ -30,12 +32,17 @@ export async function listEnds(
   // Offsets only grow, so this order keeps the three results sorted.
   const starts = await list(EARLIEST, READ_UNCOMMITTED);
   const stables = await list(LATEST, READ_COMMITTED);
-  return (await list(LATEST, READ_UNCOMMITTED)).map((end, n) => {
-    const [start, stable] = [starts[n]!, stables[n]!];
+  const ends = await list(LATEST, READ_UNCOMMITTED);
+  return ends.map((end, n) => {
+    const start = starts[n]!;
+    const stable = stables[n]!;
     if (isProglogError(start)) return start;
     if (isProglogError(stable)) return stable;
     if (isProglogError(end)) return end;
-    const [startOffset, stableOffset] = [start.offset, stable.offset];
-    return { startOffset, stableOffset, endOffset: end.offset };
+    return {
+      startOffset: start.offset,
+      stableOffset: stable.offset,
+      endOffset: end.offset,
+    };
   });
 }

@@ -24,10 +24,14 @@ export const NO_TOTALS = {
 type Totals = typeof NO_TOTALS;
 type Side = RecordScan["side"];
 type Orphan = { side: Side; offset: number; isTombstone: boolean };
+/** The orphans that are not explained yet, by the hash of their key. */
+type Orphans = Map<number, Orphan>;
 
 /** The limits of a window, which bound the memory and the work that a retry repeats. */
-const [ORPHANS_MAX, OFFSETS_MAX] = [2 ** 17, 2 ** 24];
+const ORPHANS_MAX = 2 ** 17;
+const OFFSETS_MAX = 2 ** 24;
 const CLOCK_SKEW_MS = 60_000;
+const SIDES = ["source", "target"] as const;
 
 /** Advances `totals` to the offset `end`. Throws `conflict` at the first difference. */
 export async function comparePartition(
@@ -45,7 +49,12 @@ export async function comparePartition(
   while (totals.nextOffset < end) await compareWindow(sides, totals, end);
 }
 
-async function compareWindow(sides: Sides, row: Totals, limit: number) {
+/** Compares the next window, and adds it to `row` once its orphans are explained. */
+async function compareWindow(
+  sides: Sides,
+  row: Totals,
+  limit: number,
+): Promise<void> {
   const { configs, partitions } = sides.info;
   const isCompacted = configs["cleanup.policy"]?.includes("compact");
   const { lowestOffset } = partitions[sides.partition]!;
@@ -56,7 +65,7 @@ async function compareWindow(sides: Sides, row: Totals, limit: number) {
   await using source = new RecordScan(sides, "source", { from, end });
   await using target = new RecordScan(sides, "target", { from, end });
   await Promise.all([source.load(), target.load()]);
-  const orphans = new Map<number, Orphan>();
+  const orphans: Orphans = new Map();
   let reason: string | undefined;
   while (reason === undefined) {
     const first = source.offset <= target.offset ? source : target;
@@ -87,47 +96,57 @@ async function compareWindow(sides: Sides, row: Totals, limit: number) {
     if (source.offset === offset && !source.step()) await source.load();
     if (target.offset === offset && !target.step()) await target.load();
   }
-  await explain(sides, orphans, { from: totals.nextOffset, end: limit });
+  await dropSuperseded(sides, orphans, totals.nextOffset);
+  await checkOrphans(sides, orphans, totals.nextOffset);
   Object.assign(row, totals);
   if (reason !== undefined) throw differ(sides, totals.nextOffset, reason);
 }
 
-/** Applies rules 2 and 3 to the orphans before `rest`, and throws if one remains. */
-async function explain(
+/** Removes the orphans that a record at or after `from` supersedes (rule 2). */
+async function dropSuperseded(
   sides: Sides,
-  orphans: Map<number, Orphan>,
-  rest: RecordScan["range"],
+  orphans: Orphans,
+  from: number,
 ): Promise<void> {
-  // Compaction may since have removed an orphan, so a proof needs a second read.
-  const earlier = { from: sides.ends.startOffset, end: rest.from };
-  let proven: Orphan | undefined;
-  for (
-    const [side, range] of [
-      ["source", { ...rest, end: Infinity }],
-      ["target", { ...rest, end: Infinity }],
-      ["source", earlier],
-      ["target", earlier],
-    ] as const
-  ) {
+  for (const side of SIDES) {
     if (orphans.size === 0) return;
-    await using scan = new RecordScan(sides, side, range);
+    await using scan = new RecordScan(sides, side, { from, end: Infinity });
     while (orphans.size > 0) {
       if (!scan.step()) await scan.load();
       if (scan.offset === Infinity) break;
-      if (range !== earlier) orphans.delete(scan.hashKey());
-      const orphan = range === earlier && orphans.get(scan.hashKey());
-      if (!orphan || scan.record.isTombstone) continue;
+      orphans.delete(scan.hashKey());
+    }
+  }
+}
+
+/**
+ * Reads both sides again up to `end`, and throws if an orphan is a difference: a value
+ * that compaction has not removed since, or a tombstone that breaks rule 3.
+ */
+async function checkOrphans(
+  sides: Sides,
+  orphans: Orphans,
+  end: number,
+): Promise<void> {
+  if (orphans.size === 0) return;
+  const from = sides.ends.startOffset;
+  let first: Orphan | undefined;
+  for (const side of SIDES) {
+    await using scan = new RecordScan(sides, side, { from, end });
+    while (true) {
+      if (!scan.step()) await scan.load();
+      if (scan.offset === Infinity) break;
+      const orphan = orphans.get(scan.hashKey());
+      if (orphan === undefined || scan.record.isTombstone) continue;
       const isProof = side === orphan.side
         ? scan.offset === orphan.offset
         : orphan.isTombstone;
-      if (isProof && orphan.offset < (proven?.offset ?? Infinity)) {
-        proven = orphan;
-      }
+      if (isProof && orphan.offset < (first?.offset ?? end)) first = orphan;
     }
   }
-  if (proven === undefined) return;
-  const reason = `only the ${proven.side} has a record that is not superseded`;
-  throw differ(sides, proven.offset, reason);
+  if (first === undefined) return;
+  const reason = `only the ${first.side} has a record that is not superseded`;
+  throw differ(sides, first.offset, reason);
 }
 
 /** Returns the latest timestamp that the target's retention may have deleted. */
@@ -137,7 +156,11 @@ function getExpiredMs(configs: Readonly<Record<string, string>>): number {
   return ageMs >= 0 ? Date.now() - ageMs + CLOCK_SKEW_MS : -Infinity;
 }
 
-function differ({ topic, partition }: Sides, offset: number, reason: string) {
+function differ(
+  { topic, partition }: Sides,
+  offset: number,
+  reason: string,
+): ProglogError {
   const message =
     `${topic}/${partition} differs at offset ${offset}: ${reason}`;
   return new ProglogError("conflict", message, { details: { offset } });

@@ -60,12 +60,17 @@ export class RecordScan implements AsyncDisposable {
       const { done, value } = await this.#batches.next();
       // An aborted read of the target ends without an error.
       this.sides.signal.throwIfAborted();
-      if (done) return void (this.offset = Infinity);
-      [this.#batch, this.#index] = [value, 0];
+      if (done) {
+        this.offset = Infinity;
+        return;
+      }
+      this.#batch = value;
+      this.#index = 0;
       this.record = new RecordCursor(value.records);
     } while (!this.step());
   }
 
+  /** The record's timestamp, or the append time that stands in for it. */
   get timeMs(): number {
     const { usesAppendTime, timestampMs } = this.record;
     return usesAppendTime ? this.#batch!.appendTimeMs : timestampMs;
@@ -115,6 +120,7 @@ export class RecordScan implements AsyncDisposable {
   }
 }
 
+/** Converts a Kafka batch to the form in which the target returns it. */
 function transcode(batch: Uint8Array): Batch {
   const { view } = byteWindow(batch);
   const input = batch.subarray(format.BATCH_HEADER_BYTES);

@@ -16,6 +16,8 @@ import type { Clusters, CopiedTopic } from "./types.ts";
 type Row = TopicPartition & typeof NO_TOTALS & { error?: ProglogError };
 /** The result of `verifyCopy`. A partition without an error is equal. */
 export type Verdict = readonly Row[];
+/** A partition to compare up to the offset `end`. */
+type Task = TopicPartition & { readonly end: number; readonly row: Row };
 
 const PARTITIONS_IN_FLIGHT = 4;
 /** The delays before consecutive attempts that complete no partition. */
@@ -38,7 +40,6 @@ export async function verifyCopy(
     readonly onProgress?: (doneCount: number, totalCount: number) => void;
   } = {},
 ): Promise<Verdict> {
-  const { source, target, signal } = clusters;
   const known = Map.groupBy(previous, ({ topic }) => topic);
   const tasks = topics.flatMap(({ name: topic, fromOffsets, nextOffsets }) =>
     nextOffsets.map((end, partition) => {
@@ -52,39 +53,57 @@ export async function verifyCopy(
     row.nextOffset < end && row.error?.code !== "conflict"
   );
   let doneCount = tasks.length - pending.length;
-  const fail = (failed: typeof tasks) => (error: unknown) => {
-    if (error instanceof BatchError) {
-      error = new ProglogError("corrupt", error.message);
-    }
-    if (signal.aborted || !isProglogError(error)) throw error;
-    for (const { row } of failed) row.error = error;
-  };
-  const attempt = async () => {
-    const metadata = await source.fetchMetadata(signal);
-    const allEnds = await listEnds(source, metadata, pending, { signal });
-    const infos = new Map<string, Promise<TopicInfo>>();
-    const compare = async (n: number) => {
-      const [{ topic, partition, end, row }, ends] = [pending[n]!, allEnds[n]!];
-      if (isProglogError(ends)) throw ends;
-      const describe = () =>
-        target.topics.describe(topic, { partitions: true });
-      const info = await infos.getOrInsertComputed(topic, describe);
-      const sides = { ...clusters, topic, partition, metadata, ends, info };
-      await comparePartition(sides, row, end);
-      delete row.error;
-      onProgress?.(++doneCount, tasks.length);
-    };
-    const run = (n: number) => compare(n).catch(fail([pending[n]!]));
-    await forEachConcurrently(pending.keys(), PARTITIONS_IN_FLIGHT, run);
+  const onEqual = (): void => {
+    doneCount++;
+    onProgress?.(doneCount, tasks.length);
   };
   for (let n = 0; n < DELAYS_MS.length && pending.length > 0; n++) {
-    await sleep(createScheduler(), DELAYS_MS[n]!, signal);
+    await sleep(createScheduler(), DELAYS_MS[n]!, clusters.signal);
     const doneBefore = doneCount;
-    await attempt().catch(fail(pending));
+    await compareAll(clusters, pending, onEqual).catch((error) => {
+      const failure = toFailure(error, clusters.signal);
+      for (const { row } of pending) row.error = failure;
+    });
     pending = pending.filter(({ row }) => RETRIED.has(row.error?.code ?? ""));
     if (doneCount > doneBefore) n = 0;
   }
   return tasks.map(({ row }) => row);
+}
+
+/** Makes one attempt for each task, and stores the result in its row. */
+async function compareAll(
+  clusters: Clusters,
+  tasks: readonly Task[],
+  onEqual: () => void,
+): Promise<void> {
+  const { source, target, signal } = clusters;
+  const metadata = await source.fetchMetadata(signal);
+  const allEnds = await listEnds(source, metadata, tasks, { signal });
+  const infos = new Map<string, Promise<TopicInfo>>();
+  const describe = (topic: string): Promise<TopicInfo> =>
+    target.topics.describe(topic, { partitions: true });
+  await forEachConcurrently(tasks.keys(), PARTITIONS_IN_FLIGHT, async (n) => {
+    const { topic, partition, end, row } = tasks[n]!;
+    const ends = allEnds[n]!;
+    try {
+      if (isProglogError(ends)) throw ends;
+      const info = await infos.getOrInsertComputed(topic, describe);
+      const sides = { ...clusters, topic, partition, metadata, ends, info };
+      await comparePartition(sides, row, end);
+      delete row.error;
+      onEqual();
+    } catch (error) {
+      row.error = toFailure(error, signal);
+    }
+  });
+}
+
+/** Returns the failure of a partition. Rethrows a cancellation or a bug. */
+function toFailure(error: unknown, signal: AbortSignal): ProglogError {
+  if (signal.aborted) throw error;
+  if (isProglogError(error)) return error;
+  if (!(error instanceof BatchError)) throw error;
+  return new ProglogError("corrupt", error.message);
 }
 
 /** Returns the line of totals. The caller prints the errors of the partitions. */

@@ -48,26 +48,39 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
 
 /** Returns a line for each listener, unless there is only the default one. */
 export function describeListeners(nodes: readonly NodeReport[]): string[] {
-  const all = nodes.flatMap(({ status }) =>
-    status?.kafka?.listeners?.map((it) => ({ ...status, ...it })) ?? []
-  );
-  if (all.every(({ name, tls }) => name === (tls ? "ssl" : "plaintext"))) {
-    return [];
-  }
-  const groups = Map.groupBy(all, (it) => `${it.name} (${it.protocol})`);
-  return Array.from(groups, ([label, same]) => {
-    const { protocol, tls, kafka } = same[0]!;
-    const addresses = same.map(({ address }) => address).join(", ");
-    const start = `Kafka listener ${label} at ${addresses} is open to`;
-    if (!tls) return `${start} anyone on its machine`;
-    const line = `${start} ${
-      KAFKA_PROTOCOLS[protocol as "ssl"] ?? "its clients"
-    }`;
-    const grants = kafka?.anonymousGrants?.join(", ") || "it has no grants";
-    return protocol === "plaintext"
-      ? `${line}: ${grants.replaceAll(" *anonymous", "")}`
-      : line;
+  const all = nodes.flatMap(({ status }) => {
+    const { listeners = [], anonymousGrants = [] } = status?.kafka ?? {};
+    return listeners.map((listener) => ({
+      ...listener,
+      hasTls: status!.tls,
+      anonymousGrants,
+    }));
   });
+  const isDefault = all.every(({ name, hasTls }) =>
+    name === (hasTls ? "ssl" : "plaintext")
+  );
+  if (isDefault) return [];
+  const groups = Map.groupBy(
+    all,
+    ({ name, protocol }) => `${name} (${protocol})`,
+  );
+  return Array.from(groups, ([label, same]) => {
+    const { protocol, hasTls, anonymousGrants } = same[0]!;
+    const addresses = same.map(({ address }) => address).join(", ");
+    const audience = hasTls
+      ? describeAudience(protocol, anonymousGrants)
+      : "anyone on its machine";
+    return `Kafka listener ${label} at ${addresses} is open to ${audience}`;
+  });
+}
+
+/** Describes the clients that a protocol admits on a node with access control. */
+function describeAudience(protocol: string, grants: readonly string[]): string {
+  const audiences: Readonly<Record<string, string>> = KAFKA_PROTOCOLS;
+  const audience = audiences[protocol] ?? "its clients";
+  if (protocol !== "plaintext") return audience;
+  const rules = grants.map((grant) => grant.replace(" *anonymous", ""));
+  return `${audience}: ${rules.join(", ") || "it has no grants"}`;
 }
 
 function describeDisagreement(brokers: readonly BrokerStatus[]): string[] {

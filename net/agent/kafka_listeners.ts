@@ -3,7 +3,7 @@ import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { KafkaListener } from "../../core/membership/kafka_tags.ts";
 import { isLoopback } from "../auth/loopback.ts";
-import type { AgentOptions } from "./agent_config.ts";
+import type { AgentOptions, KafkaAddress } from "./agent_config.ts";
 
 /** A listener of this node. Its addresses have port 0 until a free port is bound. */
 export interface LocalListener extends KafkaListener {
@@ -13,7 +13,7 @@ export interface LocalListener extends KafkaListener {
 
 const WILDCARD_HOSTS = ["0.0.0.0", "::"];
 
-/** Returns the Kafka listeners of an agent. Throws `invalid_argument`. */
+/** Returns the Kafka listeners of an agent whose default protocol is `standard`. Throws `invalid_argument`. */
 export function resolveKafkaListeners(
   options: AgentOptions,
   standard: "ssl" | "plaintext",
@@ -34,26 +34,41 @@ export function resolveKafkaListeners(
     listeners.push(listener);
   }
   if (listeners.length === 0) return [];
-  const unadvertised = new Map(listeners.map((it) => [it.name, it]));
-  for (const given of [options.advertiseKafkaAddress ?? []].flat()) {
-    const only = listeners.length === 1 ? listeners[0]?.name : undefined;
-    const name = given.name ?? given.protocol ?? only ?? standard;
-    const listener = unadvertised.get(name) ?? reject(
-      `Cannot advertise ${
-        formatEndpoint(given)
-      } for "${name}": write NAME=HOST:PORT at most once for each listener of --kafka-addr (${
-        listeners.map((it) => it.name).join(", ")
-      })`,
-    );
-    listener.address = {
-      host: given.host,
-      port: given.port || listener.bound.port,
-    };
-    unadvertised.delete(name);
-  }
+  setAdvertised(
+    listeners,
+    [options.advertiseKafkaAddress ?? []].flat(),
+    standard,
+  );
   const usable = listeners.filter(({ protocol }) => protocol === standard);
   const primary = usable.find(({ name }) => name === standard) ?? usable[0];
   return listeners.map((it) => ({ ...it, isPrimary: it === primary }));
+}
+
+/** Sets the advertised addresses. One without a name belongs to the only or the default listener. */
+function setAdvertised(
+  listeners: readonly LocalListener[],
+  addresses: readonly KafkaAddress[],
+  defaultName: string,
+): void {
+  const remaining = new Map(listeners.map((it) => [it.name, it]));
+  const names = [...remaining.keys()];
+  const impliedName = names.length === 1 ? names[0]! : defaultName;
+  for (
+    const { protocol, name = protocol ?? impliedName, host, port } of addresses
+  ) {
+    const listener = remaining.get(name);
+    if (listener === undefined) {
+      reject(
+        `Cannot advertise ${
+          formatEndpoint({ host, port })
+        } for "${name}": write NAME=HOST:PORT at most once for each listener of --kafka-addr (${
+          names.join(", ")
+        })`,
+      );
+    }
+    listener.address = { host, port: port || listener.bound.port };
+    remaining.delete(name);
+  }
 }
 
 function checkInsecure({ protocol, bound }: LocalListener): void {

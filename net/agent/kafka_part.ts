@@ -54,6 +54,7 @@ const DRAIN_TIMEOUT_MS = 3_000;
 const FIRST_BYTE_TIMEOUT_MS = 10 * MINUTE_MS;
 /** Maximum number of waits that the status lists. */
 const LISTED_WAITS_MAX = 10;
+/** Maximum number of the anonymous subject's grants that the status lists. */
 const LISTED_GRANTS_MAX = 10;
 /** A stand-in for the gossip tags that a node may set after it has started. */
 const LATER_TAGS = { cluster_id: "x".repeat(20), health: "x".repeat(32) };
@@ -121,25 +122,28 @@ export class KafkaPart implements Part {
   /** The status of the listeners, or undefined if there are none. */
   get status(): NodeStatus["kafka"] {
     if (this.#ports.length === 0) return undefined;
-    const { options, node, security } = this.#options;
     const waits = this.#waits.list();
-    const { access } = node.groups.serviceReplica;
-    const grants = Iterator.from(
-      access.listGrants({ kind: "user", name: ANONYMOUS }),
-    )
-      .take(LISTED_GRANTS_MAX + 1).map(formatGrant).toArray();
     return {
-      hasDefaults: options.kafkaDefaults ?? false,
+      hasDefaults: this.#options.options.kafkaDefaults ?? false,
       waits: waits.slice(0, LISTED_WAITS_MAX),
       waitCount: waits.length,
       listeners: [...this.#brokers.keys()].map((listener) => ({
         ...listener,
         address: formatEndpoint(listener.address),
       })),
-      anonymousGrants: security.tls
-        ? grants.fill("...", LISTED_GRANTS_MAX)
-        : [],
+      anonymousGrants: this.#listAnonymousGrants(),
     };
+  }
+
+  /** Returns the first grants of the anonymous subject, followed by "..." if it has more. */
+  #listAnonymousGrants(): string[] {
+    const { access } = this.#options.node.groups.serviceReplica;
+    const texts: string[] = [];
+    for (const grant of access.listGrants({ kind: "user", name: ANONYMOUS })) {
+      if (texts.length === LISTED_GRANTS_MAX) return [...texts, "..."];
+      texts.push(formatGrant(grant));
+    }
+    return texts;
   }
 
   async start(): Promise<void> {
@@ -270,7 +274,8 @@ export class KafkaPart implements Part {
         service.checkNotFenced();
         return this.#readCluster(listener);
       },
-      onLeaderWithoutAddress: (name) => this.#logMissing(name, listener),
+      onLeaderWithoutAddress: (name) =>
+        this.#logLeaderWithoutListener(name, listener),
     });
   }
 
@@ -381,7 +386,10 @@ export class KafkaPart implements Part {
     security.onRotation((material) => port.setSecureContext(material));
   }
 
-  #logMissing(leader: string, { name, protocol }: KafkaListener): void {
+  #logLeaderWithoutListener(
+    leader: string,
+    { name, protocol }: KafkaListener,
+  ): void {
     this.#throttledLogger.log({
       level: "warn",
       message:

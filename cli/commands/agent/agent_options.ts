@@ -508,9 +508,10 @@ function parseSeed(text: string): Parsed<string> {
  * Extends a parser by "none". That value stays a string, because Commander treats undefined
  * as an unset option.
  */
-function orNone<T>(parse: (text: string) => Parsed<T>) {
-  return (text: string): Parsed<T | typeof NONE> =>
-    text === NONE ? { ok: true, value: NONE } : parse(text);
+function orNone<T>(
+  parse: (text: string) => Parsed<T>,
+): (text: string) => Parsed<T | typeof NONE> {
+  return (text) => text === NONE ? { ok: true, value: NONE } : parse(text);
 }
 
 /** Parses --access-max-age. It must cover two probes of readiness and an election. */

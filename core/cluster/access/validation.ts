@@ -180,10 +180,15 @@ function checkGrant(
   if (principal.kind === "everyone" && principal.name !== "") {
     return '"everyone" takes no name';
   }
-  return (principal.kind === "everyone"
-    ? undefined
-    : (principal.kind === "user" ? checkHolder : checkName)(principal.name)) ??
-    checkPattern(resource) ?? (log && checkPattern(log));
+  return checkPrincipalName(principal) ?? checkPattern(resource) ??
+    (log && checkPattern(log));
+}
+
+function checkPrincipalName(
+  { kind, name }: Grant["principal"],
+): string | undefined {
+  if (kind === "everyone") return undefined;
+  return kind === "user" ? checkHolder(name) : checkName(name);
 }
 
 /** Checks the name of a resource. Kafka allows nearly any text in the ID of a group. */

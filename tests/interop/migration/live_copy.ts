@@ -112,8 +112,13 @@ export async function copyUnderLoad(migration: Migration): Promise<void> {
     });
     copy = migration.follow();
     await untilProgress("the second kill of the copy");
-    await traffic.endTransactions();
+    await traffic.commitHeld();
+    await untilCopied(
+      "the commit is copied",
+      async () => (await target.values("held")).includes("commit"),
+    );
     await source.call("trim", { topic: "live", partition: 2, offset: 2 });
+    assert.ok(!copy.output.includes(CAN_SWITCH), copy.output);
     await traffic.finish();
     const ends = await source.offsets(["live", "held", LIVE_STATE]);
     await untilCopied(
@@ -345,13 +350,12 @@ class Traffic implements AsyncDisposable {
     this.#process.assertHealthy();
   }
 
-  /** Commits one of the open transactions, and aborts the other. */
-  async endTransactions(): Promise<void> {
-    await this.#process.send("commit");
-    await this.#process.send("abort");
+  /** Commits the first of the open transactions. */
+  commitHeld(): Promise<void> {
+    return this.#process.send("commit");
   }
 
-  /** Stops the clients after their current round. */
+  /** Stops the clients after their current round, and aborts the second transaction. */
   finish(): Promise<void> {
     return this.#process.finish();
   }

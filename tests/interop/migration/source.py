@@ -3,8 +3,8 @@
 Usage: source.py fill|traffic SETTINGS. SETTINGS is the client's JSON object.
 
 "fill" creates the topics and groups. "traffic" runs producers and a consumer until
-stdin is closed. It leaves two transactions open in the topic "held", and ends the
-one that a line of stdin names: "commit" or "abort".
+stdin is closed. It leaves two transactions open in the topic "held". A line on stdin
+commits the first, and it aborts the second after its last write.
 """
 
 import itertools
@@ -205,12 +205,13 @@ def traffic(broker):
             consumer.commit(asynchronous=False)
         print("written", number, flush=True)
         try:
-            outcome = lines.get(timeout=0.3)
+            line = lines.get(timeout=0.3)
         except queue.Empty:
             continue
-        if outcome is None:
+        if line is None:
             break
-        held.pop(outcome).end(outcome)
+        held["commit"].end("commit")
+    held["abort"].end("abort")
     consumer.close()
     broker.settle(["live", "held"])
 

@@ -22,18 +22,19 @@ const CONCLUSIONS = {
   blocked: "Producers cannot switch until the problems are solved",
 };
 
-/** Decides whether the producers can switch. */
+/** Decides whether the producers can switch. The source has just added to `busyTopics`. */
 export function judge(
   copy: ClusterCopy,
   { problems } = copy.listFindings(),
+  busyTopics: readonly string[] = [],
 ): { event: keyof typeof CONCLUSIONS; text: string; pendingTopics: string[] } {
   const pending = copy.partitions.filter(({ state, verdict, ends }) =>
     state === "unchecked" || verdict?.nextOffset !== ends.endOffset
-  );
-  const pendingTopics = [...new Set(pending.map(({ topic }) => topic))];
+  ).map(({ topic }) => topic);
+  const pendingTopics = [...new Set([...busyTopics, ...pending])];
   let event: keyof typeof CONCLUSIONS = "can_switch";
   if (problems.some(({ isBlocking }) => isBlocking)) event = "blocked";
-  else if (pending.length > 0) event = "caught_up";
+  else if (pendingTopics.length > 0) event = "caught_up";
   const names = formatNames(pendingTopics, pendingTopics.length);
   const text = CONCLUSIONS[event] + (event === "caught_up" ? `: ${names}` : "");
   return { event, text, pendingTopics };
@@ -70,7 +71,10 @@ export class Reporter {
       return previous !== value;
     };
     const all = this.copy.listFindings({ omitsOutages: true });
-    const { event, text, pendingTopics } = judge(this.copy, all);
+    const busyTopics = this.copy.topics
+      .filter(({ name, endTotal }) => isNew(`ends ${name}`, `${endTotal}`))
+      .map(({ name }) => name);
+    const { event, text, pendingTopics } = judge(this.copy, all, busyTopics);
     const findings = {
       // A busy group alternates between "behind" and "current".
       groups: all.groups.filter(({ name, state, hasMembers }) =>
@@ -81,14 +85,9 @@ export class Reporter {
         isNew(`${name} ${message.replace(/\d+/g, "")}`)
       ),
     };
-    const hasGrown = isNew(
-      "ends",
-      `${this.copy.topics.map((t) => t.endTotal)}`,
-    );
     // Producers should not stop before the first verification, which is the long one.
     const isEarly = !this.copy.isSettled ||
-      (event === "caught_up" && this.copy.partitions.some((p) => !p.verdict)) ||
-      (event === "can_switch" && hasGrown);
+      (event === "caught_up" && this.copy.partitions.some((p) => !p.verdict));
     if (Object.values(findings).flat().length > 0) {
       this.#print({ event: "update", ...findings }, formatFindings(findings));
     }

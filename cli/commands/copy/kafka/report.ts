@@ -18,7 +18,7 @@ const ITEMS_MAX = 10;
 const CONCLUSIONS = {
   can_switch: "Producers can switch: the target has all records of the source",
   caught_up:
-    "Producers cannot switch until they have stopped, and all is verified",
+    "The copy is correct so far. Producers cannot switch until they stop and end their transactions in",
   blocked: "Producers cannot switch until the problems are solved",
 };
 
@@ -35,8 +35,14 @@ export function judge(
   let event: keyof typeof CONCLUSIONS = "can_switch";
   if (problems.some(({ isBlocking }) => isBlocking)) event = "blocked";
   else if (pendingTopics.length > 0) event = "caught_up";
-  const names = formatNames(pendingTopics, pendingTopics.length);
-  const text = CONCLUSIONS[event] + (event === "caught_up" ? `: ${names}` : "");
+  const open = copy.partitions.filter((p) =>
+    p.ends.stableOffset < p.ends.endOffset
+  );
+  const labels = pendingTopics.map((name) =>
+    open.some((p) => p.topic === name) ? `${name} (open transaction)` : name
+  );
+  const names = formatNames(labels, labels.length);
+  const text = CONCLUSIONS[event] + (event === "caught_up" ? ` ${names}` : "");
   return { event, text, pendingTopics };
 }
 

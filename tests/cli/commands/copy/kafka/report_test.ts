@@ -1,0 +1,19 @@
+/** Tests the conclusion of a copy from Kafka. */
+import assert from "node:assert/strict";
+import { judge } from "../../../../../cli/commands/copy/kafka/report.ts";
+
+Deno.test("judge() names the topics that are written or have an open transaction", () => {
+  const partitions = [["done", 5, 5], ["written", 9, 9], ["held", 5, 9]].map(
+    ([topic, stableOffset, endOffset]) => ({
+      topic,
+      ends: { stableOffset, endOffset },
+      verdict: { nextOffset: 5 },
+    }),
+  );
+  const { event, text } = judge({ partitions }, { problems: [] });
+  assert.equal(event, "caught_up");
+  assert.match(
+    text,
+    /^The copy is correct so far\..* in written, held \(open transaction\)$/,
+  );
+});

@@ -76,6 +76,7 @@ export type ErrorKind =
   | "join_certificate"
   | "join_insecure"
   | "join_route"
+  | "kafka_source"
   | "key_changed"
   | "key_lost"
   | "lease_expired"

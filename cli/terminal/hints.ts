@@ -192,6 +192,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "On the machine that has ca-key.pem, run `proglog invite node HOST` with this machine's name or address, and follow its steps",
   join_insecure: "That command prints the remaining steps for both machines",
   join_route: "Check the names in --join and the network, or set --bind-addr",
+  kafka_source: "",
+  "kafka_source unavailable": "Check the brokers, and their address in --from",
   foreign_address:
     "Use an address of this machine; behind NAT, use --bind-addr 0.0.0.0:8401 with --advertise-addr",
   second_agent:

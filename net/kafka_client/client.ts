@@ -161,7 +161,9 @@ class ClusterClient implements KafkaClient {
     if (remedy && code === "unavailable") code = "invalid_argument";
     const reason = remedy ? `${message}; ${remedy}` : message;
     const text = `Cannot read from Kafka at ${name}${origin}: ${reason}`;
-    return new ProglogError(code, text, { details });
+    return new ProglogError(code, text, {
+      details: { ...details, kind: "kafka_source" },
+    });
   }
 }
 

@@ -38,6 +38,6 @@ export function toSourceError(errorCode: number, action: string): ProglogError {
   return new ProglogError(
     category ?? "invalid_argument",
     `Cannot ${action}: the source responded with ${name}`,
-    { details: { errorCode } },
+    { details: { errorCode, kind: "kafka_source" } },
   );
 }

@@ -39,6 +39,11 @@ Deno.test("copy from Kafka", async (t) => {
       assert.equal(code, 2, err);
     }
     assert.match((await copy("/order")).err, /shows no topic "order"/);
+    const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const closed = `kafka://127.0.0.1:${listener.addr.port}`;
+    listener.close();
+    const refused = await target.run(["copy", "--from", closed]);
+    assert.match(refused.err, /refused.*Check the brokers/);
     const self = await copy("", "--to", source.address);
     assert.match(self.err, /the source is the target/);
   });

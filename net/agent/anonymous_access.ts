@@ -1,11 +1,14 @@
 /**
  * Gives the anonymous subject its first grants, and opens the Kafka listeners only when
  * this node enforces them, so that no early client is denied. The grants are made only
- * at revision 0 of the access state, so a restart never restores a revoked one.
+ * in an empty cluster at revision 0 of the access state. A restart therefore never
+ * restores a revoked one, and a stray variable opens no existing records.
  */
 import { encodeAccessCommand } from "../../core/cluster/access/access_state.ts";
 import { ANONYMOUS, type Grant } from "../../core/cluster/access/types.ts";
+import type { Logs } from "../../core/cluster/logs/logs.ts";
 import { isProglogError } from "../../core/errors.ts";
+import { DEFAULT_LOG_ID } from "../../core/ids.ts";
 import { sleep } from "../../core/timing/time.ts";
 import type { AssembledNode } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
@@ -51,14 +54,15 @@ export function afterGrants(kafka: Part, node: Node, host: Host): Part {
   };
 }
 
-/** Reports whether the node has confirmed rules. A leader without rules makes the grants. */
+/** Reports whether no grants remain to be made. The leader makes those that do. */
 async function tryGrant(node: Node, signal: AbortSignal): Promise<boolean> {
   const { age } = node.rpc.service!.authenticator!;
   const replica = node.groups.replica!;
   try {
     await age.probe(signal);
     if (node.identity.clusterId === "") return false;
-    if (age.hasRules || !replica.isLeader) return age.hasRules;
+    if (age.hasRules || hasData(replica.sections.logs)) return true;
+    if (!replica.isLeader) return false;
     const changes = GRANTS.map((entry) => ({
       operation: "put" as const,
       entry,
@@ -71,4 +75,8 @@ async function tryGrant(node: Node, signal: AbortSignal): Promise<boolean> {
     if (!isTransient && !signal.aborted) throw error;
   }
   return false;
+}
+
+function hasData(logs: Logs): boolean {
+  return logs.size > 1 || (logs.nextOffset(DEFAULT_LOG_ID) ?? 0) > 0;
 }

@@ -110,3 +110,19 @@ Deno.test("an agent with --insecure serves any local client and logs a warning",
     assert.match(stdout, /security +none/);
   });
 });
+
+Deno.test("a Kafka variable does not open existing records to anonymous clients", async () => {
+  await Workspace.use(async (workspace) => {
+    const before = await workspace.agent();
+    await workspace.run(["produce", "secret", ...before.address]);
+    await before.stop();
+    const agent = await workspace.agent({
+      args: ["--kafka-env"],
+      env: { KAFKA_LISTENERS: "PLAINTEXT://127.0.0.1:0" },
+    });
+    await agent.untilLogged("serving Kafka clients");
+    const rules = await workspace.run(["access", "export", ...agent.address]);
+    assert.equal(rules.code, 0, rules.stderr);
+    assert.doesNotMatch(rules.stdout, /anonymous/);
+  });
+});

@@ -35,7 +35,7 @@ export interface Findings {
   readonly problems: Problem[];
 }
 
-const ROUND_LIMITS = { waitMs: 1_000, bytesMax: 8 * 1024 * 1024 };
+const ROUND_LIMITS = { waitMs: 1_000, bytesMax: 4 * 1024 * 1024 };
 /** The delay before a round that has nothing to catch up with. */
 const IDLE_MS = 100;
 /** The number of offsets at the end of a target partition that a check compares. */

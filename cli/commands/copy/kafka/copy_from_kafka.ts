@@ -6,6 +6,7 @@ import { isOutage } from "../../../../core/outcomes.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import { connectKafka } from "../../../../net/kafka_client/client.ts";
 import { createScheduler } from "../../../../net/os/clock.ts";
+import { createMemory } from "../../../../net/os/memory.ts";
 import { exitProcess, onSignal } from "../../../../net/os/process.ts";
 import type { ClientOptions } from "../../../options/options.ts";
 import { withClient } from "../../../shared/connection.ts";
@@ -22,6 +23,9 @@ import { judge, Reporter } from "./report.ts";
 const REFRESH_MS = 5_000;
 /** The default limit on an outage without --follow. It exceeds a failover of Kafka. */
 const OUTAGE_MS_MAX = 60_000;
+const COLLECTION_CHECK_MS = 50;
+/** The growth of the buffers that starts a garbage collection. */
+const GARBAGE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Runs the command. Throws `ExitError` unless the producers can switch. */
 export async function copyFromKafka(
@@ -30,6 +34,7 @@ export async function copyFromKafka(
 ): Promise<void> {
   const source = await connectKafka(sides.source);
   const end = new AbortController();
+  const timer = setInterval(createBufferCollector(), COLLECTION_CHECK_MS);
   const exitCode = await withClient(sides.target, async (target) => {
     const clusters = { source, target, signal: end.signal };
     const copy = new ClusterCopy(
@@ -37,8 +42,12 @@ export async function copyFromKafka(
       await source.fetchMetadata(),
       options,
     );
-    return await run(copy).finally(() => end.abort());
-  }).finally(() => source.close());
+    return await run(copy);
+  }).finally(() => {
+    end.abort();
+    clearInterval(timer);
+    return source.close();
+  });
   if (exitCode !== EXIT.ok) throw new ExitError(exitCode);
 }
 
@@ -112,4 +121,18 @@ async function run(copy: ClusterCopy): Promise<number> {
   const retention = judge(copy).event === "can_switch" ? "release" : "keep";
   await copy.forEachTopic((topic) => topic.finish(retention));
   return reporter.printVerdict();
+}
+
+/** Returns a check that frees used buffers, which V8 would keep for much longer. */
+function createBufferCollector(): () => void {
+  const memory = createMemory();
+  let lowestBytes = Infinity;
+  return () => {
+    const bytes = memory.bufferBytes();
+    lowestBytes = Math.min(lowestBytes, bytes);
+    if (bytes < lowestBytes + GARBAGE_BYTES_MAX) return;
+    lowestBytes = bytes;
+    memory.collectIncrementally();
+    memory.releaseFreePages();
+  };
 }

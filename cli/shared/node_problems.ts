@@ -92,8 +92,7 @@ export function* checkNodeStatus(
       summary: `a restore or copy has paused the retention of ${
         formatNames(status.pausedLogs, status.pausedLogCount)
       }`,
-      detail:
-        "a paused log keeps its records, and grows without limit",
+      detail: "a paused log keeps its records, and grows without limit",
     };
   }
   if (status.oldestTransaction?.id !== fillingId) {

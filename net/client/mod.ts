@@ -240,6 +240,7 @@ export type {
   GetRatesResponse,
   GetStatusResponse,
   GossipKeyResponse,
+  KafkaListener,
   KafkaStatus,
   KafkaWait,
   KeyFailure,

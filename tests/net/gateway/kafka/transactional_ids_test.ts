@@ -300,7 +300,9 @@ testBroker(
       transactionalIdExpiryMs: Infinity,
     });
     const view = { brokers: [{ id: 1, host: "a", port: 9092 }], voterIds: [1] };
-    const configs = await readStaticConfigs(context, {}, {
+    const listener = { name: "SSL", protocol: "ssl" };
+    const call = { connection: { listener } };
+    const configs = await readStaticConfigs(context, call, {
       view,
       resourceType: RESOURCE.broker,
       resourceName: "1",

@@ -18,17 +18,21 @@ export interface BatchImport {
   readonly batches: readonly Uint8Array[];
 }
 
-/** Sends a range in requests of bounded size. The agent may accept a prefix of each. */
+/**
+ * Sends a range in requests of at most `requestBytesMax`, and in smaller ones if the
+ * agent's limit is lower. The agent may accept a prefix of each.
+ */
 export async function importBatches(
   send: (request: Uint8Array) => Promise<Uint8Array>,
   { log, expectLogId, fromOffset, nextOffset, batches }: BatchImport,
+  requestBytesMax = REQUEST_BYTES_MAX,
 ): Promise<void> {
   let from = fromOffset;
   let first = 0;
   let sizeBytes = 0;
   for (const [index, next] of [...batches, undefined].entries()) {
     sizeBytes += next?.length ?? 0;
-    if (next && (index === 0 || sizeBytes <= REQUEST_BYTES_MAX)) continue;
+    if (next && (index === 0 || sizeBytes <= requestBytesMax)) continue;
     const nextBaseOffset = next ? readU64(byteWindow(next).view, 0) : Infinity;
     const kafkaImport = {
       batches: concatBytes(batches.slice(first, index)),
@@ -37,8 +41,20 @@ export async function importBatches(
     while (from < kafkaImport.nextOffset) {
       const fields = { log, expectLogId, expectNextOffset: from, kafkaImport };
       const request = encodeProduceRequest(fields);
-      const response = await send(request).catch(explainOlderAgent);
-      from = decodeProduceResponse(response).offset;
+      try {
+        const response = await send(request).catch(explainOlderAgent);
+        from = decodeProduceResponse(response).offset;
+      } catch (error) {
+        const canSplit = index - first > 1;
+        if (!canSplit || !isProglogError(error, "too_large")) throw error;
+        const rest = {
+          fromOffset: from,
+          nextOffset,
+          batches: batches.slice(first),
+        };
+        const halfBytes = kafkaImport.batches.length / 2;
+        return importBatches(send, { log, expectLogId, ...rest }, halfBytes);
+      }
     }
     first = index;
     sizeBytes = next?.length ?? 0;

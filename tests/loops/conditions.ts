@@ -112,7 +112,7 @@ export const CONDITIONS: readonly Condition[] = [
 ];
 
 function needsSource({ input }: Loop): string | undefined {
-  return input === "source" ? undefined : "it reads no log";
+  return input === "file" ? "it reads no log" : undefined;
 }
 
 function needsTarget({ output }: Loop): string | undefined {
@@ -230,7 +230,11 @@ async function testStopInOutage(cell: Cell, fault: Fault): Promise<void> {
   // A command fails if it has processed records that it cannot commit.
   const isUncommitted = repeatable.length > 0 &&
     /Cannot commit cursor/.test(`${cell.result}`);
-  if (!isUncommitted) assert.equal(cell.result, "stopped");
+  // A copy from Kafka fails if it cannot give its verdict.
+  const isUnverified = /exited with 1: .*Cannot verify the copy/s.test(
+    `${cell.result}`,
+  );
+  if (!isUncommitted && !isUnverified) assert.equal(cell.result, "stopped");
   endFault();
   await cell.runFor(5_000);
   await resume(cell, repeatable);

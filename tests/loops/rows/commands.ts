@@ -11,6 +11,17 @@ function work(cell: Cell, options: string): Promise<void> {
   return cell.command(`work ${source} --queue c --workers 2 ${options}`);
 }
 
+/** Runs a copy from Kafka. Exit code 3 is a verified copy of a source that has more. */
+async function copyFromKafka(cell: Cell): Promise<void> {
+  await cell.command(`copy --from kafka://${cell.kafkaAddress}/out --follow`)
+    .catch((error) => {
+      if (!error.message.startsWith("The command exited with 3:")) throw error;
+    });
+}
+
+const KEEPS_OFFSETS =
+  "it keeps the source's offsets, so another writer's records end the copy of a partition";
+
 /** The rows. */
 export const LOOPS: readonly Loop[] = [{
   name: "produce --follow",
@@ -77,6 +88,20 @@ export const LOOPS: readonly Loop[] = [{
   output: "target",
   exemptions: { topic: "--topic accepts no pattern" },
   run: (cell) => cell.command("copy --from in* --to out* --follow"),
+}, {
+  name: "copy --from kafka:// --follow",
+  files: [
+    "cli/commands/copy/kafka/cluster_copy.ts",
+    "cli/commands/copy/kafka/copy_from_kafka.ts",
+    "cli/commands/copy/kafka/topic_copy.ts",
+  ],
+  input: "kafka",
+  output: "target",
+  exemptions: {
+    "open tail in target": KEEPS_OFFSETS,
+    "aborted tail in target": KEEPS_OFFSETS,
+  },
+  run: copyFromKafka,
 }, {
   name: "work --exec",
   files: ["net/client/work_session.ts", "net/client/topic_work_session.ts"],

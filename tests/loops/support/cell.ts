@@ -7,7 +7,7 @@ import { ClientMachine } from "../../sim/node/client_machine.ts";
 import { NodeWorld } from "../../sim/node/node_world.ts";
 import { NO_FAULTS, runFor, runUntilSettled } from "../../sim/node/scenario.ts";
 import type { SimNode } from "../../sim/node/sim_node.ts";
-import { RPC_PORT } from "../../sim/node/sim_sockets.ts";
+import { KAFKA_PORT, RPC_PORT } from "../../sim/node/sim_sockets.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Trace } from "../../sim/world/trace.ts";
 import { DirectProducer } from "../../support/transaction_commands.ts";
@@ -22,6 +22,12 @@ const CATCH_UP_MAX_MS = 60_000;
 const LOOP_MACHINE = "loop";
 /** The prefix of the values that another writer appends to the target. */
 export const FOREIGN = "foreign";
+
+/** A simulated cluster, and the client that the test uses for it. */
+interface Cluster {
+  readonly world: NodeWorld;
+  readonly admin: ProglogClient;
+}
 
 /** One run of a loop. A record is identified by its value without trailing spaces. */
 export class Cell {
@@ -41,6 +47,8 @@ export class Cell {
   timeoutMs: number | undefined;
   /** How the loop has ended; undefined while it runs. */
   result: "stopped" | Error | undefined;
+  /** The source cluster of a loop whose input is "kafka". */
+  readonly #kafka: Cluster | undefined;
   readonly #directory = Deno.makeTempDirSync({ prefix: "proglog_loops_" });
   readonly #handled: string[] = [];
   #stdout = "";
@@ -51,17 +59,9 @@ export class Cell {
   private constructor(loop: Loop, form: Form, machineCount: number) {
     this.loop = loop;
     this.form = form;
-    const world = this.world = new NodeWorld(
-      {
-        ...NO_FAULTS,
-        machineCount,
-        bootstrapMode: "first",
-        gossip: "plain",
-        limits: [],
-      },
-      new Trace({ mode: "off" }),
-    );
-    this.admin = new ClientMachine(world, "admin", new SeededRandom(1)).client;
+    const { world, admin } = createCluster({ machineCount });
+    this.world = world;
+    this.admin = admin;
     this.process = new VirtualProcess(
       new ClientMachine(world, LOOP_MACHINE, new SeededRandom(2)),
       async (input, env) => {
@@ -71,6 +71,14 @@ export class Cell {
         );
         return input;
       },
+    );
+    if (loop.input !== "kafka") return;
+    const seed = NO_FAULTS.seed + 1;
+    this.#kafka = createCluster({ machineCount: 1, seed }, world.events);
+    this.process.kafkaMachine = new ClientMachine(
+      this.#kafka.world,
+      LOOP_MACHINE,
+      new SeededRandom(3),
     );
   }
 
@@ -86,6 +94,7 @@ export class Cell {
     try {
       await cell.#startCluster(agentOptions);
       await test(cell);
+      assert.equal(cell.#kafka?.world.violation, undefined);
     } finally {
       // A command restores the standard streams when it ends.
       cell.#stop.abort();
@@ -102,6 +111,11 @@ export class Cell {
   /** The path of the input file. */
   get file(): string {
     return `${this.#directory}/input.log`;
+  }
+
+  /** The address of the Kafka port of the source cluster. */
+  get kafkaAddress(): string {
+    return `${this.#kafka!.world.resolve("a")}:${KAFKA_PORT}`;
   }
 
   get nodes(): SimNode[] {
@@ -133,7 +147,7 @@ export class Cell {
   ): Promise<void> {
     this.signal.addEventListener("abort", () => this.process.kill(stopSignal));
     const timeout = this.timeoutMs ? ` --timeout ${this.timeoutMs}ms` : "";
-    const { code, err } = await proglog(`${line}${timeout}`.split(" "), {
+    const { code, out, err } = await proglog(`${line}${timeout}`.split(" "), {
       env: {
         PROGLOG_ADDR: this.#addresses.join(),
         PROGLOG_INSECURE: "true",
@@ -146,7 +160,11 @@ export class Cell {
         else this.notices.push(text.trimEnd());
       },
     });
-    if (code !== 0) throw new Error(`The command exited with ${code}: ${err}`);
+    if (code !== 0) {
+      throw new Error(
+        `The command exited with ${code}: ${err}${out.slice(-500)}`,
+      );
+    }
   }
 
   /** Processes values like a user's handler, which takes `handlerMs`. */
@@ -229,7 +247,7 @@ export class Cell {
     count: number,
     { valueBytes = 0, headerBytes = 0 } = {},
   ): Promise<void> {
-    const logs = this.logsOf("in");
+    const { admin, logs } = this.#locate("in");
     const headers = headerBytes > 0
       ? [{ name: "padding", value: new Uint8Array(headerBytes) }]
       : [];
@@ -243,7 +261,7 @@ export class Cell {
         });
       } else {
         await this.complete(
-          this.admin.produce(values.map((value) => ({ value, headers })), {
+          admin.produce(values.map((value) => ({ value, headers })), {
             log,
           }),
         );
@@ -253,11 +271,10 @@ export class Cell {
 
   /** Appends values in a Kafka transaction, and returns the function that ends it. */
   async openTransaction(name: string, values: readonly string[]) {
-    const { id } = await this.complete(
-      this.admin.logs.describe(this.logsOf(name).at(-1)!),
-    );
+    const { world, admin, logs } = this.#locate(name);
+    const { id } = await this.complete(admin.logs.describe(logs.at(-1)!));
     const producer = new DirectProducer(
-      this.nodes[0].replica!,
+      world.nodes.get("a")!.replica!,
       BigInt(Date.now()),
     );
     await this.complete(producer.send(values, id));
@@ -310,26 +327,65 @@ export class Cell {
     return this.nodes.map(({ address }) => `${address}:${RPC_PORT}`);
   }
 
+  /** Returns the cluster and the logs of "in" or "out". */
+  #locate(name: string): Cluster & { logs: string[] } {
+    if (name === "in" && this.#kafka) {
+      return { ...this.#kafka, logs: this.logsOf("out") };
+    }
+    return { world: this.world, admin: this.admin, logs: this.logsOf(name) };
+  }
+
   async #startCluster(agentOptions: Condition["agentOptions"]): Promise<void> {
     const { world, nodes, admin } = this;
-    for (const [name, host] of world.hosts) {
-      world.startOverrides.set(name, {
-        segmentBytesMax: 64 * MIB,
-        localBytes: 1024 * MIB,
-        kafkaAddress: undefined,
-        ...agentOptions,
-      });
-      // --insecure accepts only loopback addresses.
-      const node = world.nodes.get(name)!;
-      node.address = node.address.replace(/^10/, "127");
-      host.start();
-    }
+    startAgents(world, { kafkaAddress: undefined, ...agentOptions });
+    if (this.#kafka) startAgents(this.#kafka.world, {});
     await this.runFor(nodes.length === 1 ? 1_000 : 5_000);
     const partitionCount = PARTITION_COUNTS[this.form];
     for (const name of ["in", "out"]) {
       await this.complete(admin.topics.create(name, { partitionCount }));
     }
+    if (this.#kafka) {
+      await this.complete(
+        this.#kafka.admin.topics.create("out", { partitionCount }),
+      );
+    }
     Deno.writeTextFileSync(this.file, "");
+  }
+}
+
+function createCluster(
+  options: { machineCount: number; seed?: number },
+  sharedEvents?: NodeWorld["events"],
+): Cluster {
+  const world = new NodeWorld(
+    {
+      ...NO_FAULTS,
+      bootstrapMode: "first",
+      gossip: "plain",
+      limits: [],
+      ...options,
+    },
+    new Trace({ mode: "off" }),
+    sharedEvents,
+  );
+  const { client } = new ClientMachine(world, "admin", new SeededRandom(1));
+  return { world, admin: client };
+}
+
+function startAgents(
+  world: NodeWorld,
+  agentOptions: Condition["agentOptions"],
+): void {
+  for (const [name, host] of world.hosts) {
+    world.startOverrides.set(name, {
+      segmentBytesMax: 64 * MIB,
+      localBytes: 1024 * MIB,
+      ...agentOptions,
+    });
+    // --insecure accepts only loopback addresses.
+    const node = world.nodes.get(name)!;
+    node.address = node.address.replace(/^10/, "127");
+    host.start();
   }
 }
 

@@ -14,8 +14,11 @@ export interface Loop {
   readonly name: string;
   /** The source files whose use of the retry loop this row tests. */
   readonly files: readonly string[];
-  /** Whether the loop reads the log or topic "in", or `Cell.file`. */
-  readonly input: "source" | "file";
+  /**
+   * Whether the loop reads the log or topic "in", `Cell.file`, or the Kafka port of a
+   * second cluster. There, the input is named "out", because a copy keeps the name.
+   */
+  readonly input: "source" | "file" | "kafka";
   /**
    * Whether the loop appends its input to "out", prints it, or passes it to
    * `Cell.handle`. Every child process calls `Cell.handle`.

@@ -10,6 +10,7 @@ import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { PROTOCOL_GRPC } from "../../../net/transport/types.ts";
 import { replace } from "../../cli/support/proglog.ts";
 import type { ClientMachine } from "../../sim/node/client_machine.ts";
+import { KAFKA_PORT } from "../../sim/node/sim_sockets.ts";
 import type { SimSocket } from "../../sim/node/tcp.ts";
 import { createClock } from "../../sim/world/host.ts";
 
@@ -28,6 +29,8 @@ export class VirtualProcess implements Disposable {
   writeCount = 0;
   /** Called for each connection attempt. */
   onDial = (): void => {};
+  /** The machine that connects to Kafka ports, which are in another cluster. */
+  kafkaMachine: ClientMachine | undefined;
   readonly #machine: ClientMachine;
   readonly #signals = new EventEmitter();
   readonly #timers = new Map<number, () => void>();
@@ -42,7 +45,7 @@ export class VirtualProcess implements Disposable {
       wallOffsetMs: () => 0,
     });
     const signals = this.#signals;
-    const clearTimer = (id: number) => this.#timers.get(id)?.();
+    const clearTimer = (timer: unknown) => this.#timers.get(Number(timer))?.();
     const fillRandom = (array: ArrayBufferView) => {
       const bytes = new Uint8Array(
         array.buffer,
@@ -89,7 +92,7 @@ export class VirtualProcess implements Disposable {
     mode: "once" | "repeated",
     callback: () => void,
     delayMs = 0,
-  ): number {
+  ) {
     const id = ++this.#lastTimerId;
     const { events } = this.#machine.world;
     const schedule = () =>
@@ -101,14 +104,19 @@ export class VirtualProcess implements Disposable {
         }),
       );
     schedule();
-    return id;
+    const refresh = () => {
+      this.#timers.get(id)!();
+      schedule();
+    };
+    return { refresh, valueOf: () => id };
   }
 
   #connect({ host, port }: { host?: string; port: number }): PendingSocket {
     const socket = new PendingSocket(() => this.writeCount++);
     if (host === undefined) return socket;
     this.onDial();
-    this.#machine.connect({
+    const machine = port === KAFKA_PORT ? this.kafkaMachine! : this.#machine;
+    machine.connect({
       host,
       port,
       protocol: PROTOCOL_GRPC,
@@ -125,6 +133,8 @@ export class VirtualProcess implements Disposable {
 /** A socket that delegates to a simulated socket once that is connected. */
 class PendingSocket extends EventEmitter {
   readonly #onWrite: () => void;
+  /** The writes that precede the connection. */
+  readonly #queued: Uint8Array[] = [];
   #socket: SimSocket | undefined;
   #isDestroyed = false;
 
@@ -142,7 +152,12 @@ class PendingSocket extends EventEmitter {
     for (const method of ["setNoDelay", "pause", "resume", "end"]) {
       this[method] = socket[method].bind(socket);
     }
+    for (const bytes of this.#queued.splice(0)) socket.write(bytes);
     this.emit("connect");
+  }
+
+  setNoDelay(): this {
+    return this;
   }
 
   get destroyed(): boolean {
@@ -155,7 +170,9 @@ class PendingSocket extends EventEmitter {
 
   write(bytes: Uint8Array): boolean {
     this.#onWrite();
-    return this.#socket!.write(bytes);
+    if (this.#socket) return this.#socket.write(bytes);
+    this.#queued.push(bytes);
+    return true;
   }
 
   destroy(): void {

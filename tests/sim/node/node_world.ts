@@ -5,6 +5,7 @@
  */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { LogFields } from "../../../net/telemetry/logger.ts";
+import type { EventQueue } from "../world/event_queue.ts";
 import { fail } from "../world/fail.ts";
 import type { Host } from "../world/host.ts";
 import { Network } from "../world/network.ts";
@@ -91,8 +92,13 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   #addressCount = 0;
   #kafkaClientCount = 0;
 
-  constructor(options: NodeSimOptions, trace: Trace) {
-    super(options.seed ^ 0x90de, trace);
+  /** Clusters that are given the same `sharedEvents` run in the same virtual time. */
+  constructor(
+    options: NodeSimOptions,
+    trace: Trace,
+    sharedEvents?: EventQueue,
+  ) {
+    super(options.seed ^ 0x90de, trace, sharedEvents);
     this.#options = options;
     this.archive = new SimArchive(this, options.seed, options.storage);
     this.#coldReads = new ColdReads({

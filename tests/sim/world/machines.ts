@@ -11,7 +11,7 @@ import type { Trace } from "./trace.ts";
 
 /** A set of simulated hosts on one virtual clock. */
 export abstract class Machines {
-  readonly events = new EventQueue();
+  readonly events: EventQueue;
   readonly hosts = new Map<string, Host>();
   readonly random: SeededRandom;
   /** The number of times that each kind of event has occurred. */
@@ -28,7 +28,8 @@ export abstract class Machines {
   protected abstract readonly network: Pick<Network, "split" | "heal">;
   readonly #trace: Trace;
 
-  constructor(random: SeededRandom, trace: Trace) {
+  constructor(random: SeededRandom, trace: Trace, events = new EventQueue()) {
+    this.events = events;
     this.random = random;
     this.#trace = trace;
   }

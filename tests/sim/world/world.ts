@@ -6,6 +6,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { settle } from "../../support/virtual_time.ts";
+import type { EventQueue } from "./event_queue.ts";
 import { fail } from "./fail.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import { Machines } from "./machines.ts";
@@ -38,8 +39,8 @@ export abstract class World<N extends WorldNode> extends Machines {
   /** The default generator for the intervals of `every`. */
   protected readonly intervals: SeededRandom;
 
-  constructor(seed: number, trace: Trace) {
-    super(new SeededRandom(seed), trace);
+  constructor(seed: number, trace: Trace, events?: EventQueue) {
+    super(new SeededRandom(seed), trace, events);
     this.intervals = this.random.fork();
   }
 

@@ -2,8 +2,14 @@
  * `proglog copy --from kafka://`: plans the copy, runs it, and ends with the verdict.
  * With --follow, it also verifies and copies groups while it copies records.
  */
+import { assert } from "../../../../core/assert.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { sleep } from "../../../../core/timing/time.ts";
+import {
+  isStoppedDuringOutage,
+  retryDuringOutage,
+} from "../../../../net/client/outages.ts";
 import { connectKafka } from "../../../../net/kafka_client/client.ts";
 import { createScheduler } from "../../../../net/os/clock.ts";
 import { createMemory } from "../../../../net/os/memory.ts";
@@ -12,7 +18,7 @@ import type { ClientOptions } from "../../../options/options.ts";
 import { withClient } from "../../../shared/connection.ts";
 import {
   createOutageReporter,
-  retryUntilStopped,
+  retryAtStartup,
 } from "../../../shared/outages.ts";
 import { EXIT, ExitError, printNotice } from "../../../terminal/output.ts";
 import { ClusterCopy, type CopyOptions } from "./cluster_copy.ts";
@@ -26,6 +32,9 @@ const OUTAGE_MS_MAX = 60_000;
 const COLLECTION_CHECK_MS = 50;
 /** The growth of the buffers that starts a garbage collection. */
 const GARBAGE_BYTES_MAX = 16 * 1024 * 1024;
+
+/** A part of a copy that is safe to repeat after an outage. */
+type Step = () => Promise<unknown>;
 
 /** Runs the command. Throws `ExitError` unless the producers can switch. */
 export async function copyFromKafka(
@@ -59,16 +68,12 @@ async function run(copy: ClusterCopy): Promise<number> {
   const onWait = createOutageReporter();
   const ended = AbortSignal.any([stop.signal, copy.clusters.signal]);
   // Only a step of --follow that Ctrl-C can end waits without a limit.
-  const retry = (step: () => Promise<unknown>, signal = ended) => {
+  const retry = (step: Step, signal = ended): Promise<unknown> => {
     const isLimited = outageMsMax === Infinity && !(follow && signal === ended);
     const reconnectTimeoutMs = isLimited ? OUTAGE_MS_MAX : outageMsMax;
-    return retryUntilStopped(step, {
-      signal,
-      onWait,
-      reconnectTimeoutMs,
-    });
+    return retryDuringOutage(step, { signal, onWait, reconnectTimeoutMs });
   };
-  const repeat = async (step: () => Promise<unknown>, delayMs: number) => {
+  const repeat = async (step: Step, delayMs: number): Promise<void> => {
     while (follow && !ended.aborted) {
       await retry(step);
       await sleep(createScheduler(), delayMs, ended);
@@ -84,11 +89,21 @@ async function run(copy: ClusterCopy): Promise<number> {
       return ended.aborted || performance.now() > dueMs;
     });
     const { outage } = copy;
-    if (outage && copy.copiedBytes === bytes) throw outage;
-    if (outage) onWait(outage);
+    if (outage === undefined) return;
+    if (ended.aborted || copy.copiedBytes === bytes) throw outage;
+    onWait(outage);
   };
 
-  const plan = await planCopy(copy);
+  const plan = await retryAtStartup(
+    copy.clusters.target,
+    () => planCopy(copy),
+    {
+      signal: ended,
+      onWait,
+      reconnectTimeoutMs: follow && !dryRun ? outageMsMax : 0,
+    },
+  );
+  assert(plan !== undefined, "a copy was stopped before its plan");
   if (dryRun) await retry(() => copy.copyExtras(), copy.clusters.signal);
   if (dryRun || plan.problems.some(({ isBlocking }) => isBlocking)) {
     return reporter.printPlan(plan);
@@ -109,6 +124,9 @@ async function run(copy: ClusterCopy): Promise<number> {
     ]);
     while (!ended.aborted && !copy.isSettled) await retry(advance);
   } catch (error) {
+    if (isProglogError(error) && isStoppedDuringOutage(error)) {
+      throw cannotVerify(error.cause as ProglogError);
+    }
     // The verdict names the partitions that are unavailable.
     if (follow || !isOutage(error)) throw error;
   }
@@ -121,6 +139,13 @@ async function run(copy: ClusterCopy): Promise<number> {
   const retention = judge(copy).event === "can_switch" ? "release" : "keep";
   await copy.forEachTopic((topic) => topic.finish(retention));
   return reporter.printVerdict();
+}
+
+/** Returns the error of a copy that was stopped during an outage, which would delay its verdict. */
+function cannotVerify(cause: ProglogError): ProglogError {
+  const { code, message, details } = cause;
+  const text = `Cannot verify the copy, which the next run resumes: ${message}`;
+  return new ProglogError(code, text, { details, cause });
 }
 
 /** Returns a check that frees used buffers, which V8 would keep for much longer. */

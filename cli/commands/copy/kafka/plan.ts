@@ -62,7 +62,8 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
     const sizeBytes = sizes.size > 0 ? bytes : null;
     return { name, partitions: partitions.length, offsets, sizeBytes };
   });
-  const freeBytes = status ? Number(status.diskFreeBytes) : null;
+  // An agent that cannot measure its disk reports 0.
+  const freeBytes = Number(status?.diskFreeBytes ?? 0) || null;
   const logs = status?.tables.find(({ name }) => name === "logs");
   const newCount = copy.partitions.filter(({ log }) => log.id < 0).length;
   const message = logs && newCount > Math.max(0, logs.limit - logs.used)

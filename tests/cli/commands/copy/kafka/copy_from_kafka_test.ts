@@ -1,11 +1,18 @@
 /** Tests `proglog copy --from kafka://`, with an agent as the source. */
 import assert from "node:assert/strict";
+import { initSecurityFiles } from "../../../../../net/auth/pki.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import {
+  agentOptions,
+  tlsSecurity,
+  withAgent,
+} from "../../../../support/agent_in_process.ts";
 import {
   KAFKA_LOOPBACK,
   KafkaClient,
 } from "../../../../support/kafka_client.ts";
 import { TestCluster } from "../../../support/cluster.ts";
+import { proglog } from "../../../support/proglog.ts";
 
 Deno.test("copy from Kafka", async (t) => {
   await using source = await TestCluster.start({
@@ -69,6 +76,48 @@ Deno.test("copy from Kafka", async (t) => {
     assert.deepEqual(await target.values("orders"), ["a", "b", "c"]);
     const { labels } = await target.client.logs.describe("orders");
     assert.deepEqual(Object.keys(labels), ["copy.kafka"]);
+  });
+
+  await t.step(
+    "continues in a cluster that was restored from a backup",
+    async () => {
+      await using restored = await TestCluster.start();
+      const file = `${target.directory}/backup`;
+      assert.equal((await target.run(["backup", "take", file])).code, 0);
+      assert.equal((await restored.run(["backup", "restore", file])).code, 0);
+      await source.client.produce(["d"], { log: "orders" });
+      await new GroupClient(kafka, "billing").commit("orders", 4);
+      const { code, out } = await restored.run(["copy", "--from", url]);
+      assert.match(out, /^Groups that can move now: billing$/m);
+      assert.equal(code, 0);
+      assert.deepEqual(await restored.values("orders"), ["a", "b", "c", "d"]);
+    },
+  );
+
+  await t.step("names each missing grant, and needs no others", async () => {
+    const directory = `${target.directory}/secured`;
+    Deno.mkdirSync(directory);
+    initSecurityFiles({ directory });
+    const options = agentOptions(directory, tlsSecurity(directory));
+    await withAgent(options, async ({ agent }) => {
+      const env = {
+        PROGLOG_CONFIG_DIR: directory,
+        PROGLOG_ADDR: `127.0.0.1:${agent.rpcPort}`,
+      };
+      const run = (line: string) => proglog(line.split(" "), { env });
+      const user = await run("users create mover --grant describe:orders");
+      Deno.writeTextFileSync(`${directory}/token`, user.out);
+      const line = `copy --from ${url}/orders --token-file ${directory}/token`;
+      for (const action of ["create", "admin", "produce", "consume"]) {
+        const remedy = `access grant mover ${action}:orders`;
+        const { code, out } = await run(line);
+        assert.ok(out.includes(remedy), out);
+        assert.equal(code, 1);
+        await run(remedy);
+      }
+      const { code, out } = await run(line);
+      assert.equal(code, 0, out);
+    });
   });
 
   await t.step("ends although a producer keeps writing", async () => {

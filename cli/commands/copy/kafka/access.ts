@@ -15,6 +15,12 @@ import { DESCRIBE_ACLS } from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import type { Clusters, Problem } from "./types.ts";
 
+/** The rules that were added, as lines of a rules file, and those that were left out. */
+export interface CopiedAccess {
+  readonly changes: string[];
+  readonly problems: Problem[];
+}
+
 /** One copy of ACLs or of quotas. */
 interface Run extends Clusters {
   readonly isDryRun: boolean;
@@ -37,7 +43,7 @@ const OPEN_GROUPS =
 export async function copyAccess(
   clusters: Clusters,
   { acls, quotas, isDryRun }: Record<"acls" | "quotas" | "isDryRun", boolean>,
-): Promise<{ changes: string[]; problems: Problem[] }> {
+): Promise<CopiedAccess> {
   const changes: string[] = [];
   const problems: Problem[] = [];
   const start = (kind: Problem["kind"]): Run => ({
@@ -78,8 +84,11 @@ async function copyAcls(run: Run): Promise<void> {
     const added = new Map<Grant, acl.Binding>();
     for (const binding of bindings.filter((b) => b.permissionType === type)) {
       const grant = acl.toGrant(binding);
-      if (typeof grant === "string") omit(binding, grant);
-      if (typeof grant === "string" || stored.has(formatGrant(grant))) continue;
+      if (typeof grant === "string") {
+        omit(binding, grant);
+        continue;
+      }
+      if (stored.has(formatGrant(grant))) continue;
       const { name } = grant.principal;
       if (!taken.has(name)) taken.set(name, await isTaken(run, name));
       const lost = type === allow &&
@@ -159,9 +168,8 @@ async function copyQuotas(run: Run): Promise<void> {
   const omit = (entry: Quota, reason: string) =>
     run.report(formatEntry(entry), `Not copied: ${reason}`);
   const tighter = wanted.filter((entry) => {
-    const find = (all: Quota[], subject: string) =>
-      all.find((q) => q.subject === subject && q.resource === entry.resource)
-        ?.max;
+    const find = (all: Quota[], name: string) =>
+      all.find((q) => q.subject === name && q.resource === entry.resource)?.max;
     // A subject's quota would also lift it above a default that is the target's own.
     const inherited = find(stored, "*") !== find(wanted, "*") &&
       find(stored, "*");
@@ -185,7 +193,8 @@ async function putAll<Entry extends Grant | Quota>(
         entries.map((entry) => ({ operation: "put", entry })),
         { mode: run.isDryRun ? "dry_run" : "do" },
       );
-      return void run.changes.push(...entries.map(formatEntry));
+      run.changes.push(...entries.map(formatEntry));
+      return;
     } catch (error) {
       if (!isProglogError(error) || !REJECTIONS.includes(error.code)) {
         throw error;

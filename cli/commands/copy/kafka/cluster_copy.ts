@@ -10,8 +10,8 @@ import { CommittedReader } from "../../../../net/kafka_client/committed_reader.t
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
-import { copyAccess } from "./access.ts";
-import { type CopiedGroup, copyGroups, type GroupHistory } from "./groups.ts";
+import { type CopiedAccess, copyAccess } from "./access.ts";
+import { type CopiedGroups, copyGroups, type GroupHistory } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { CONCURRENCY, listLogs, readLabels, TopicCopy } from "./topic_copy.ts";
 import { readTopicSettings } from "./topic_settings.ts";
@@ -30,7 +30,7 @@ export interface CopyOptions {
 
 /** The facts that every report has. */
 export interface Findings {
-  readonly groups: readonly CopiedGroup[];
+  readonly groups: CopiedGroups["groups"];
   readonly accessChanges: readonly string[];
   readonly problems: Problem[];
 }
@@ -49,8 +49,8 @@ export class ClusterCopy {
   copiedBytes = 0;
   /** The problems of target topics that have lost their source. */
   deletions: Problem[] = [];
-  #groups = { groups: [] as CopiedGroup[], problems: [] as Problem[] };
-  #access: Awaited<ReturnType<typeof copyAccess>> | undefined;
+  #groups: CopiedGroups = { groups: [], problems: [] };
+  #access: CopiedAccess | undefined;
   readonly #history: GroupHistory = new Map();
   readonly #reader: CommittedReader;
   readonly #pattern: RegExp;
@@ -87,12 +87,13 @@ export class ClusterCopy {
 
   /** Returns the groups, the changes of access and the problems. */
   listFindings({ omitsOutages = false } = {}): Findings {
-    const { changes: accessChanges = [], problems: last = [] } = this.#access ??
-      {};
-    const problems = this.topics.flatMap((t) =>
-      t.listProblems({ omitsOutages })
-    )
-      .concat(this.deletions, this.#groups.problems, last);
+    const accessChanges = this.#access?.changes ?? [];
+    const problems = [
+      ...this.topics.flatMap((topic) => topic.listProblems({ omitsOutages })),
+      ...this.deletions,
+      ...this.#groups.problems,
+      ...this.#access?.problems ?? [],
+    ];
     return { groups: this.#groups.groups, accessChanges, problems };
   }
 
@@ -129,7 +130,8 @@ export class ClusterCopy {
   /** Runs a step for each open topic. A failure concerns only that topic. */
   forEachTopic(step: (topic: TopicCopy) => Promise<void>): Promise<void> {
     const open = this.topics.filter(({ error }) => error === undefined);
-    return forEachConcurrently(open, CONCURRENCY, (t) => step(t).catch(t.fail));
+    const run = (topic: TopicCopy) => step(topic).catch(topic.fail);
+    return forEachConcurrently(open, CONCURRENCY, run);
   }
 
   /** Copies until `isDue` returns true or, without --follow, up to the goals. */
@@ -148,13 +150,15 @@ export class ClusterCopy {
         this.#reader.fetch(this.metadata, fetched, { ...ROUND_LIMITS, signal }),
         appending,
       ]);
-      const appends = results.flatMap((range, n) =>
-        fetched[n]!.receive(range) ? { partition: fetched[n]!, range } : []
-      );
-      appending = forEachConcurrently(appends, 4 * CONCURRENCY, async (it) => {
-        await it.partition.append(target, it.range);
-        if (it.partition.state !== "copying") return;
-        for (const { length } of it.range.batches) this.copiedBytes += length;
+      const appends = results.flatMap((range, index) => {
+        const partition = fetched[index]!;
+        return partition.receive(range) ? { partition, range } : [];
+      });
+      appending = forEachConcurrently(appends, 4 * CONCURRENCY, async (job) => {
+        const { partition, range } = job;
+        await partition.append(target, range);
+        if (partition.state !== "copying") return;
+        for (const { length } of range.batches) this.copiedBytes += length;
       });
     } while (!isDue());
     await appending;
@@ -163,7 +167,7 @@ export class ClusterCopy {
   /** Copies the offsets of the groups and, once, the ACLs and quotas. */
   async copyExtras(): Promise<void> {
     const { clusters, options: { include = [], dryRun: isDryRun } } = this;
-    const topics = this.#listRanges((p) => p.nextOffset);
+    const topics = this.#listRanges(({ nextOffset }) => nextOffset);
     const options = { isDryRun, history: this.#history };
     this.#groups = await copyGroups(clusters, topics, options);
     // A copied quota or denial may apply to the copy itself, so the records go first.
@@ -177,9 +181,9 @@ export class ClusterCopy {
   async verify(onProgress: (done: number, of: number) => void): Promise<void> {
     const { clusters, partitions } = this;
     const previous = partitions.flatMap(({ verdict }) => verdict ?? []);
-    const topics = this.#listRanges((p) => p.nextOffset);
+    const topics = this.#listRanges(({ nextOffset }) => nextOffset);
     const rows = await verifyCopy(clusters, topics, { previous, onProgress });
-    for (const [n, row] of rows.entries()) partitions[n]!.verdict = row;
+    for (const [index, row] of rows.entries()) partitions[index]!.verdict = row;
   }
 
   /** Reads the source's ends, and compares the tails of the unchecked partitions. */
@@ -188,20 +192,21 @@ export class ClusterCopy {
     const ends = await listEnds(clusters.source, this.metadata, partitions);
     const tails = new Map(partitions.map((p, n) => [p, p.observe(ends[n]!)]));
     const ranges = this.#listRanges((p) => tails.get(p) ?? 0, TAIL_OFFSETS);
-    for (const [n, row] of (await verifyCopy(clusters, ranges)).entries()) {
-      if (tails.get(partitions[n]!) !== undefined) partitions[n]!.confirm(row);
+    const rows = await verifyCopy(clusters, ranges);
+    for (const [index, partition] of partitions.entries()) {
+      if (tails.get(partition) !== undefined) partition.confirm(rows[index]!);
     }
   }
 
   /** Returns up to `countMax` offsets before an end, for each of `partitions`. */
   #listRanges(
-    getEnd: (p: PartitionCopy) => number,
+    getEnd: (partition: PartitionCopy) => number,
     countMax = Infinity,
   ): CopiedTopic[] {
     return this.topics.map(({ name, partitions, error }) => {
       const nextOffsets = error ? [] : partitions.map(getEnd);
-      const fromOffsets = nextOffsets.map((end, n) =>
-        Math.min(end, Math.max(end - countMax, partitions[n]!.ownStart))
+      const fromOffsets = nextOffsets.map((end, index) =>
+        Math.min(end, Math.max(end - countMax, partitions[index]!.ownStart))
       );
       return { name, fromOffsets, nextOffsets };
     });

@@ -11,6 +11,7 @@ import {
   retryDuringOutage,
 } from "../../../../net/client/outages.ts";
 import { connectKafka } from "../../../../net/kafka_client/client.ts";
+import type { Options } from "../../../../net/kafka_client/config.ts";
 import { createScheduler } from "../../../../net/os/clock.ts";
 import { createMemory } from "../../../../net/os/memory.ts";
 import { exitProcess, onSignal } from "../../../../net/os/process.ts";
@@ -38,7 +39,7 @@ type Step = () => Promise<unknown>;
 
 /** Runs the command. Throws `ExitError` unless the producers can switch. */
 export async function copyFromKafka(
-  sides: { source: Parameters<typeof connectKafka>[0]; target: ClientOptions },
+  sides: { source: Options; target: ClientOptions },
   options: CopyOptions,
 ): Promise<void> {
   const source = await connectKafka(sides.source);

@@ -17,6 +17,12 @@ export interface CopiedGroup {
   readonly hasMembers: boolean;
 }
 
+/** The groups of one call of `copyGroups`, and their problems. */
+export interface CopiedGroups {
+  readonly groups: CopiedGroup[];
+  readonly problems: Problem[];
+}
+
 /** The offsets that each group had on the source at the previous call of `copyGroups`. */
 export type GroupHistory = Map<string, readonly Offset[]>;
 
@@ -37,17 +43,19 @@ export async function copyGroups(
   clusters: Clusters,
   topics: readonly CopiedTopic[],
   options: { readonly isDryRun: boolean; readonly history?: GroupHistory },
-): Promise<{ groups: CopiedGroup[]; problems: Problem[] }> {
+): Promise<CopiedGroups> {
   const { source, signal } = clusters;
-  const { isDryRun: dryRun, history = new Map() as GroupHistory } = options;
+  const dryRun = options.isDryRun;
+  const history: GroupHistory = options.history ?? new Map();
   const cluster = await source.fetchMetadata(signal);
   const copied = new Map(topics.map((item) => [item.name, item.nextOffsets]));
   const isCopied = ({ topic, partition, offset }: Offset) =>
     offset >= 0 && offset <= (copied.get(topic)?.[partition] ?? -1);
   const groups: CopiedGroup[] = [];
   const problems: Problem[] = [];
-  const report = (name: string, message = "", isBlocking = false) =>
-    message && problems.push({ kind: "group", name, message, isBlocking });
+  const report = (name: string, message = "", isBlocking = false): void => {
+    if (message) problems.push({ kind: "group", name, message, isBlocking });
+  };
   for await (const page of readGroups(clusters, cluster.brokers.keys())) {
     const batch = page.flatMap(({ offsets, ...group }) => {
       report(group.name, group.error, true);
@@ -83,8 +91,8 @@ export async function copyGroups(
         report(name, DIVERGED);
       }
       const isCurrent = error === "" && latest.every(isReady);
-      const state = isUsed ? "moved" : isCurrent ? "current" : "behind";
-      groups.push({ name, state, hasMembers });
+      const progress = isCurrent ? "current" : "behind";
+      groups.push({ name, state: isUsed ? "moved" : progress, hasMembers });
     }
   }
   return { groups: groups.sort((a, b) => a.name < b.name ? -1 : 1), problems };

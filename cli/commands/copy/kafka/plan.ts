@@ -21,6 +21,10 @@ type TopicSize = {
   sizeBytes: number | null;
 };
 
+const IS_SELF = "the source is the target; select another target with --to";
+const NO_SPACE =
+  "It lacks the space; add space or an archive, or select fewer topics";
+
 /** Returns the plan of a copy. Throws if the target cannot take any copy. */
 export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   const { target } = copy.clusters;
@@ -28,11 +32,12 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
     if (!isProglogError(error, "permission_denied")) throw error;
   });
   const { level, version } = FEATURES.imports;
-  const obstacle = copy.metadata.clusterId === target.clusterId
-    ? "the source is the target; select another target with --to"
-    : status && (status.featureLevel?.level ?? 0) < level &&
-      `the target needs feature level ${level}; upgrade its agents to ${version}, and run \`proglog cluster feature-level raise\``;
-  if (obstacle) throw cannotCopy(obstacle);
+  if (copy.metadata.clusterId === target.clusterId) throw cannotCopy(IS_SELF);
+  if (status && (status.featureLevel?.level ?? 0) < level) {
+    throw cannotCopy(
+      `the target needs feature level ${level}; upgrade its agents to ${version}, and run \`proglog cluster feature-level raise\``,
+    );
+  }
   await copy.refresh("dry_run");
   const { selection, follow } = copy.options;
   const mayAppear = selection === "*" || (follow && selection.includes("*"));
@@ -66,13 +71,14 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   const freeBytes = Number(status?.diskFreeBytes ?? 0) || null;
   const logs = status?.tables.find(({ name }) => name === "logs");
   const newCount = copy.partitions.filter(({ log }) => log.id < 0).length;
-  const message = logs && newCount > Math.max(0, logs.limit - logs.used)
-    ? `${newCount} more partitions exceed its limit of ${logs.limit}; select fewer topics`
-    : neededBytes > (freeBytes ?? Infinity) && !status?.storage?.archive &&
-      "It lacks the space; add space or an archive, or select fewer topics";
-  if (message) {
+  const lacksSpace = neededBytes > (freeBytes ?? Infinity);
+  const block = (message: string) =>
     problems.push({ kind: "target", name: "", message, isBlocking: true });
-  }
+  if (logs && newCount > Math.max(0, logs.limit - logs.used)) {
+    block(
+      `${newCount} more partitions exceed its limit of ${logs.limit}; select fewer topics`,
+    );
+  } else if (lacksSpace && !status?.storage?.archive) block(NO_SPACE);
   const needed = sizes.size > 0 ? neededBytes : null;
   return { topics, neededBytes: needed, freeBytes, problems };
 }

@@ -22,24 +22,31 @@ const CONCLUSIONS = {
   blocked: "Producers cannot switch until the problems are solved",
 };
 
+/** The decision whether the producers can switch, and the topics that they wait for. */
+export interface Conclusion {
+  readonly event: keyof typeof CONCLUSIONS;
+  readonly text: string;
+  readonly pendingTopics: string[];
+}
+
 /** Decides whether the producers can switch. The source has just added to `busyTopics`. */
 export function judge(
   copy: ClusterCopy,
   { problems } = copy.listFindings(),
   busyTopics: readonly string[] = [],
-): { event: keyof typeof CONCLUSIONS; text: string; pendingTopics: string[] } {
+): Conclusion {
   const pending = copy.partitions.filter(({ state, verdict, ends }) =>
     state === "unchecked" || verdict?.nextOffset !== ends.endOffset
   ).map(({ topic }) => topic);
   const pendingTopics = [...new Set([...busyTopics, ...pending])];
-  let event: keyof typeof CONCLUSIONS = "can_switch";
+  let event: Conclusion["event"] = "can_switch";
   if (problems.some(({ isBlocking }) => isBlocking)) event = "blocked";
   else if (pendingTopics.length > 0) event = "caught_up";
-  const open = copy.partitions.filter((p) =>
-    p.ends.stableOffset < p.ends.endOffset
-  );
+  const open = copy.partitions
+    .filter(({ ends }) => ends.stableOffset < ends.endOffset)
+    .map(({ topic }) => topic);
   const labels = pendingTopics.map((name) =>
-    open.some((p) => p.topic === name) ? `${name} (open transaction)` : name
+    open.includes(name) ? `${name} (open transaction)` : name
   );
   const names = formatNames(labels, labels.length);
   const text = CONCLUSIONS[event] + (event === "caught_up" ? ` ${names}` : "");
@@ -104,20 +111,19 @@ export class Reporter {
 
   /** Prints the largest topics and the space that all need. Returns the exit code. */
   printPlan(plan: Plan): number {
-    const size = (n: number | null) => n === null ? "unknown" : formatSize(n);
     const sorted = plan.topics.toSorted((a, b) => b.sizeBytes! - a.sizeBytes!);
-    const table = formatTable([
-      ["TOPIC", "PARTITIONS", "OFFSETS", "SIZE"],
-      ...sorted.map((
-        t,
-      ) => [t.name, `${t.partitions}`, `${t.offsets}`, size(t.sizeBytes)]),
-    ], { rightAligned: [1, 2, 3] });
+    const rows = sorted.map(({ name, partitions, offsets, sizeBytes }) => {
+      return [name, `${partitions}`, `${offsets}`, formatKnownSize(sizeBytes)];
+    });
+    const header = ["TOPIC", "PARTITIONS", "OFFSETS", "SIZE"];
+    const table = formatTable([header, ...rows], { rightAligned: [1, 2, 3] });
     const findings = this.copy.listFindings();
     findings.problems.unshift(...plan.problems);
-    const needed = size(plan.neededBytes);
+    const needed = formatKnownSize(plan.neededBytes);
+    const free = formatKnownSize(plan.freeBytes);
     this.#print({ event: "plan", ...plan, ...findings }, [
       ...shorten(table, ITEMS_MAX + 1),
-      `Space on each node: ${needed} needed, ${size(plan.freeBytes)} free`,
+      `Space on each node: ${needed} needed, ${free} free`,
       ...formatFindings(findings),
       "Nothing was changed",
     ]);
@@ -173,6 +179,10 @@ function formatProblem(equals: readonly Problem[]): string {
   const subject = `${kind === "setting" ? "topic" : kind} ${names}`.trim();
   const text = message.replace(/\bTOPIC\b/g, equals[1] ? "TOPIC" : name);
   return `${isBlocking ? "Problem" : "Note"}: ${subject}: ${text}`;
+}
+
+function formatKnownSize(bytes: number | null): string {
+  return bytes === null ? "unknown" : formatSize(bytes);
 }
 
 function shorten(items: readonly string[], countMax = ITEMS_MAX): string[] {

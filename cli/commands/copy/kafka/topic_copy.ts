@@ -12,6 +12,7 @@ import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { growTarget } from "../topic_target.ts";
 import { PartitionCopy } from "./partition_copy.ts";
+import type { TopicSettings } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The label `CLUSTER_ID/TOPIC_ID OFFSET`, with the position after the last run. */
@@ -22,6 +23,10 @@ export const CONCURRENCY = 16;
 const MISSING_LOG = { id: -1, nextOffset: 0, labels: {} } as LogInfo;
 const REMEDY =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
+const BOTH_WRITTEN =
+  "Producers write to both clusters; stop those of one, and copy again";
+const STAYS_PAUSED =
+  "Its retention stays paused: it would delete records at once, and retention.bytes counts them before compression. Raise the limit if necessary, and run `proglog topics release TOPIC`";
 
 /** Returns the logs of the target's topics, in the order of their partitions. */
 export async function listLogs(
@@ -45,10 +50,7 @@ export function readLabels(
 /** The copy of one topic. */
 export class TopicCopy {
   partitions: PartitionCopy[] = [];
-  settings = {
-    configs: {} as Record<string, string>,
-    problems: [] as Problem[],
-  };
+  settings: TopicSettings = { configs: {}, problems: [] };
   /** The reason why none of the partitions is copied. */
   error: ProglogError | undefined;
   #sourceId = "";
@@ -66,19 +68,13 @@ export class TopicCopy {
 
   /** Returns the notices of the topic, and its first failure. */
   listProblems({ omitsOutages }: { omitsOutages: boolean }): Problem[] {
-    const { name, partitions, settings: { problems } } = this;
-    const errors = partitions.flatMap((p) => [p.error, p.verdict?.error]);
-    const error = [this.error, ...errors].find((e) =>
-      e && !(omitsOutages && isOutage(e))
-    );
-    const failure = error
-      ? error.message + (error.code === "conflict" ? REMEDY : "")
-      : this.endTotal > this.#movedTotal &&
-        "Producers write to both clusters; stop those of one, and copy again";
+    const { name, settings } = this;
+    const notices = settings.problems.filter(({ isBlocking }) => !isBlocking);
+    const failure = this.#findFailure({ omitsOutages });
     const message = failure || this.#notice;
-    const isBlocking = Boolean(failure);
-    return problems.filter((problem) => !problem.isBlocking)
-      .concat(message ? { kind: "topic", name, message, isBlocking } : []);
+    if (message === "") return notices;
+    const isBlocking = failure !== "";
+    return [...notices, { kind: "topic", name, message, isBlocking }];
   }
 
   /** Records the failure of a step. */
@@ -122,14 +118,14 @@ export class TopicCopy {
     }
     this.#sourceId = id;
     this.error = undefined;
-    this.partitions = leaderIds.map((leaderId, n) => {
-      const log = logs[n] ?? MISSING_LOG;
-      const known = this.partitions[n];
+    this.partitions = leaderIds.map((leaderId, index) => {
+      const log = logs[index] ?? MISSING_LOG;
+      const known = this.partitions[index];
       if (known?.log.id === log.id) return known.update(log, leaderId);
       this.#appliedConfigs = this.#notice = "";
       this.#movedTotal = Infinity;
       const { offset } = readLabels(log);
-      return new PartitionCopy(name, n, log, offset).update(log, leaderId);
+      return new PartitionCopy(name, index, log, offset).update(log, leaderId);
     });
   }
 
@@ -156,32 +152,48 @@ export class TopicCopy {
       await target.topics.set(name, { configs, unset });
       this.#appliedConfigs = text;
     }
-    const followStart = (p: PartitionCopy) => p.followStart(target);
-    await forEachConcurrently(checked, CONCURRENCY, followStart);
+    await forEachConcurrently(checked, CONCURRENCY, async (partition) => {
+      await partition.followStart(target);
+    });
   }
 
   /** Stores the positions, from which a later run detects a truncated source. */
   async finish(retention: "release" | "keep"): Promise<void> {
-    const hasSizeLimit = Number(this.settings.configs["retention.bytes"]) >= 0;
-    await forEachConcurrently(this.partitions, CONCURRENCY, async (p) => {
-      const { pause, offset } = readLabels(p.log);
+    const { partitions } = this;
+    await forEachConcurrently(partitions, CONCURRENCY, async (partition) => {
+      const { pause, offset } = readLabels(partition.log);
       if (pause === pauses.UNCHECKED && retention === "release") {
-        const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
-        const preview = hasSizeLimit &&
-          await this.target.logs.alter(p.log.name, change, "dry_run");
-        const isAtRisk = preview && preview.plan.records > 0;
-        await this.#label(p, isAtRisk ? pauses.CONFIRMED : "");
-        if (!isAtRisk) return;
-        this.#notice =
-          "Its retention stays paused: it would delete records at once, and retention.bytes counts them before compression. Raise the limit if necessary, and run `proglog topics release TOPIC`";
-      } else if (p.nextOffset !== offset) await this.#label(p, pause);
+        return await this.#release(partition);
+      }
+      if (partition.nextOffset !== offset) await this.#label(partition, pause);
     });
   }
 
-  async #label(p: PartitionCopy, pause: string): Promise<void> {
-    const source = `${this.#sourceId} ${p.nextOffset}`;
+  /** Returns the message of the topic's first failure, or "" if it has none. */
+  #findFailure({ omitsOutages }: { omitsOutages: boolean }): string {
+    const errors = this.partitions.flatMap((p) => [p.error, p.verdict?.error]);
+    for (const error of [this.error, ...errors]) {
+      if (error === undefined || (omitsOutages && isOutage(error))) continue;
+      return error.code === "conflict" ? error.message + REMEDY : error.message;
+    }
+    return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : "";
+  }
+
+  /** Ends the pause of a partition's retention, unless that deletes records at once. */
+  async #release(partition: PartitionCopy): Promise<void> {
+    const hasSizeLimit = Number(this.settings.configs["retention.bytes"]) >= 0;
+    const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
+    const preview = hasSizeLimit &&
+      await this.target.logs.alter(partition.log.name, change, "dry_run");
+    const isAtRisk = preview && preview.plan.records > 0;
+    await this.#label(partition, isAtRisk ? pauses.CONFIRMED : "");
+    if (isAtRisk) this.#notice = STAYS_PAUSED;
+  }
+
+  async #label(partition: PartitionCopy, pause: string): Promise<void> {
+    const source = `${this.#sourceId} ${partition.nextOffset}`;
     const labels = { [SOURCE_LABEL]: source, [pauses.PAUSE_LABEL]: pause };
-    await this.target.logs.alter(p.log.name, { labels });
-    p.log = { ...p.log, labels };
+    await this.target.logs.alter(partition.log.name, { labels });
+    partition.log = { ...partition.log, labels };
   }
 }

@@ -8,7 +8,10 @@ import { CONFIG_KEYS } from "../../../../net/service/topics/config_keys.ts";
 import type { Problem } from "./types.ts";
 
 /** The settings of a topic. After a blocking problem, it must not be created. */
-type Settings = { configs: Record<string, string>; problems: Problem[] };
+export interface TopicSettings {
+  readonly configs: Record<string, string>;
+  readonly problems: Problem[];
+}
 type Description = ValueOf<typeof DESCRIBE_CONFIGS.response>["results"][number];
 
 const TOPICS_PER_REQUEST = 200;
@@ -21,8 +24,8 @@ const STORAGE_KEY = /tier|remote|local|segment|flush|placement|replica|caching/;
 export async function readTopicSettings(
   source: KafkaClient,
   names: readonly string[],
-): Promise<Map<string, Settings>> {
-  const settings = new Map<string, Settings>();
+): Promise<Map<string, TopicSettings>> {
+  const settings = new Map<string, TopicSettings>();
   for (let start = 0; start < names.length; start += TOPICS_PER_REQUEST) {
     const resources = names.slice(start, start + TOPICS_PER_REQUEST)
       .map((name) => ({
@@ -35,9 +38,9 @@ export async function readTopicSettings(
   return settings;
 }
 
-function select(description: Description): Settings {
+function select(description: Description): TopicSettings {
   const { resourceName: name, errorCode, configs: items } = description;
-  const { configs, problems }: Settings = { configs: {}, problems: [] };
+  const { configs, problems }: TopicSettings = { configs: {}, problems: [] };
   const report = (message: string, isBlocking = false) =>
     problems.push({ kind: "setting", name, message, isBlocking });
   const all = Object.fromEntries(items.map((c) => [c.name, c.value ?? ""]));

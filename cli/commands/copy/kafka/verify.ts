@@ -19,7 +19,8 @@ export type Verdict = readonly Row[];
 /** A partition to compare up to the offset `end`. */
 type Task = TopicPartition & { readonly end: number; readonly row: Row };
 
-const PARTITIONS_IN_FLIGHT = 4;
+/** Maximum number of partitions that are compared at a time. */
+const CONCURRENCY = 4;
 /** The delays before consecutive attempts that complete no partition. */
 const DELAYS_MS = [0, 0, 500, 1000, 2000, 4000, 8000];
 const RETRIED = new Set([
@@ -57,15 +58,16 @@ export async function verifyCopy(
     doneCount++;
     onProgress?.(doneCount, tasks.length);
   };
-  for (let n = 0; n < DELAYS_MS.length && pending.length > 0; n++) {
-    await sleep(createScheduler(), DELAYS_MS[n]!, clusters.signal);
+  for (let attempt = 0; attempt < DELAYS_MS.length; attempt++) {
+    if (pending.length === 0) break;
+    await sleep(createScheduler(), DELAYS_MS[attempt]!, clusters.signal);
     const doneBefore = doneCount;
     await compareAll(clusters, pending, onEqual).catch((error) => {
       const failure = toFailure(error, clusters.signal);
       for (const { row } of pending) row.error = failure;
     });
     pending = pending.filter(({ row }) => RETRIED.has(row.error?.code ?? ""));
-    if (doneCount > doneBefore) n = 0;
+    if (doneCount > doneBefore) attempt = 0;
   }
   return tasks.map(({ row }) => row);
 }
@@ -82,9 +84,9 @@ async function compareAll(
   const infos = new Map<string, Promise<TopicInfo>>();
   const describe = (topic: string): Promise<TopicInfo> =>
     target.topics.describe(topic, { partitions: true });
-  await forEachConcurrently(tasks.keys(), PARTITIONS_IN_FLIGHT, async (n) => {
-    const { topic, partition, end, row } = tasks[n]!;
-    const ends = allEnds[n]!;
+  await forEachConcurrently(tasks.keys(), CONCURRENCY, async (index) => {
+    const { topic, partition, end, row } = tasks[index]!;
+    const ends = allEnds[index]!;
     try {
       if (isProglogError(ends)) throw ends;
       const info = await infos.getOrInsertComputed(topic, describe);

@@ -92,6 +92,9 @@ Deno.test("imported records keep their offsets and age in packs and after a rest
   await run("storage", "pack");
   // A backup has no import markers, so times before the log's creation look wrong.
   await check("restored and packed", [2, 3, 4, 7, 9, 10]);
+  await run("topics", "rename", "a", "b");
+  await cluster.client.produce(["new"], { log: "b" });
+  assert.deepEqual(await read("b"), [2, 3, 4, 7, 9, 10, 20]);
 });
 
 Deno.test("compaction counts its lag from the timestamps of imported records", async () => {

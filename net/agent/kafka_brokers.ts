@@ -176,7 +176,10 @@ export function isCutOff(sources: BrokerSources): boolean {
 export function toClusterView(sources: BrokerSources): ClusterView {
   const { clusterId, raftMembers, leaderId, nodeId, listener } = sources;
   const brokers = new Map<string, Broker>();
-  for (const id of new Set([...raftMembers.map(({ id }) => id), nodeId])) {
+  const ids = new Set([...raftMembers.map(({ id }) => id), nodeId]);
+  // A node whose log lags may follow a leader that its configuration lacks.
+  if (leaderId !== undefined) ids.add(leaderId);
+  for (const id of ids) {
     // Clients back off from a listed broker that is down, even after it has returned.
     if (id !== leaderId && sources.hasStopped?.(id)) continue;
     const tags = findTags(sources, id);

@@ -27,7 +27,7 @@ export const SIMULATORS: readonly SimulatorPlan[] = [
   {
     name: "node",
     testSeeds: 40,
-    regressionSeeds: [],
+    regressionSeeds: [539748532],
     soakSeeds: 3_000,
     batchSeeds: 100,
   },

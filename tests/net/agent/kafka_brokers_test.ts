@@ -58,6 +58,13 @@ Deno.test("view() lists the running members that serve Kafka", async () => {
   assert.deepEqual(voterIds, ["a", "b", "c"].map(toBrokerId));
 });
 
+Deno.test("view() names a leader that is missing from this node's configuration", async () => {
+  const { time, view } = startView({ leaderId: "e" });
+  const { brokers, leader } = await time.settled(view);
+  assert.deepEqual(leader, { id: toBrokerId("e"), host: "e", port: 5 });
+  assert.deepEqual(brokers.map(({ host }) => host), ["a", "b", "e"]);
+});
+
 Deno.test("view() waits for the successor of an unreachable leader", async () => {
   const { time, sources, view } = startView({ isLeaderReachable: false });
   await time.run(500);

@@ -255,8 +255,9 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   if (slowEvents.some((eventName) => coverage.has(eventName))) {
     return options.healMaxMs;
   }
+  const partitionEvents = ["partition_one", "partition_both", "isolation"];
   const mayHideMove = coverage.has("readdress") &&
-    Math.min(options.partitionEveryMs, options.isolateEveryMs) < Infinity;
+    partitionEvents.some((eventName) => coverage.has(eventName));
   if (mayHideMove) return options.replacedMaxMs;
   // A node that lost its log may not have been replaced yet.
   const isSlow = coverage.has("wipe") || coverage.has("log_loss") ||

@@ -65,10 +65,11 @@ function canTolerateLoss(
 }
 
 function isolate(
-  { network }: NodeWorld,
+  world: NodeWorld,
   leader: SimNode,
   others: readonly SimNode[],
 ): void {
   const to = others.map(({ name }) => name);
-  network.split({ from: [leader.name], to, ways: "both" });
+  world.recordEvent("isolation", `${leader.id} from ${to.join(",")}`);
+  world.network.split({ from: [leader.name], to, ways: "both" });
 }

@@ -105,7 +105,8 @@ export class Wire {
 
   /**
    * Sends a message that calls `arrive` with the links at `address`. Returns
-   * "refused" if no process is there.
+   * "refused" if no process serves links there. That includes a process that is
+   * still starting, with which a real handshake would fail or time out.
    */
   message(
     instance: ProcessInstance,
@@ -113,11 +114,11 @@ export class Wire {
     arrive: (links: SimLinks) => void,
   ): "sent" | "refused" {
     const served = this.#served.get(address);
-    if (served === undefined) return "refused";
-    const to = served.instance.machine;
-    this.#options.network.send({ from: instance.machine, to }, () => {
-      const { links } = served;
-      if (links !== undefined) served.instance.run(() => arrive(links));
+    if (served?.links === undefined) return "refused";
+    const { links, instance: receiver } = served;
+    const route = { from: instance.machine, to: receiver.machine };
+    this.#options.network.send(route, () => {
+      receiver.run(() => arrive(links));
     });
     return "sent";
   }

@@ -30,6 +30,7 @@ export class MembershipChecker {
   /** The last configuration of each leader, by node ID. */
   readonly #views = new Map<string, LeaderView>();
   readonly #lastUpMs = new Map<string, number>();
+  readonly #lastStoppingMs = new Map<string, number>();
   readonly #lastPausedMs = new Map<SimNode, number>();
   #clusterId: string | undefined;
   /** The highest number of voters that any leader has had. */
@@ -57,7 +58,9 @@ export class MembershipChecker {
     // pause.
     if (status === undefined || this.#wasPaused(node)) return;
     const voters = voterIds(status.configuration);
-    const up = voters.filter((id) => this.#wasUp(id));
+    // Exemption: a node that is shutting down still votes and replicates, and a
+    // leader that has restarted since the announcement cannot know of it.
+    const up = voters.filter((id) => this.#wasUp(id) || this.#wasStopping(id));
     if (2 * up.length > voters.length) return;
     fail(
       `Quorum: ${node.id} changes the membership with only ${up.length} of the voters ${voters} up`,
@@ -106,13 +109,21 @@ export class MembershipChecker {
     return this.#world.events.nowMs - upMs <= DETECTION_DELAY_MS;
   }
 
-  /** Records which nodes are currently up or paused. */
+  #wasStopping(nodeId: string): boolean {
+    const stoppingMs = this.#lastStoppingMs.get(nodeId) ?? -Infinity;
+    return this.#world.events.nowMs - stoppingMs <= DETECTION_DELAY_MS;
+  }
+
+  /** Records which nodes are currently up, shutting down or paused. */
   #sample(): void {
     const { nowMs } = this.#world.events;
     for (const node of this.#world.nodes.values()) {
-      const { nodeId } = node;
+      const { nodeId, stoppingReplica } = node;
       const host = this.#world.hosts.get(node.name);
       if (host?.isPaused) this.#lastPausedMs.set(node, nowMs);
+      else if (stoppingReplica && stoppingReplica.fencedError === undefined) {
+        this.#lastStoppingMs.set(stoppingReplica.nodeId, nowMs);
+      }
       if (nodeId === undefined || !this.#world.isReachable(node)) continue;
       this.#lastUpMs.set(nodeId, nowMs);
     }

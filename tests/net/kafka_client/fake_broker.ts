@@ -1,5 +1,4 @@
 /** A fake Kafka broker on loopback, and helpers that connect the client to a port. */
-// deno-lint-ignore-file no-explicit-any
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
@@ -51,8 +50,8 @@ export async function listen(
 
 /** Starts a broker. Tests replace its `handlers`, which return a response or raw bytes. */
 export async function startFakeBroker(material?: tls.TlsOptions) {
-  const requests: { name: string; version: number; body: any }[] = [];
-  const handlers: Record<string, (body: any, socket: net.Socket) => unknown> = {
+  const requests = [];
+  const handlers = {
     ApiVersions: () => ({
       apiKeys: APIS.map(({ key, versionMax }) => ({
         apiKey: key,
@@ -134,7 +133,7 @@ export function assertFails(
   code: string,
   message: RegExp,
 ) {
-  return assert.rejects(promise, (error: any) => {
+  return assert.rejects(promise, (error) => {
     assert.match(error.message, message);
     assert.equal(error.code, code, error.message);
     assert.doesNotMatch(Deno.inspect(error), /s3cret/);

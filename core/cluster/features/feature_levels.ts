@@ -157,6 +157,7 @@ export const FEATURES = {
     name: "the shared topic lists of consumer groups",
   },
   imports: { level: 14, version: "0.8.0", name: "imports from Kafka" },
+  ledgers: { level: 14, version: "0.8.0", name: "job IDs and schedules" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -12,6 +12,9 @@ import type { RecordHeader } from "./record.ts";
  */
 export const NOT_BEFORE_HEADER = "proglog-not-before";
 
+/** The header with the ID of a job, in UTF-8. */
+export const JOB_ID_HEADER = "proglog-job-id";
+
 /**
  * The headers added to a failed job when it is moved to the dead-letter log.
  */

@@ -9,7 +9,7 @@ import { file_log_v1_log } from "../../log/v1/log_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_queues: GenFile = /*@__PURE__*/
-  fileDesc("Chdwcm9nbG9nL3YxL3F1ZXVlcy5wcm90bxIKcHJvZ2xvZy52MSLIAQoMUXVldWVPcHRpb25zEgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIZCgxhdHRlbXB0c19tYXgYAyABKA1IAIgBARIVCghyZXRyeV9tcxgEIAEoDUgBiAEBEhMKBmJ5X2tleRgFIAEoCEgCiAEBEhwKBXN0YXJ0GAYgASgOMg0ubG9nLnYxLlN0YXJ0Eg4KBm9mZnNldBgHIAEoBEIPCg1fYXR0ZW1wdHNfbWF4QgsKCV9yZXRyeV9tc0IJCgdfYnlfa2V5IoIBCgNKb2ISDgoGb2Zmc2V0GAEgASgEEg8KB2F0dGVtcHQYAiABKA0SEwoLcmVkZWxpdmVyZWQYAyABKAgSFgoOYXBwZW5kX3RpbWVfbXMYBCABKAQSDQoFZXBvY2gYBSABKAQSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZCKcAgoJSm9iUmVzdWx0Eg4KBm9mZnNldBgBIAEoBBIPCgdhdHRlbXB0GAIgASgNEi4KB291dGNvbWUYAyABKA4yHS5wcm9nbG9nLnYxLkpvYlJlc3VsdC5PdXRjb21lEhsKDnJldHJ5X2FmdGVyX21zGAQgASgESACIAQESDgoGcmVhc29uGAUgASgJEg0KBWVwb2NoGAYgASgEIm8KB091dGNvbWUSFwoTT1VUQ09NRV9VTlNQRUNJRklFRBAAEhAKDE9VVENPTUVfRE9ORRABEhEKDU9VVENPTUVfUkVUUlkQAhIQCgxPVVRDT01FX0RFQUQQAxIUChBPVVRDT01FX1JFTEVBU0VEEARCEQoPX3JldHJ5X2FmdGVyX21zIi4KB0hvbGRpbmcSIwoEam9icxgBIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0IroCCgtXb3JrUmVxdWVzdBIqCgRvcGVuGAEgASgLMhwucHJvZ2xvZy52MS5Xb3JrUmVxdWVzdC5PcGVuEiYKB3Jlc3VsdHMYAiADKAsyFS5wcm9nbG9nLnYxLkpvYlJlc3VsdBIVCghjYXBhY2l0eRgDIAEoDUgAiAEBGrIBCgRPcGVuEikKB29wdGlvbnMYASABKAsyGC5wcm9nbG9nLnYxLlF1ZXVlT3B0aW9ucxIOCgZ3b3JrZXIYAiABKAkSEAoIY2FwYWNpdHkYAyABKA0SEAoIbGVhc2VfbXMYBCABKA0SJgoHaG9sZGluZxgFIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0EhMKC2lzX3Jlc3VtaW5nGAYgASgIEg4KBmxvZ19pZBgHIAEoDUILCglfY2FwYWNpdHkifQoMV29ya1Jlc3BvbnNlEh0KBGpvYnMYASADKAsyDy5wcm9nbG9nLnYxLkpvYhIPCgdzZXR0bGVkGAIgAygEEgwKBGxvc3QYAyADKAQSDQoFcmVhZHkYBCABKAgSEAoIbGVhc2VfbXMYBSABKA0SDgoGbG9nX2lkGAYgASgNIqQBCg9UYWtlSm9ic1JlcXVlc3QSKQoHb3B0aW9ucxgBIAEoCzIYLnByb2dsb2cudjEuUXVldWVPcHRpb25zEg4KBndvcmtlchgCIAEoCRINCgVjb3VudBgDIAEoDRIPCgd3YWl0X21zGAQgASgNEhAKCGxlYXNlX21zGAUgASgNEiQKB2hvbGRpbmcYBiABKAsyEy5wcm9nbG9nLnYxLkhvbGRpbmciUQoQVGFrZUpvYnNSZXNwb25zZRIdCgRqb2JzGAEgAygLMg8ucHJvZ2xvZy52MS5Kb2ISDAoEbG9zdBgCIAMoBBIQCghsZWFzZV9tcxgDIAEoDSKNAQoRU2V0dGxlSm9ic1JlcXVlc3QSCwoDbG9nGAEgASgJEg0KBXF1ZXVlGAIgASgJEg4KBndvcmtlchgDIAEoCRImCgdyZXN1bHRzGAQgAygLMhUucHJvZ2xvZy52MS5Kb2JSZXN1bHQSJAoHaG9sZGluZxgFIAEoCzITLnByb2dsb2cudjEuSG9sZGluZyI0ChJTZXR0bGVKb2JzUmVzcG9uc2USDAoEbG9zdBgBIAMoBBIQCghsZWFzZV9tcxgCIAEoDSKsAgoPUHV0UXVldWVSZXF1ZXN0EikKB29wdGlvbnMYASABKAsyGC5wcm9nbG9nLnYxLlF1ZXVlT3B0aW9ucxIzCghmaW5pc2hlZBgCIAMoCzIhLnByb2dsb2cudjEuUHV0UXVldWVSZXF1ZXN0LlJhbmdlEjMKBmZhaWxlZBgDIAMoCzIjLnByb2dsb2cudjEuUHV0UXVldWVSZXF1ZXN0LkZhaWx1cmUaJgoFUmFuZ2USDgoGb2Zmc2V0GAEgASgEEg0KBWNvdW50GAIgASgEGlwKB0ZhaWx1cmUSDgoGb2Zmc2V0GAEgASgEEhAKCGF0dGVtcHRzGAIgASgNEg4KBmR1ZV9tcxgDIAEoBBIOCgZyZWFzb24YBCABKAkSDwoHaXNfZGVhZBgFIAEoCCISChBQdXRRdWV1ZVJlc3BvbnNlIj4KEVBhdXNlUXVldWVSZXF1ZXN0EgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRINCgV0b3BpYxgDIAEoCSJGChJQYXVzZVF1ZXVlUmVzcG9uc2USDgoGcXVldWVzGAEgASgNEg8KB2NoYW5nZWQYAiABKA0SDwoHcnVubmluZxgDIAEoDSItChFMaXN0UXVldWVzUmVxdWVzdBIQCgNsb2cYASABKAlIAIgBAUIGCgRfbG9nIjcKEkxpc3RRdWV1ZXNSZXNwb25zZRIhCgZxdWV1ZXMYASADKAsyES5wcm9nbG9nLnYxLlF1ZXVlIocECgVRdWV1ZRILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCRIUCgxhdHRlbXB0c19tYXgYAyABKA0SEAoIcmV0cnlfbXMYBCABKA0SDgoGYnlfa2V5GAUgASgIEg8KB3dvcmtlcnMYBiABKA0SDAoEb3BlbhgHIAEoBBIPCgdydW5uaW5nGAggASgNEg4KBmZhaWxlZBgJIAEoDRIMCgRkZWFkGAogASgEEhoKDW9sZGVzdF9vZmZzZXQYCyABKARIAIgBARIXCg9vbGRlc3RfYXR0ZW1wdHMYDCABKA0SEQoJb2xkZXN0X21zGA0gASgEEhUKDW9sZGVzdF93b3JrZXIYDiABKAkSDwoHZGVsYXllZBgPIAEoDRIPCgdkZWxldGVkGBAgASgEEhMKC2lzX2F0X2xpbWl0GBEgASgIEhkKDGRlYWRfbGV0dGVycxgeIAEoBEgBiAEBEhAKCGRlYWRfbG9nGB8gASgJEhkKEXJldGVudGlvbl9oZWxkX21zGCAgASgEEhkKEXVud3JpdHRlbl9sZXR0ZXJzGCEgASgNEhQKDGxldHRlcl9lcnJvchgiIAEoCRIRCglpc19wYXVzZWQYIyABKAgSGAoQaXNfZGVsYXllZF9leGFjdBgkIAEoCEIQCg5fb2xkZXN0X29mZnNldEIPCg1fZGVhZF9sZXR0ZXJzIu0BCgdKb2JJbmZvEg4KBm9mZnNldBgBIAEoBBIjCgVzdGF0ZRgCIAEoDjIULnByb2dsb2cudjEuSm9iU3RhdGUSEAoIYXR0ZW1wdHMYAyABKA0SDgoGcmVhc29uGAQgASgJEg4KBmR1ZV9tcxgFIAEoBBIOCgZ3b3JrZXIYBiABKAkSFgoOYXBwZW5kX3RpbWVfbXMYByABKAQSEwoGbGV0dGVyGAggASgESACIAQESEwoLdmFsdWVfYnl0ZXMYCSABKAQSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZEIJCgdfbGV0dGVyIm8KD0xpc3RKb2JzUmVxdWVzdBILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSIwoFc3RhdGUYAyABKA4yFC5wcm9nbG9nLnYxLkpvYlN0YXRlEgwKBHBhZ2UYBCABKAkSDQoFbGltaXQYBSABKA0iSAoQTGlzdEpvYnNSZXNwb25zZRIhCgRqb2JzGAEgAygLMhMucHJvZ2xvZy52MS5Kb2JJbmZvEhEKCW5leHRfcGFnZRgCIAEoCSJOCg1HZXRKb2JSZXF1ZXN0EgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIOCgZvZmZzZXQYAyABKAQSEQoJaXNfbGV0dGVyGAQgASgIIqcBChFDaGFuZ2VKb2JzUmVxdWVzdBILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDwoHb2Zmc2V0cxgDIAMoBBIRCglpc19sZXR0ZXIYBCABKAgSIwoFc3RhdGUYBSABKA4yFC5wcm9nbG9nLnYxLkpvYlN0YXRlEg4KBnJlYXNvbhgGIAEoCRIMCgRkcm9wGAcgASgIEg8KB2RyeV9ydW4YCCABKAgieQoSQ2hhbmdlSm9ic1Jlc3BvbnNlEiQKB2NoYW5nZWQYASADKAsyEy5wcm9nbG9nLnYxLkpvYkluZm8SJwoHc2tpcHBlZBgCIAMoCzIWLnByb2dsb2cudjEuU2tpcHBlZEpvYhIUCgxvdGhlcl9xdWV1ZXMYAyADKAkiLAoKU2tpcHBlZEpvYhIOCgZvZmZzZXQYASABKAQSDgoGcmVhc29uGAIgASgJIjIKFVJlcXVldWVMZXR0ZXJzUmVxdWVzdBILCgNsb2cYASABKAkSDAoEcGFnZRgCIAEoCSKxAQoWUmVxdWV1ZUxldHRlcnNSZXNwb25zZRJCCghyZXF1ZXVlZBgBIAMoCzIwLnByb2dsb2cudjEuUmVxdWV1ZUxldHRlcnNSZXNwb25zZS5SZXF1ZXVlZEVudHJ5Eg8KB3NraXBwZWQYAiABKA0SEQoJbmV4dF9wYWdlGAMgASgJGi8KDVJlcXVldWVkRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASrXAQoISm9iU3RhdGUSGQoVSk9CX1NUQVRFX1VOU1BFQ0lGSUVEEAASEwoPSk9CX1NUQVRFX1JFQURZEAESFQoRSk9CX1NUQVRFX0RFTEFZRUQQAhIVChFKT0JfU1RBVEVfQkxPQ0tFRBADEhUKEUpPQl9TVEFURV9SVU5OSU5HEAQSFgoSSk9CX1NUQVRFX1JFVFJZSU5HEAUSEgoOSk9CX1NUQVRFX0RFQUQQBhIWChJKT0JfU1RBVEVfUkVTT0xWRUQQBxISCg5KT0JfU1RBVEVfRE9ORRAIMv4GCgZRdWV1ZXMSPQoEV29yaxIXLnByb2dsb2cudjEuV29ya1JlcXVlc3QaGC5wcm9nbG9nLnYxLldvcmtSZXNwb25zZSgBMAESRQoIVGFrZUpvYnMSGy5wcm9nbG9nLnYxLlRha2VKb2JzUmVxdWVzdBocLnByb2dsb2cudjEuVGFrZUpvYnNSZXNwb25zZRJLCgpTZXR0bGVKb2JzEh0ucHJvZ2xvZy52MS5TZXR0bGVKb2JzUmVxdWVzdBoeLnByb2dsb2cudjEuU2V0dGxlSm9ic1Jlc3BvbnNlEksKCkxpc3RRdWV1ZXMSHS5wcm9nbG9nLnYxLkxpc3RRdWV1ZXNSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5MaXN0UXVldWVzUmVzcG9uc2USRQoIUHV0UXVldWUSGy5wcm9nbG9nLnYxLlB1dFF1ZXVlUmVxdWVzdBocLnByb2dsb2cudjEuUHV0UXVldWVSZXNwb25zZRJLCgpQYXVzZVF1ZXVlEh0ucHJvZ2xvZy52MS5QYXVzZVF1ZXVlUmVxdWVzdBoeLnByb2dsb2cudjEuUGF1c2VRdWV1ZVJlc3BvbnNlEkwKC1Jlc3VtZVF1ZXVlEh0ucHJvZ2xvZy52MS5QYXVzZVF1ZXVlUmVxdWVzdBoeLnByb2dsb2cudjEuUGF1c2VRdWV1ZVJlc3BvbnNlEkUKCExpc3RKb2JzEhsucHJvZ2xvZy52MS5MaXN0Sm9ic1JlcXVlc3QaHC5wcm9nbG9nLnYxLkxpc3RKb2JzUmVzcG9uc2USOAoGR2V0Sm9iEhkucHJvZ2xvZy52MS5HZXRKb2JSZXF1ZXN0GhMucHJvZ2xvZy52MS5Kb2JJbmZvEkoKCVJldHJ5Sm9icxIdLnByb2dsb2cudjEuQ2hhbmdlSm9ic1JlcXVlc3QaHi5wcm9nbG9nLnYxLkNoYW5nZUpvYnNSZXNwb25zZRJMCgtEaXNjYXJkSm9icxIdLnByb2dsb2cudjEuQ2hhbmdlSm9ic1JlcXVlc3QaHi5wcm9nbG9nLnYxLkNoYW5nZUpvYnNSZXNwb25zZRJXCg5SZXF1ZXVlTGV0dGVycxIhLnByb2dsb2cudjEuUmVxdWV1ZUxldHRlcnNSZXF1ZXN0GiIucHJvZ2xvZy52MS5SZXF1ZXVlTGV0dGVyc1Jlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log]);
+  fileDesc("Chdwcm9nbG9nL3YxL3F1ZXVlcy5wcm90bxIKcHJvZ2xvZy52MSLIAQoMUXVldWVPcHRpb25zEgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIZCgxhdHRlbXB0c19tYXgYAyABKA1IAIgBARIVCghyZXRyeV9tcxgEIAEoDUgBiAEBEhMKBmJ5X2tleRgFIAEoCEgCiAEBEhwKBXN0YXJ0GAYgASgOMg0ubG9nLnYxLlN0YXJ0Eg4KBm9mZnNldBgHIAEoBEIPCg1fYXR0ZW1wdHNfbWF4QgsKCV9yZXRyeV9tc0IJCgdfYnlfa2V5IoIBCgNKb2ISDgoGb2Zmc2V0GAEgASgEEg8KB2F0dGVtcHQYAiABKA0SEwoLcmVkZWxpdmVyZWQYAyABKAgSFgoOYXBwZW5kX3RpbWVfbXMYBCABKAQSDQoFZXBvY2gYBSABKAQSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZCLLAgoJSm9iUmVzdWx0Eg4KBm9mZnNldBgBIAEoBBIPCgdhdHRlbXB0GAIgASgNEi4KB291dGNvbWUYAyABKA4yHS5wcm9nbG9nLnYxLkpvYlJlc3VsdC5PdXRjb21lEhsKDnJldHJ5X2FmdGVyX21zGAQgASgESACIAQESDgoGcmVhc29uGAUgASgJEg0KBWVwb2NoGAYgASgEEhMKBnJlc3VsdBgHIAEoDEgBiAEBEg0KBXN0YWNrGAggASgJIm8KB091dGNvbWUSFwoTT1VUQ09NRV9VTlNQRUNJRklFRBAAEhAKDE9VVENPTUVfRE9ORRABEhEKDU9VVENPTUVfUkVUUlkQAhIQCgxPVVRDT01FX0RFQUQQAxIUChBPVVRDT01FX1JFTEVBU0VEEARCEQoPX3JldHJ5X2FmdGVyX21zQgkKB19yZXN1bHQiLgoHSG9sZGluZxIjCgRqb2JzGAEgAygLMhUucHJvZ2xvZy52MS5Kb2JSZXN1bHQiugIKC1dvcmtSZXF1ZXN0EioKBG9wZW4YASABKAsyHC5wcm9nbG9nLnYxLldvcmtSZXF1ZXN0Lk9wZW4SJgoHcmVzdWx0cxgCIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0EhUKCGNhcGFjaXR5GAMgASgNSACIAQEasgEKBE9wZW4SKQoHb3B0aW9ucxgBIAEoCzIYLnByb2dsb2cudjEuUXVldWVPcHRpb25zEg4KBndvcmtlchgCIAEoCRIQCghjYXBhY2l0eRgDIAEoDRIQCghsZWFzZV9tcxgEIAEoDRImCgdob2xkaW5nGAUgAygLMhUucHJvZ2xvZy52MS5Kb2JSZXN1bHQSEwoLaXNfcmVzdW1pbmcYBiABKAgSDgoGbG9nX2lkGAcgASgNQgsKCV9jYXBhY2l0eSJ9CgxXb3JrUmVzcG9uc2USHQoEam9icxgBIAMoCzIPLnByb2dsb2cudjEuSm9iEg8KB3NldHRsZWQYAiADKAQSDAoEbG9zdBgDIAMoBBINCgVyZWFkeRgEIAEoCBIQCghsZWFzZV9tcxgFIAEoDRIOCgZsb2dfaWQYBiABKA0ipAEKD1Rha2VKb2JzUmVxdWVzdBIpCgdvcHRpb25zGAEgASgLMhgucHJvZ2xvZy52MS5RdWV1ZU9wdGlvbnMSDgoGd29ya2VyGAIgASgJEg0KBWNvdW50GAMgASgNEg8KB3dhaXRfbXMYBCABKA0SEAoIbGVhc2VfbXMYBSABKA0SJAoHaG9sZGluZxgGIAEoCzITLnByb2dsb2cudjEuSG9sZGluZyJRChBUYWtlSm9ic1Jlc3BvbnNlEh0KBGpvYnMYASADKAsyDy5wcm9nbG9nLnYxLkpvYhIMCgRsb3N0GAIgAygEEhAKCGxlYXNlX21zGAMgASgNIo0BChFTZXR0bGVKb2JzUmVxdWVzdBILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEiYKB3Jlc3VsdHMYBCADKAsyFS5wcm9nbG9nLnYxLkpvYlJlc3VsdBIkCgdob2xkaW5nGAUgASgLMhMucHJvZ2xvZy52MS5Ib2xkaW5nIjQKElNldHRsZUpvYnNSZXNwb25zZRIMCgRsb3N0GAEgAygEEhAKCGxlYXNlX21zGAIgASgNIucCCg9QdXRRdWV1ZVJlcXVlc3QSKQoHb3B0aW9ucxgBIAEoCzIYLnByb2dsb2cudjEuUXVldWVPcHRpb25zEjMKCGZpbmlzaGVkGAIgAygLMiEucHJvZ2xvZy52MS5QdXRRdWV1ZVJlcXVlc3QuUmFuZ2USMwoGZmFpbGVkGAMgAygLMiMucHJvZ2xvZy52MS5QdXRRdWV1ZVJlcXVlc3QuRmFpbHVyZRIQCghpc190b3BpYxgEIAEoCBInCgZsaW1pdHMYBSABKAsyFy5wcm9nbG9nLnYxLlF1ZXVlTGltaXRzGiYKBVJhbmdlEg4KBm9mZnNldBgBIAEoBBINCgVjb3VudBgCIAEoBBpcCgdGYWlsdXJlEg4KBm9mZnNldBgBIAEoBBIQCghhdHRlbXB0cxgCIAEoDRIOCgZkdWVfbXMYAyABKAQSDgoGcmVhc29uGAQgASgJEg8KB2lzX2RlYWQYBSABKAgiJgoQUHV0UXVldWVSZXNwb25zZRISCgpwYXJ0aXRpb25zGAEgASgNIrkBCgtRdWV1ZUxpbWl0cxIVCghyYXRlX21heBgBIAEoDUgAiAEBEhsKDnJhdGVfd2luZG93X21zGAIgASgNSAGIAQESGAoLcnVubmluZ19tYXgYAyABKA1IAogBARIaCg1yZXN1bHRfdHRsX21zGAQgASgESAOIAQFCCwoJX3JhdGVfbWF4QhEKD19yYXRlX3dpbmRvd19tc0IOCgxfcnVubmluZ19tYXhCEAoOX3Jlc3VsdF90dGxfbXMiPgoRUGF1c2VRdWV1ZVJlcXVlc3QSCwoDbG9nGAEgASgJEg0KBXF1ZXVlGAIgASgJEg0KBXRvcGljGAMgASgJIkYKElBhdXNlUXVldWVSZXNwb25zZRIOCgZxdWV1ZXMYASABKA0SDwoHY2hhbmdlZBgCIAEoDRIPCgdydW5uaW5nGAMgASgNIi0KEUxpc3RRdWV1ZXNSZXF1ZXN0EhAKA2xvZxgBIAEoCUgAiAEBQgYKBF9sb2ciNwoSTGlzdFF1ZXVlc1Jlc3BvbnNlEiEKBnF1ZXVlcxgBIAMoCzIRLnByb2dsb2cudjEuUXVldWUixgQKBVF1ZXVlEgsKA2xvZxgBIAEoCRIMCgRuYW1lGAIgASgJEhQKDGF0dGVtcHRzX21heBgDIAEoDRIQCghyZXRyeV9tcxgEIAEoDRIOCgZieV9rZXkYBSABKAgSDwoHd29ya2VycxgGIAEoDRIMCgRvcGVuGAcgASgEEg8KB3J1bm5pbmcYCCABKA0SDgoGZmFpbGVkGAkgASgNEgwKBGRlYWQYCiABKAQSGgoNb2xkZXN0X29mZnNldBgLIAEoBEgAiAEBEhcKD29sZGVzdF9hdHRlbXB0cxgMIAEoDRIRCglvbGRlc3RfbXMYDSABKAQSFQoNb2xkZXN0X3dvcmtlchgOIAEoCRIPCgdkZWxheWVkGA8gASgNEg8KB2RlbGV0ZWQYECABKAQSEwoLaXNfYXRfbGltaXQYESABKAgSGQoMZGVhZF9sZXR0ZXJzGB4gASgESAGIAQESEAoIZGVhZF9sb2cYHyABKAkSGQoRcmV0ZW50aW9uX2hlbGRfbXMYICABKAQSGQoRdW53cml0dGVuX2xldHRlcnMYISABKA0SFAoMbGV0dGVyX2Vycm9yGCIgASgJEhEKCWlzX3BhdXNlZBgjIAEoCBIYChBpc19kZWxheWVkX2V4YWN0GCQgASgIEicKBmxpbWl0cxglIAEoCzIXLnByb2dsb2cudjEuUXVldWVMaW1pdHMSFAoMaXNfdGhyb3R0bGVkGCYgASgIQhAKDl9vbGRlc3Rfb2Zmc2V0Qg8KDV9kZWFkX2xldHRlcnMi3wIKB0pvYkluZm8SDgoGb2Zmc2V0GAEgASgEEiMKBXN0YXRlGAIgASgOMhQucHJvZ2xvZy52MS5Kb2JTdGF0ZRIQCghhdHRlbXB0cxgDIAEoDRIOCgZyZWFzb24YBCABKAkSDgoGZHVlX21zGAUgASgEEg4KBndvcmtlchgGIAEoCRIWCg5hcHBlbmRfdGltZV9tcxgHIAEoBBITCgZsZXR0ZXIYCCABKARIAIgBARITCgt2YWx1ZV9ieXRlcxgJIAEoBBIeCgZyZWNvcmQYCyABKAsyDi5sb2cudjEuUmVjb3JkEgoKAmlkGAwgASgJEgsKA2xvZxgNIAEoCRITCgZyZXN1bHQYDiABKAxIAYgBARINCgVzdGFjaxgPIAEoCRITCgtmaW5pc2hlZF9tcxgQIAEoBBITCgtpc19jYW5jZWxlZBgRIAEoCEIJCgdfbGV0dGVyQgkKB19yZXN1bHQibwoPTGlzdEpvYnNSZXF1ZXN0EgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIjCgVzdGF0ZRgDIAEoDjIULnByb2dsb2cudjEuSm9iU3RhdGUSDAoEcGFnZRgEIAEoCRINCgVsaW1pdBgFIAEoDSJIChBMaXN0Sm9ic1Jlc3BvbnNlEiEKBGpvYnMYASADKAsyEy5wcm9nbG9nLnYxLkpvYkluZm8SEQoJbmV4dF9wYWdlGAIgASgJImsKDUdldEpvYlJlcXVlc3QSCwoDbG9nGAEgASgJEg0KBXF1ZXVlGAIgASgJEg4KBm9mZnNldBgDIAEoBBIRCglpc19sZXR0ZXIYBCABKAgSCgoCaWQYBSABKAkSDwoHd2FpdF9tcxgGIAEoDSK0AQoRQ2hhbmdlSm9ic1JlcXVlc3QSCwoDbG9nGAEgASgJEg0KBXF1ZXVlGAIgASgJEg8KB29mZnNldHMYAyADKAQSEQoJaXNfbGV0dGVyGAQgASgIEiMKBXN0YXRlGAUgASgOMhQucHJvZ2xvZy52MS5Kb2JTdGF0ZRIOCgZyZWFzb24YBiABKAkSDAoEZHJvcBgHIAEoCBIPCgdkcnlfcnVuGAggASgIEgsKA2lkcxgJIAMoCSJ5ChJDaGFuZ2VKb2JzUmVzcG9uc2USJAoHY2hhbmdlZBgBIAMoCzITLnByb2dsb2cudjEuSm9iSW5mbxInCgdza2lwcGVkGAIgAygLMhYucHJvZ2xvZy52MS5Ta2lwcGVkSm9iEhQKDG90aGVyX3F1ZXVlcxgDIAMoCSI4CgpTa2lwcGVkSm9iEg4KBm9mZnNldBgBIAEoBBIOCgZyZWFzb24YAiABKAkSCgoCaWQYAyABKAkiMgoVUmVxdWV1ZUxldHRlcnNSZXF1ZXN0EgsKA2xvZxgBIAEoCRIMCgRwYWdlGAIgASgJIrEBChZSZXF1ZXVlTGV0dGVyc1Jlc3BvbnNlEkIKCHJlcXVldWVkGAEgAygLMjAucHJvZ2xvZy52MS5SZXF1ZXVlTGV0dGVyc1Jlc3BvbnNlLlJlcXVldWVkRW50cnkSDwoHc2tpcHBlZBgCIAEoDRIRCgluZXh0X3BhZ2UYAyABKAkaLwoNUmVxdWV1ZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKA06AjgBIvcBCghTY2hlZHVsZRIMCgRjcm9uGAEgASgJEhEKCXRpbWVfem9uZRgCIAEoCRITCgtpbnRlcnZhbF9tcxgDIAEoBBIrCgZtaXNzZWQYBCABKA4yGy5wcm9nbG9nLnYxLlNjaGVkdWxlLk1pc3NlZBIUCgxza2lwX292ZXJsYXAYBSABKAgSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZCJSCgZNaXNzZWQSFgoSTUlTU0VEX1VOU1BFQ0lGSUVEEAASDwoLTUlTU0VEX09OQ0UQARIPCgtNSVNTRURfU0tJUBACEg4KCk1JU1NFRF9BTEwQAyJnChJQdXRTY2hlZHVsZVJlcXVlc3QSDQoFdG9waWMYASABKAkSCgoCaWQYAiABKAkSJgoIc2NoZWR1bGUYAyABKAsyFC5wcm9nbG9nLnYxLlNjaGVkdWxlEg4KBmRlbGV0ZRgEIAEoCCI3ChNQdXRTY2hlZHVsZVJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgSDwoHbmV4dF9tcxgCIAEoBCIlChRMaXN0U2NoZWR1bGVzUmVxdWVzdBINCgV0b3BpYxgBIAEoCSJEChVMaXN0U2NoZWR1bGVzUmVzcG9uc2USKwoJc2NoZWR1bGVzGAEgAygLMhgucHJvZ2xvZy52MS5TY2hlZHVsZUluZm8iiAEKDFNjaGVkdWxlSW5mbxIKCgJpZBgBIAEoCRImCghzY2hlZHVsZRgCIAEoCzIULnByb2dsb2cudjEuU2NoZWR1bGUSDwoHbGFzdF9tcxgDIAEoBBITCgtsYXN0X2pvYl9pZBgEIAEoCRIPCgduZXh0X21zGAUgASgEEg0KBWVycm9yGAYgASgJKtcBCghKb2JTdGF0ZRIZChVKT0JfU1RBVEVfVU5TUEVDSUZJRUQQABITCg9KT0JfU1RBVEVfUkVBRFkQARIVChFKT0JfU1RBVEVfREVMQVlFRBACEhUKEUpPQl9TVEFURV9CTE9DS0VEEAMSFQoRSk9CX1NUQVRFX1JVTk5JTkcQBBIWChJKT0JfU1RBVEVfUkVUUllJTkcQBRISCg5KT0JfU1RBVEVfREVBRBAGEhYKEkpPQl9TVEFURV9SRVNPTFZFRBAHEhIKDkpPQl9TVEFURV9ET05FEAgypAgKBlF1ZXVlcxI9CgRXb3JrEhcucHJvZ2xvZy52MS5Xb3JrUmVxdWVzdBoYLnByb2dsb2cudjEuV29ya1Jlc3BvbnNlKAEwARJFCghUYWtlSm9icxIbLnByb2dsb2cudjEuVGFrZUpvYnNSZXF1ZXN0GhwucHJvZ2xvZy52MS5UYWtlSm9ic1Jlc3BvbnNlEksKClNldHRsZUpvYnMSHS5wcm9nbG9nLnYxLlNldHRsZUpvYnNSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5TZXR0bGVKb2JzUmVzcG9uc2USSwoKTGlzdFF1ZXVlcxIdLnByb2dsb2cudjEuTGlzdFF1ZXVlc1JlcXVlc3QaHi5wcm9nbG9nLnYxLkxpc3RRdWV1ZXNSZXNwb25zZRJFCghQdXRRdWV1ZRIbLnByb2dsb2cudjEuUHV0UXVldWVSZXF1ZXN0GhwucHJvZ2xvZy52MS5QdXRRdWV1ZVJlc3BvbnNlEksKClBhdXNlUXVldWUSHS5wcm9nbG9nLnYxLlBhdXNlUXVldWVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5QYXVzZVF1ZXVlUmVzcG9uc2USTAoLUmVzdW1lUXVldWUSHS5wcm9nbG9nLnYxLlBhdXNlUXVldWVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5QYXVzZVF1ZXVlUmVzcG9uc2USRQoITGlzdEpvYnMSGy5wcm9nbG9nLnYxLkxpc3RKb2JzUmVxdWVzdBocLnByb2dsb2cudjEuTGlzdEpvYnNSZXNwb25zZRI4CgZHZXRKb2ISGS5wcm9nbG9nLnYxLkdldEpvYlJlcXVlc3QaEy5wcm9nbG9nLnYxLkpvYkluZm8SSgoJUmV0cnlKb2JzEh0ucHJvZ2xvZy52MS5DaGFuZ2VKb2JzUmVxdWVzdBoeLnByb2dsb2cudjEuQ2hhbmdlSm9ic1Jlc3BvbnNlEkwKC0Rpc2NhcmRKb2JzEh0ucHJvZ2xvZy52MS5DaGFuZ2VKb2JzUmVxdWVzdBoeLnByb2dsb2cudjEuQ2hhbmdlSm9ic1Jlc3BvbnNlElcKDlJlcXVldWVMZXR0ZXJzEiEucHJvZ2xvZy52MS5SZXF1ZXVlTGV0dGVyc1JlcXVlc3QaIi5wcm9nbG9nLnYxLlJlcXVldWVMZXR0ZXJzUmVzcG9uc2USTgoLUHV0U2NoZWR1bGUSHi5wcm9nbG9nLnYxLlB1dFNjaGVkdWxlUmVxdWVzdBofLnByb2dsb2cudjEuUHV0U2NoZWR1bGVSZXNwb25zZRJUCg1MaXN0U2NoZWR1bGVzEiAucHJvZ2xvZy52MS5MaXN0U2NoZWR1bGVzUmVxdWVzdBohLnByb2dsb2cudjEuTGlzdFNjaGVkdWxlc1Jlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log]);
 
 export type QueueOptions = Message<"proglog.v1.QueueOptions"> & {
   log: string;
@@ -43,6 +43,8 @@ export type JobResult = Message<"proglog.v1.JobResult"> & {
   retryAfterMs?: bigint | undefined;
   reason: string;
   epoch: bigint;
+  result?: Uint8Array | undefined;
+  stack: string;
 };
 
 export const JobResultSchema: GenMessage<JobResult> = /*@__PURE__*/
@@ -144,6 +146,8 @@ export type PutQueueRequest = Message<"proglog.v1.PutQueueRequest"> & {
   options?: QueueOptions | undefined;
   finished: PutQueueRequest_Range[];
   failed: PutQueueRequest_Failure[];
+  isTopic: boolean;
+  limits?: QueueLimits | undefined;
 };
 
 export const PutQueueRequestSchema: GenMessage<PutQueueRequest> = /*@__PURE__*/
@@ -169,10 +173,21 @@ export const PutQueueRequest_FailureSchema: GenMessage<PutQueueRequest_Failure> 
   messageDesc(file_proglog_v1_queues, 10, 1);
 
 export type PutQueueResponse = Message<"proglog.v1.PutQueueResponse"> & {
+  partitions: number;
 };
 
 export const PutQueueResponseSchema: GenMessage<PutQueueResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_queues, 11);
+
+export type QueueLimits = Message<"proglog.v1.QueueLimits"> & {
+  rateMax?: number | undefined;
+  rateWindowMs?: number | undefined;
+  runningMax?: number | undefined;
+  resultTtlMs?: bigint | undefined;
+};
+
+export const QueueLimitsSchema: GenMessage<QueueLimits> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 12);
 
 export type PauseQueueRequest = Message<"proglog.v1.PauseQueueRequest"> & {
   log: string;
@@ -181,7 +196,7 @@ export type PauseQueueRequest = Message<"proglog.v1.PauseQueueRequest"> & {
 };
 
 export const PauseQueueRequestSchema: GenMessage<PauseQueueRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 12);
+  messageDesc(file_proglog_v1_queues, 13);
 
 export type PauseQueueResponse = Message<"proglog.v1.PauseQueueResponse"> & {
   queues: number;
@@ -190,21 +205,21 @@ export type PauseQueueResponse = Message<"proglog.v1.PauseQueueResponse"> & {
 };
 
 export const PauseQueueResponseSchema: GenMessage<PauseQueueResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 13);
+  messageDesc(file_proglog_v1_queues, 14);
 
 export type ListQueuesRequest = Message<"proglog.v1.ListQueuesRequest"> & {
   log?: string | undefined;
 };
 
 export const ListQueuesRequestSchema: GenMessage<ListQueuesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 14);
+  messageDesc(file_proglog_v1_queues, 15);
 
 export type ListQueuesResponse = Message<"proglog.v1.ListQueuesResponse"> & {
   queues: Queue[];
 };
 
 export const ListQueuesResponseSchema: GenMessage<ListQueuesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 15);
+  messageDesc(file_proglog_v1_queues, 16);
 
 export type Queue = Message<"proglog.v1.Queue"> & {
   log: string;
@@ -231,10 +246,12 @@ export type Queue = Message<"proglog.v1.Queue"> & {
   letterError: string;
   isPaused: boolean;
   isDelayedExact: boolean;
+  limits?: QueueLimits | undefined;
+  isThrottled: boolean;
 };
 
 export const QueueSchema: GenMessage<Queue> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 16);
+  messageDesc(file_proglog_v1_queues, 17);
 
 export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   offset: bigint;
@@ -247,10 +264,16 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   letter?: bigint | undefined;
   valueBytes: bigint;
   record?: Record | undefined;
+  id: string;
+  log: string;
+  result?: Uint8Array | undefined;
+  stack: string;
+  finishedMs: bigint;
+  isCanceled: boolean;
 };
 
 export const JobInfoSchema: GenMessage<JobInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 17);
+  messageDesc(file_proglog_v1_queues, 18);
 
 export type ListJobsRequest = Message<"proglog.v1.ListJobsRequest"> & {
   log: string;
@@ -261,7 +284,7 @@ export type ListJobsRequest = Message<"proglog.v1.ListJobsRequest"> & {
 };
 
 export const ListJobsRequestSchema: GenMessage<ListJobsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 18);
+  messageDesc(file_proglog_v1_queues, 19);
 
 export type ListJobsResponse = Message<"proglog.v1.ListJobsResponse"> & {
   jobs: JobInfo[];
@@ -269,17 +292,19 @@ export type ListJobsResponse = Message<"proglog.v1.ListJobsResponse"> & {
 };
 
 export const ListJobsResponseSchema: GenMessage<ListJobsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 19);
+  messageDesc(file_proglog_v1_queues, 20);
 
 export type GetJobRequest = Message<"proglog.v1.GetJobRequest"> & {
   log: string;
   queue: string;
   offset: bigint;
   isLetter: boolean;
+  id: string;
+  waitMs: number;
 };
 
 export const GetJobRequestSchema: GenMessage<GetJobRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 20);
+  messageDesc(file_proglog_v1_queues, 21);
 
 export type ChangeJobsRequest = Message<"proglog.v1.ChangeJobsRequest"> & {
   log: string;
@@ -290,10 +315,11 @@ export type ChangeJobsRequest = Message<"proglog.v1.ChangeJobsRequest"> & {
   reason: string;
   drop: boolean;
   dryRun: boolean;
+  ids: string[];
 };
 
 export const ChangeJobsRequestSchema: GenMessage<ChangeJobsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 21);
+  messageDesc(file_proglog_v1_queues, 22);
 
 export type ChangeJobsResponse = Message<"proglog.v1.ChangeJobsResponse"> & {
   changed: JobInfo[];
@@ -302,15 +328,16 @@ export type ChangeJobsResponse = Message<"proglog.v1.ChangeJobsResponse"> & {
 };
 
 export const ChangeJobsResponseSchema: GenMessage<ChangeJobsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 22);
+  messageDesc(file_proglog_v1_queues, 23);
 
 export type SkippedJob = Message<"proglog.v1.SkippedJob"> & {
   offset: bigint;
   reason: string;
+  id: string;
 };
 
 export const SkippedJobSchema: GenMessage<SkippedJob> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 23);
+  messageDesc(file_proglog_v1_queues, 24);
 
 export type RequeueLettersRequest = Message<"proglog.v1.RequeueLettersRequest"> & {
   log: string;
@@ -318,7 +345,7 @@ export type RequeueLettersRequest = Message<"proglog.v1.RequeueLettersRequest"> 
 };
 
 export const RequeueLettersRequestSchema: GenMessage<RequeueLettersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 24);
+  messageDesc(file_proglog_v1_queues, 25);
 
 export type RequeueLettersResponse = Message<"proglog.v1.RequeueLettersResponse"> & {
   requeued: { [key: string]: number };
@@ -327,7 +354,73 @@ export type RequeueLettersResponse = Message<"proglog.v1.RequeueLettersResponse"
 };
 
 export const RequeueLettersResponseSchema: GenMessage<RequeueLettersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 25);
+  messageDesc(file_proglog_v1_queues, 26);
+
+export type Schedule = Message<"proglog.v1.Schedule"> & {
+  cron: string;
+  timeZone: string;
+  intervalMs: bigint;
+  missed: Schedule_Missed;
+  skipOverlap: boolean;
+  record?: Record | undefined;
+};
+
+export const ScheduleSchema: GenMessage<Schedule> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 27);
+
+export enum Schedule_Missed {
+  UNSPECIFIED = 0,
+  ONCE = 1,
+  SKIP = 2,
+  ALL = 3,
+}
+
+export const Schedule_MissedSchema: GenEnum<Schedule_Missed> = /*@__PURE__*/
+  enumDesc(file_proglog_v1_queues, 27, 0);
+
+export type PutScheduleRequest = Message<"proglog.v1.PutScheduleRequest"> & {
+  topic: string;
+  id: string;
+  schedule?: Schedule | undefined;
+  delete: boolean;
+};
+
+export const PutScheduleRequestSchema: GenMessage<PutScheduleRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 28);
+
+export type PutScheduleResponse = Message<"proglog.v1.PutScheduleResponse"> & {
+  changed: boolean;
+  nextMs: bigint;
+};
+
+export const PutScheduleResponseSchema: GenMessage<PutScheduleResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 29);
+
+export type ListSchedulesRequest = Message<"proglog.v1.ListSchedulesRequest"> & {
+  topic: string;
+};
+
+export const ListSchedulesRequestSchema: GenMessage<ListSchedulesRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 30);
+
+export type ListSchedulesResponse = Message<"proglog.v1.ListSchedulesResponse"> & {
+  schedules: ScheduleInfo[];
+};
+
+export const ListSchedulesResponseSchema: GenMessage<ListSchedulesResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 31);
+
+export type ScheduleInfo = Message<"proglog.v1.ScheduleInfo"> & {
+  id: string;
+  schedule?: Schedule | undefined;
+  lastMs: bigint;
+  lastJobId: string;
+  nextMs: bigint;
+  error: string;
+};
+
+export const ScheduleInfoSchema: GenMessage<ScheduleInfo> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 32);
 
 export enum JobState {
   UNSPECIFIED = 0,
@@ -404,6 +497,16 @@ export const Queues: GenService<{
     methodKind: "unary";
     input: typeof RequeueLettersRequestSchema;
     output: typeof RequeueLettersResponseSchema;
+  },
+  putSchedule: {
+    methodKind: "unary";
+    input: typeof PutScheduleRequestSchema;
+    output: typeof PutScheduleResponseSchema;
+  },
+  listSchedules: {
+    methodKind: "unary";
+    input: typeof ListSchedulesRequestSchema;
+    output: typeof ListSchedulesResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_queues, 0);

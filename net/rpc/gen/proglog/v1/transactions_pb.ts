@@ -11,7 +11,7 @@ import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_transactions: GenFile = /*@__PURE__*/
-  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSK9BgoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhrTAQoGQXBwZW5kEgsKA2xvZxgBIAEoCRINCgV0b3BpYxgCIAEoCRIfChJleHBlY3RfbmV4dF9vZmZzZXQYAyABKARIAIgBARIVCg1leHBlY3RfbG9nX2lkGAQgASgNEj0KC2V4cGVjdF9rZXlzGAUgAygLMigucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuS2V5Q29uZGl0aW9uEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkQhUKE19leHBlY3RfbmV4dF9vZmZzZXQaZQoGQ29tbWl0EgsKA2xvZxgBIAEoCRIOCgZjdXJzb3IYAiABKAkSEQoEZnJvbRgDIAEoBEgAiAEBEhMKC25leHRfb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEQgcKBV9mcm9tGlAKA0pvYhILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEg4KBm9mZnNldBgEIAEoBBINCgVlcG9jaBgFIAEoBEISChBfaWRlbXBvdGVuY3lfa2V5QhUKE19pZGVtcG90ZW5jeV90dGxfbXMiNgoQVHJhbnNhY3RSZXNwb25zZRIPCgdvZmZzZXRzGAEgAygEEhEKCWR1cGxpY2F0ZRgCIAEoCCInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIvYDChRSZWxheVByb2R1Y2VyUmVxdWVzdBIKCgJpZBgBIAEoCRITCgtwcm9kdWNlcl9pZBgCIAEoCRINCgVlcG9jaBgDIAEoBRIMCgR0ZXJtGAQgASgEEhYKCWFkZF9ncm91cBgFIAEoCUgAiAEBEjkKB29mZnNldHMYBiABKAsyKC5wcm9nbG9nLnYxLlJlbGF5UHJvZHVjZXJSZXF1ZXN0Lk9mZnNldHMSEwoGY29tbWl0GAcgASgISAGIAQEarwEKB09mZnNldHMSEAoIZ3JvdXBfaWQYASABKAkSFQoNZ2VuZXJhdGlvbl9pZBgCIAEoBRIRCgltZW1iZXJfaWQYAyABKAkSGAoLaW5zdGFuY2VfaWQYBCABKAlIAIgBARI+CgpwYXJ0aXRpb25zGAUgAygLMioucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdC5QYXJ0aXRpb25CDgoMX2luc3RhbmNlX2lkGm0KCVBhcnRpdGlvbhINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKAUSDgoGb2Zmc2V0GAMgASgDEhAKCG1ldGFkYXRhGAQgASgJEhIKBWVwb2NoGAUgASgFSACIAQFCCAoGX2Vwb2NoQgwKCl9hZGRfZ3JvdXBCCQoHX2NvbW1pdCIoChVSZWxheVByb2R1Y2VyUmVzcG9uc2USDwoHYXBwbGllZBgBIAEoCDKyAwoMVHJhbnNhY3Rpb25zEkUKCFRyYW5zYWN0EhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USRwoKVHJhbnNhY3RJZhIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEl0KEExpc3RUcmFuc2FjdGlvbnMSIy5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXF1ZXN0GiQucHJvZ2xvZy52MS5MaXN0VHJhbnNhY3Rpb25zUmVzcG9uc2USXQoQQWJvcnRUcmFuc2FjdGlvbhIjLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlcXVlc3QaJC5wcm9nbG9nLnYxLkFib3J0VHJhbnNhY3Rpb25SZXNwb25zZRJUCg1SZWxheVByb2R1Y2VyEiAucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdBohLnByb2dsb2cudjEuUmVsYXlQcm9kdWNlclJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log, file_proglog_v1_plan]);
+  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSLbBwoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhpGCgZOZXdKb2ISCgoCaWQYASABKAkSEAoIZGVsYXlfbXMYAiABKAQSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZBqJAgoGQXBwZW5kEgsKA2xvZxgBIAEoCRINCgV0b3BpYxgCIAEoCRIfChJleHBlY3RfbmV4dF9vZmZzZXQYAyABKARIAIgBARIVCg1leHBlY3RfbG9nX2lkGAQgASgNEj0KC2V4cGVjdF9rZXlzGAUgAygLMigucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuS2V5Q29uZGl0aW9uEjQKCG5ld19qb2JzGAYgAygLMiIucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuTmV3Sm9iEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkQhUKE19leHBlY3RfbmV4dF9vZmZzZXQaZQoGQ29tbWl0EgsKA2xvZxgBIAEoCRIOCgZjdXJzb3IYAiABKAkSEQoEZnJvbRgDIAEoBEgAiAEBEhMKC25leHRfb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEQgcKBV9mcm9tGnAKA0pvYhILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEg4KBm9mZnNldBgEIAEoBBINCgVlcG9jaBgFIAEoBBITCgZyZXN1bHQYBiABKAxIAIgBAUIJCgdfcmVzdWx0QhIKEF9pZGVtcG90ZW5jeV9rZXlCFQoTX2lkZW1wb3RlbmN5X3R0bF9tcyJMChBUcmFuc2FjdFJlc3BvbnNlEg8KB29mZnNldHMYASADKAQSEQoJZHVwbGljYXRlGAIgASgIEhQKDGV4aXN0aW5nX2lkcxgDIAMoCSInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIvYDChRSZWxheVByb2R1Y2VyUmVxdWVzdBIKCgJpZBgBIAEoCRITCgtwcm9kdWNlcl9pZBgCIAEoCRINCgVlcG9jaBgDIAEoBRIMCgR0ZXJtGAQgASgEEhYKCWFkZF9ncm91cBgFIAEoCUgAiAEBEjkKB29mZnNldHMYBiABKAsyKC5wcm9nbG9nLnYxLlJlbGF5UHJvZHVjZXJSZXF1ZXN0Lk9mZnNldHMSEwoGY29tbWl0GAcgASgISAGIAQEarwEKB09mZnNldHMSEAoIZ3JvdXBfaWQYASABKAkSFQoNZ2VuZXJhdGlvbl9pZBgCIAEoBRIRCgltZW1iZXJfaWQYAyABKAkSGAoLaW5zdGFuY2VfaWQYBCABKAlIAIgBARI+CgpwYXJ0aXRpb25zGAUgAygLMioucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdC5QYXJ0aXRpb25CDgoMX2luc3RhbmNlX2lkGm0KCVBhcnRpdGlvbhINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKAUSDgoGb2Zmc2V0GAMgASgDEhAKCG1ldGFkYXRhGAQgASgJEhIKBWVwb2NoGAUgASgFSACIAQFCCAoGX2Vwb2NoQgwKCl9hZGRfZ3JvdXBCCQoHX2NvbW1pdCIoChVSZWxheVByb2R1Y2VyUmVzcG9uc2USDwoHYXBwbGllZBgBIAEoCDL9AwoMVHJhbnNhY3Rpb25zEkUKCFRyYW5zYWN0EhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USRwoKVHJhbnNhY3RJZhIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEkkKDFRyYW5zYWN0Sm9icxIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEl0KEExpc3RUcmFuc2FjdGlvbnMSIy5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXF1ZXN0GiQucHJvZ2xvZy52MS5MaXN0VHJhbnNhY3Rpb25zUmVzcG9uc2USXQoQQWJvcnRUcmFuc2FjdGlvbhIjLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlcXVlc3QaJC5wcm9nbG9nLnYxLkFib3J0VHJhbnNhY3Rpb25SZXNwb25zZRJUCg1SZWxheVByb2R1Y2VyEiAucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdBohLnByb2dsb2cudjEuUmVsYXlQcm9kdWNlclJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log, file_proglog_v1_plan]);
 
 export type TransactRequest = Message<"proglog.v1.TransactRequest"> & {
   appends: TransactRequest_Append[];
@@ -64,6 +64,21 @@ export type TransactRequest_KeyCondition = Message<"proglog.v1.TransactRequest.K
 export const TransactRequest_KeyConditionSchema: GenMessage<TransactRequest_KeyCondition> = /*@__PURE__*/
   messageDesc(file_proglog_v1_transactions, 0, 0);
 
+/**
+ * A job to add. If its topic already has a job with this ID, it is skipped, and the
+ * rest of the request is applied.
+ */
+export type TransactRequest_NewJob = Message<"proglog.v1.TransactRequest.NewJob"> & {
+  /** An ID of 1 to 255 bytes. It is stored in the record's header "proglog-job-id". */
+  id: string;
+  /** The time before the job is due, on the leader's clock. */
+  delayMs: bigint;
+  record?: Record | undefined;
+};
+
+export const TransactRequest_NewJobSchema: GenMessage<TransactRequest_NewJob> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_transactions, 0, 1);
+
 /** Records for one log or topic, conditions on it, or both. */
 export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"> & {
   /** Log name; empty means "default". */
@@ -87,12 +102,14 @@ export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"
    * partitions that already hold the key, if there are any.
    */
   expectKeys: TransactRequest_KeyCondition[];
+  /** For TransactJobs: jobs for `topic`, instead of `records`; up to 1,000 in a request. */
+  newJobs: TransactRequest_NewJob[];
   /** May be empty, if the append is only a condition. */
   records: Record[];
 };
 
 export const TransactRequest_AppendSchema: GenMessage<TransactRequest_Append> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 1);
+  messageDesc(file_proglog_v1_transactions, 0, 2);
 
 /** Advances an existing cursor. */
 export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"> & {
@@ -111,7 +128,7 @@ export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"
 };
 
 export const TransactRequest_CommitSchema: GenMessage<TransactRequest_Commit> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 2);
+  messageDesc(file_proglog_v1_transactions, 0, 3);
 
 /**
  * Completes a job. The request fails with FAILED_PRECONDITION (reason FENCED) if the job
@@ -125,10 +142,12 @@ export type TransactRequest_Job = Message<"proglog.v1.TransactRequest.Job"> & {
   offset: bigint;
   /** As in proglog.v1.Job. It lets any leader accept a job whose lease has expired. */
   epoch: bigint;
+  /** For TransactJobs: the result, as in JobResult. */
+  result?: Uint8Array | undefined;
 };
 
 export const TransactRequest_JobSchema: GenMessage<TransactRequest_Job> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 3);
+  messageDesc(file_proglog_v1_transactions, 0, 4);
 
 export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
   /**
@@ -141,6 +160,8 @@ export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
    * `offsets` is the result of that request.
    */
   duplicate: boolean;
+  /** The IDs of `new_jobs` that were added earlier, possibly by another attempt of this request. */
+  existingIds: string[];
 };
 
 export const TransactResponseSchema: GenMessage<TransactResponse> = /*@__PURE__*/
@@ -289,6 +310,15 @@ export const Transactions: GenService<{
    * of ignoring those fields.
    */
   transactIf: {
+    methodKind: "unary";
+    input: typeof TransactRequestSchema;
+    output: typeof TransactResponseSchema;
+  },
+  /**
+   * Like TransactIf, but requires `new_jobs` or a job's `result`, which the other two
+   * reject. A request that only adds jobs is safe to repeat without a producer.
+   */
+  transactJobs: {
     methodKind: "unary";
     input: typeof TransactRequestSchema;
     output: typeof TransactResponseSchema;

@@ -231,6 +231,10 @@ export const QUEUE_WAITING_JOBS_MAX = 250_000;
 export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
 /** Maximum number of job failure reasons stored per queue. */
 export const QUEUE_REASONS_MAX = 10_000;
+/** Minimum time for which a job ID is known after its job was added. */
+export const JOB_ID_TTL_MS = 24 * HOUR_MS;
+/** Maximum size of a job's result. */
+export const JOB_RESULT_BYTES_MAX = 256 * 1024;
 /**
  * Maximum size of the log, cursor and producer metadata in a backup. At the
  * limits above it is about 40 MB.

@@ -1,0 +1,224 @@
+/**
+ * The ledger entries of jobs, and the rule for how long a job ID is known. They are in
+ * the ledger of a topic's first log. Keys and layouts are permanent:
+ *
+ *   j ID                             the position of the job with an ID
+ *   o PARTITION OFFSET EPOCH QUEUE   the result or cancellation of a job in a queue
+ *   o!PARTITION OFFSET EPOCH QUEUE   its last failure
+ *
+ * The queue's epoch keeps an outcome from describing the run after a reset. A failure has
+ * a key of its own, so that a completion neither reads nor replaces it.
+ */
+import {
+  convert,
+  decode,
+  encode,
+  list,
+  optional,
+  struct,
+  text,
+  type ValueOf,
+  varint,
+} from "../../../core/bytes/layout.ts";
+import { BYTES } from "../../../core/cluster/atomic_writes/commands.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { JOB_ID_TTL_MS } from "../../../core/limits.ts";
+import {
+  ENTRY_KINDS,
+  type LedgerEntry,
+  type LedgerKey,
+  type LedgerStore,
+  type NewEntry,
+} from "../ledger/types.ts";
+import type { GroupReplica } from "../replica.ts";
+
+type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
+
+/** The parts of a Raft group that hold the entries of jobs. */
+export interface JobLedger {
+  readonly replica: Replica;
+  readonly ledgers: LedgerStore;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const LONG_TEXT = convert(BYTES, {
+  toStored: (value: string) => encoder.encode(value),
+  fromStored: (bytes) => decoder.decode(bytes),
+});
+
+const FAILURE_FIELDS = { attempts: varint, reason: text, stack: LONG_TEXT };
+const FAILURE = struct(FAILURE_FIELDS);
+
+const OUTCOME = struct({
+  attempts: varint,
+  reason: text,
+  finishedMs: varint,
+  /** The result, or undefined if the job was canceled. */
+  result: optional(BYTES),
+});
+
+const POSITION = struct({
+  partition: varint,
+  /** The log's queues at the add. They show whether a trim may have deleted the job. */
+  queues: list(struct({ epoch: varint, deletedCount: varint })),
+  /** The failures before the job's dead letter was requeued. */
+  history: optional(struct({ queue: text, ...FAILURE_FIELDS })),
+});
+
+/** The number of failed attempts of a job, and its last failure. */
+export type StoredFailure = ValueOf<typeof FAILURE>;
+/** The result or cancellation of a job, with the failed attempts before it. */
+export type StoredOutcome = ValueOf<typeof OUTCOME>;
+
+/** A job that has an ID. */
+export interface RegisteredJob extends ValueOf<typeof POSITION> {
+  readonly id: string;
+  readonly logId: LogId;
+  readonly offset: number;
+}
+
+/** A job in one queue. */
+export interface QueuedJob {
+  readonly queue: Pick<QueueState, "logId" | "name" | "epoch">;
+  readonly offset: number;
+}
+
+/** Returns the owner of a log's job entries, and its partition. Throws `not_found`. */
+export function locateLog(
+  { topics }: Replica,
+  logId: LogId,
+): { readonly ownerId: LogId; readonly partition: number } {
+  const found = topics.findByLog(logId);
+  if (found === undefined) {
+    throw new ProglogError("not_found", "The log of the job was deleted");
+  }
+  return { ownerId: found.topic.logIds[0]!, partition: found.partition };
+}
+
+/** Returns the key of a job ID in the topic whose first log is `ownerId`. */
+export function toIdKey(ownerId: LogId, id: string): LedgerKey {
+  return { ownerId, key: ENTRY_KINDS.jobId + id };
+}
+
+/** Returns the key of a job's outcome, or of its last failure. */
+export function toOutcomeKey(
+  replica: Replica,
+  { queue: { logId, epoch, name }, offset }: QueuedJob,
+  kind: "outcome" | "failure",
+): LedgerKey {
+  const { ownerId, partition } = locateLog(replica, logId);
+  const prefix = ENTRY_KINDS.outcome + (kind === "failure" ? "!" : "");
+  return { ownerId, key: `${prefix}${partition} ${offset} ${epoch} ${name}` };
+}
+
+/** Returns the entry that gives an ID to a record that the same write appends to `logId`. */
+export function createIdEntry(
+  replica: Replica,
+  { id, logId, stamp, history }: {
+    readonly id: string;
+    readonly logId: LogId;
+    readonly stamp: { readonly append: number; readonly record: number };
+    readonly history?: RegisteredJob["history"];
+  },
+): NewEntry {
+  const { ownerId, partition } = locateLog(replica, logId);
+  const queues = listQueues(replica, logId);
+  const value = encode(POSITION, { partition, queues, history });
+  return { ...toIdKey(ownerId, id), value, ttlMs: JOB_ID_TTL_MS, stamp };
+}
+
+/**
+ * Returns the entry for the write that completes an open job. Without a `result`, it
+ * records a cancellation.
+ */
+export function createOutcomeEntry(
+  replica: Replica,
+  job: QueuedJob & { readonly queue: QueueState },
+  { result, finishedMs, ttlMs }: {
+    readonly result: Uint8Array | undefined;
+    readonly finishedMs: number;
+    readonly ttlMs: number;
+  },
+): NewEntry {
+  const { attempts = 0, reason = "" } = job.queue.failed.get(job.offset) ?? {};
+  const outcome = { attempts, reason, result };
+  return {
+    ...toOutcomeKey(replica, job, "outcome"),
+    value: encode(OUTCOME, { ...outcome, finishedMs: Math.floor(finishedMs) }),
+    ttlMs,
+  };
+}
+
+/** Returns the entry for the last failure of a job. */
+export function createFailureEntry(
+  replica: Replica,
+  job: QueuedJob,
+  { ttlMs, ...failure }: StoredFailure & { readonly ttlMs: number },
+): NewEntry {
+  const value = encode(FAILURE, failure);
+  return { ...toOutcomeKey(replica, job, "failure"), value, ttlMs };
+}
+
+/** Decodes the value of an outcome entry. Throws `corrupt` if it is malformed. */
+export function decodeOutcome({ value }: LedgerEntry): StoredOutcome {
+  return decode(OUTCOME, value, "the outcome of a job");
+}
+
+/** Decodes the value of a failure entry. Throws `corrupt` if it is malformed. */
+export function decodeFailure({ value }: LedgerEntry): StoredFailure {
+  return decode(FAILURE, value, "the failure of a job");
+}
+
+/** Returns the job with an ID, or undefined if the ID is unknown or free again. */
+export async function findLiveJob(
+  source: JobLedger,
+  { ownerId, id }: { readonly ownerId: LogId; readonly id: string },
+  signal: AbortSignal,
+): Promise<RegisteredJob | undefined> {
+  if (!source.ledgers.has(ownerId)) return undefined;
+  const entry = await source.ledgers.get(toIdKey(ownerId, id), signal);
+  return entry && await resolveIdEntry(source, entry, signal);
+}
+
+/**
+ * Returns the job of an ID entry if the ID is still known: until the entry expires, while
+ * the job is open, and while its outcome or last failure is kept.
+ */
+export async function resolveIdEntry(
+  { replica, ledgers }: JobLedger,
+  { ownerId, key, value, offsets, isExpired }: LedgerEntry,
+  signal: AbortSignal,
+): Promise<RegisteredJob | undefined> {
+  const position = decode(POSITION, value, "the position of a job");
+  const topic = replica.topics.findByLog(ownerId)?.topic;
+  const logId = topic?.logIds[position.partition];
+  if (logId === undefined) return undefined;
+  const job = { ...position, id: key.slice(1), logId, offset: offsets[0]! };
+  if (!isExpired || isJobOpen(replica, job)) return job;
+  for (const queue of listQueues(replica, logId)) {
+    for (const kind of ["outcome", "failure"] as const) {
+      const key = toOutcomeKey(replica, { queue, offset: job.offset }, kind);
+      if ((await ledgers.get(key, signal))?.isExpired === false) return job;
+    }
+  }
+  return undefined;
+}
+
+/** Reports whether a job's record exists, and a queue has yet to finish it or there is none. */
+export function isJobOpen(
+  replica: Replica,
+  { logId, offset }: Pick<RegisteredJob, "logId" | "offset">,
+): boolean {
+  if (offset < (replica.logs.startOffset(logId) ?? Infinity)) return false;
+  const queues = listQueues(replica, logId);
+  return queues.length === 0 ||
+    queues.some(({ finished }) => !finished.has(offset));
+}
+
+function listQueues({ queues }: Replica, logId: LogId): QueueState[] {
+  return queues.listByLog(logId).filter((queue) => !isInternalCursor(queue));
+}

@@ -29,6 +29,7 @@ import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { RequestPlan } from "./request_plan.ts";
 import { LeaderTerm } from "./leader_term.ts";
+import { Ledgers } from "./ledger/ledgers.ts";
 import { TopicGuard } from "./access/topic_guard.ts";
 import { TransactionCoordinator } from "./kafka/transactions/coordinator.ts";
 import type { FencedGroup } from "./kafka/transactions/recovery_fence.ts";
@@ -102,6 +103,7 @@ export class RaftGroup {
   readonly producePauses: ProducePauses;
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly leaderTerm: LeaderTerm;
+  readonly ledgers: Ledgers = new Ledgers(this);
   readonly coordinator: Coordinator;
   readonly patternMatches: PatternMatches = new PatternMatches(this);
   readonly offsetWriter: OffsetWriter;

@@ -202,8 +202,8 @@ export interface GroupReplica {
   readonly consumerGroups: ConsumerGroups;
   readonly transactions: Transactions;
   readonly atomicWrites: AtomicWrites;
-  readonly idempotencyKeys: Pick<IdempotencyKeys, "usage">;
-  readonly producers: Pick<ProducerTable, "find">;
+  readonly idempotencyKeys: Pick<IdempotencyKeys, "usage" | "findResult">;
+  readonly producers: Pick<ProducerTable, "find" | "getClockMsAt">;
   /** The admission control of the tables that all subjects share. */
   readonly tables: TableGate;
   /** The progress of restoring a backup into the cluster. */

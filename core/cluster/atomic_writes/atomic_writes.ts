@@ -37,11 +37,14 @@ import {
   type AtomicWrite,
   BYTES,
   decodeAtomicCommand,
+  decodeAtomicResult,
   encodeAtomicResult,
+  isWrite,
   REQUEST_FIELDS,
   type RequestKey,
 } from "./commands.ts";
 import type { IdempotencyKeys } from "./idempotency_keys.ts";
+import { stampEntries } from "./ledger_entries.ts";
 import { PUBLISHER_ID } from "../producers/producer_ids.ts";
 
 /** The unpublished records of one write for one log. */
@@ -200,7 +203,9 @@ export class AtomicWrites implements TableSection {
     const result = encodeAtomicResult(decision);
     const { producerId, sequence, checksum } = command;
     const timeMs = this.#sections.producers.clockMs;
-    if (sequence > 0 && decision.kind !== "key_table_full") {
+    const isTemporary = decision.kind === "key_table_full" ||
+      decision.kind === "ledger_missing";
+    if (sequence > 0 && !isTemporary) {
       this.#store({ producerId, sequence, checksum, timeMs, result });
     }
     this.#evict(timeMs);
@@ -213,12 +218,13 @@ export class AtomicWrites implements TableSection {
    */
   #decide(command: AtomicCommand, entry: CommittedEntry): AtomicResult {
     const { idempotencyKeys } = this.#sections;
-    const key = command.kind === "reject" ? undefined : command.idempotencyKey;
+    if (command.kind === "known_key") return decodeAtomicResult(command.result);
+    const key = "idempotencyKey" in command
+      ? command.idempotencyKey
+      : undefined;
     const duplicate = key && idempotencyKeys.findResult(key);
     if (duplicate !== undefined) return duplicate;
-    if (command.kind !== "write") {
-      return { kind: "rejected", error: command.error };
-    }
+    if (!isWrite(command)) return { kind: "rejected", error: command.error };
     const appendCount = (command.appends.at(-1)?.position ?? 0) + 1;
     if (key !== undefined && !idempotencyKeys.hasCapacity(key, appendCount)) {
       return { kind: "key_table_full" };
@@ -248,7 +254,9 @@ export class AtomicWrites implements TableSection {
         return { kind: "log_conflict", position, nextOffset };
       }
     }
-    return undefined;
+    const lacksLedger = write.kind === "ledger_write" &&
+      write.ledgers.some(({ logId }) => this.getEndOffset(logId) === undefined);
+    return lacksLedger ? { kind: "ledger_missing" } : undefined;
   }
 
   #checkCommit(
@@ -278,11 +286,24 @@ export class AtomicWrites implements TableSection {
     }
     for (const job of write.jobs) queues.completeJob(job, entry);
     const offsets: number[] = [];
+    const baseOffsets: number[] = [];
     for (const { position, logId, count, records } of write.appends) {
-      if (position === offsets.length) offsets.push(this.getEndOffset(logId)!);
+      const baseOffset = this.getEndOffset(logId)!;
+      baseOffsets.push(baseOffset);
+      if (position === offsets.length) offsets.push(baseOffset);
       if (count > 0) this.#add(logId, { id: entry.index, count, records });
     }
-    if (write.idempotencyKey !== undefined) {
+    if (write.kind === "ledger_write") {
+      const { clockMs } = this.#sections.producers;
+      for (const { logId, entries } of write.ledgers) {
+        const records = stampEntries(entries, {
+          clockMs,
+          offsets,
+          baseOffsets,
+        });
+        this.#add(logId, { id: entry.index, count: entries.length, records });
+      }
+    } else if (write.idempotencyKey !== undefined) {
       this.#sections.idempotencyKeys.add(write.idempotencyKey, offsets);
     }
     return { kind: "applied", offsets };

@@ -19,13 +19,16 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
+import type { LogId } from "../../ids.ts";
 import { CURSOR_FIELDS } from "../cursors/cursor_commands.ts";
 import { LOG_ID } from "../logs/log_commands.ts";
 
 /** A command of the section. */
 export type AtomicCommand = ValueOf<typeof COMMAND>;
 /** The command that decides a write. */
-export type AtomicWrite = Extract<AtomicCommand, { kind: "write" }>;
+export type AtomicWrite = Extract<AtomicCommand, { appends: unknown }>;
+/** The change of one key of a ledger. */
+export type EntryChange = ValueOf<typeof ENTRY>;
 /** The records and the condition for one log. A write has each log once. */
 export type AtomicAppend = AtomicWrite["appends"][number];
 /** An idempotency key that an application has chosen. */
@@ -67,24 +70,42 @@ export const IDEMPOTENCY_FIELDS = {
 
 const IDEMPOTENCY_KEY = struct({ ...IDEMPOTENCY_FIELDS, ttlMs: varint });
 
+const WRITE_FIELDS = {
+  ...REQUEST_FIELDS,
+  appends: list(struct({
+    /** The position in the request's appends, which the partitions of a topic share. */
+    position: varint,
+    logId: LOG_ID,
+    expectedOffset: optionalVarint,
+    count: varint,
+    records: BYTES,
+  })),
+  commits: list(struct({
+    ...CURSOR_FIELDS,
+    epoch: varint,
+    from: optionalVarint,
+    offset: varint,
+  })),
+  jobs: list(struct({ ...CURSOR_FIELDS, epoch: varint, offset: varint })),
+} as const;
+
+const ENTRY = struct({
+  key: BYTES,
+  value: BYTES,
+  ttlMs: optionalVarint,
+  /** The offsets to store with the entry. */
+  stamp: union({
+    none: variant(0, {}),
+    result: variant(1, {}),
+    record: variant(2, { append: varint, record: varint }),
+    /** `value` is that of a stored record, and already has its offsets and expiry. */
+    copy: variant(3, {}),
+  }),
+});
+
 const COMMAND = union({
   write: variant(1, {
-    ...REQUEST_FIELDS,
-    appends: list(struct({
-      /** The position in the request's appends, which the partitions of a topic share. */
-      position: varint,
-      logId: LOG_ID,
-      expectedOffset: optionalVarint,
-      count: varint,
-      records: BYTES,
-    })),
-    commits: list(struct({
-      ...CURSOR_FIELDS,
-      epoch: varint,
-      from: optionalVarint,
-      offset: varint,
-    })),
-    jobs: list(struct({ ...CURSOR_FIELDS, epoch: varint, offset: varint })),
+    ...WRITE_FIELDS,
     idempotencyKey: trailing(IDEMPOTENCY_KEY),
   }),
   /** Stores the leader's rejection of a request, so that no copy of it is applied. */
@@ -95,6 +116,13 @@ const COMMAND = union({
     idempotencyKey: IDEMPOTENCY_KEY,
     error: remainingBytes,
   }),
+  /** Like `write`, with entries for ledgers. It requires feature level 14. */
+  ledger_write: variant(4, {
+    ...WRITE_FIELDS,
+    ledgers: list(struct({ logId: LOG_ID, entries: list(ENTRY) })),
+  }),
+  /** Stores the result of a request whose key is in a ledger. It requires level 14. */
+  known_key: variant(5, { ...REQUEST_FIELDS, result: remainingBytes }),
 });
 
 /** The position of the failed part in the request's appends, commits or jobs. */
@@ -120,7 +148,21 @@ const RESULT = union({
   key_reused: variant(12, {}),
   /** The table of idempotency keys is full. This result is not stored. */
   key_table_full: variant(13, {}),
+  /** A ledger of the write was deleted. This result is not stored. */
+  ledger_missing: variant(14, {}),
 });
+
+/** Reports whether a command is a write, as opposed to a result of the leader. */
+export function isWrite(command: AtomicCommand): command is AtomicWrite {
+  return "appends" in command;
+}
+
+/** Returns the logs that a command appends to or has a condition on. */
+export function listTargetLogs(command: AtomicCommand): LogId[] {
+  if (!isWrite(command)) return [];
+  const ledgers = command.kind === "ledger_write" ? command.ledgers : [];
+  return [...command.appends, ...ledgers].map(({ logId }) => logId);
+}
 
 /** Encodes a command. */
 export function encodeAtomicCommand(command: AtomicCommand): Uint8Array {

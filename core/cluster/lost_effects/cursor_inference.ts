@@ -36,6 +36,7 @@ import { logIndex } from "../../ids.ts";
 import {
   type AtomicWrite,
   decodeAtomicCommand,
+  isWrite,
 } from "../atomic_writes/commands.ts";
 import {
   type CursorRef,
@@ -99,7 +100,7 @@ export class CursorInference {
       }
     } else if (command?.section === ATOMIC_WRITES) {
       const write = tryDecode(decodeAtomicCommand, command.bytes);
-      if (write?.kind !== "write") return;
+      if (write === undefined || !isWrite(write)) return;
       for (const commit of write.commits) {
         yield* this.#inferLease(sections, commit);
       }

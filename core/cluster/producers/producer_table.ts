@@ -176,6 +176,14 @@ export class ProducerTable implements TableSection {
     return this.#clockMs;
   }
 
+  /** Returns the value that `clockMs` would have after an entry with an append time. */
+  getClockMsAt(appendTimeMs: number): number {
+    const stepMs = this.#lastAppendMs > 0
+      ? appendTimeMs - this.#lastAppendMs
+      : 0;
+    return this.#clockMs + Math.max(0, Math.min(stepMs, CLOCK_STEP_MAX_MS));
+  }
+
   /**
    * Classifies a request by its epoch and sequence number. For an unknown
    * producer, only sequence 1 is new, because an earlier request may still be
@@ -302,10 +310,7 @@ export class ProducerTable implements TableSection {
     const { appendTimeMs } = options;
     // A damaged entry has time 0, which must not advance the table's clock.
     if (appendTimeMs > 0) {
-      const stepMs = appendTimeMs - this.#lastAppendMs;
-      if (this.#lastAppendMs > 0) {
-        this.#clockMs += Math.max(0, Math.min(stepMs, CLOCK_STEP_MAX_MS));
-      }
+      this.#clockMs = this.getClockMsAt(appendTimeMs);
       this.#lastAppendMs = appendTimeMs;
     }
     for (const mark of options.marks) {

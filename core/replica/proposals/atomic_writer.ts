@@ -15,13 +15,19 @@ import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   type AtomicCommand,
   encodeAtomicCommand,
+  isWrite,
+  listTargetLogs,
 } from "../../cluster/atomic_writes/commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { CommandResult } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { ProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
-import { REQUEST_OVERHEAD_BYTES, UNPUBLISHED_BYTES_MAX } from "../../limits.ts";
+import {
+  ATOMIC_COMMAND_BYTES_MAX,
+  REQUEST_OVERHEAD_BYTES,
+  UNPUBLISHED_BYTES_MAX,
+} from "../../limits.ts";
 import { rejectedError } from "../errors.ts";
 import type { NodeMemory } from "../node_memory.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
@@ -106,15 +112,16 @@ export class AtomicWriter {
   async execute(command: AtomicCommand, watch?: KeyWatch): Promise<Uint8Array> {
     const { sections } = this.#parts;
     const bytes = encodeAtomicCommand(command);
-    const appends = command.kind === "write" ? command.appends : [];
-    const logIds = appends.map(({ logId }) => logId);
+    const appends = isWrite(command) ? command.appends : [];
+    const logIds = listTargetLogs(command);
     const sizeBytes = bytes.length + logIds.length * REQUEST_OVERHEAD_BYTES;
     const encoded = { section: ATOMIC_WRITES, bytes };
     const error = this.#queue.checkAdmission(
       { records: bytes, count: 0 },
       DEFAULT_LOG_ID,
     ) ??
-      sections.checkCommand(encoded) ?? this.#checkBacklog(sizeBytes);
+      checkCommandSize(bytes.length) ?? sections.checkCommand(encoded) ??
+      this.#checkBacklog(sizeBytes);
     if (error !== undefined) throw error;
     const start = (): Promise<CommandResult> => {
       if (watch?.isInvalidated) return Promise.reject(contendedKeyError());
@@ -303,6 +310,14 @@ function changeCounts(
     if (count === 0) counts.delete(id);
     else counts.set(id, count);
   }
+}
+
+function checkCommandSize(sizeBytes: number): ProglogError | undefined {
+  if (sizeBytes <= ATOMIC_COMMAND_BYTES_MAX) return undefined;
+  return new ProglogError(
+    "too_large",
+    `Cannot run a transaction of ${sizeBytes} bytes: the limit is ${ATOMIC_COMMAND_BYTES_MAX} bytes`,
+  );
 }
 
 function contendedKeyError(): ProglogError {

@@ -8,6 +8,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
+import { ledgerMissingError } from "../ledger/types.ts";
 
 /** The name of a list of parts in a request. */
 type PartList = "appends" | "commits" | "jobs";
@@ -82,6 +83,7 @@ export function toError(
 ): ProglogError {
   const { producerId, sequence } = request;
   if (failure.kind === "key_table_full") return keyTableFullError();
+  if (failure.kind === "ledger_missing") return ledgerMissingError();
   if (failure.kind === "key_reused") return keyReusedError();
   if (failure.kind === "reused") {
     return invalidTransactionError(

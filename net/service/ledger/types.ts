@@ -1,14 +1,10 @@
 /**
- * The interface of ledgers. A ledger is a hidden log of keyed entries that belongs to
+ * The entries of ledgers. A ledger is a hidden log of keyed entries that belongs to
  * another log, its owner. It stores the owner's idempotency keys, job IDs, results and
  * schedules, so that only the disk limits their number. Only the leader uses it.
  */
-import type {
-  AtomicResult,
-  AtomicWrite,
-} from "../../../core/cluster/atomic_writes/commands.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import type { Call } from "../types.ts";
 
 /** The first character of a key, which names the kind of its entry. It is permanent. */
 export const ENTRY_KINDS = {
@@ -32,9 +28,11 @@ export interface NewEntry extends LedgerKey {
   /**
    * The offsets that are stored with the entry once the write is decided: those of the
    * write's result, or that of one record, by its index in an append of the write.
+   * "copy" is for `toCopy`.
    */
   readonly stamp?:
     | "result"
+    | "copy"
     | { readonly append: number; readonly record: number };
 }
 
@@ -45,38 +43,23 @@ export interface LedgerEntry extends LedgerKey {
   readonly offsets: readonly number[];
   /** Whether its time has passed. An expired entry stays until it is swept. */
   readonly isExpired: boolean;
+  /** The offset of its record in the ledger. */
+  readonly offset: number;
+  readonly appendTimeMs: number;
+  /** The value of that record. */
+  readonly stored: Uint8Array;
 }
 
-/** The ledgers of a Raft group. All methods reject if this node is not the leader. */
-export interface LedgerStore {
-  /** Reports whether a log has a ledger. */
-  has(ownerId: LogId): boolean;
-  /** Returns the logs that have a ledger. */
-  listOwners(): LogId[];
-  /** Creates a ledger if it is missing. For a call, it first raises the feature level. */
-  create(ownerId: LogId, call?: Call): Promise<void>;
-  /** Returns the newest entry of a key. It sees every write that has resolved, in any term. */
-  get(key: LedgerKey, signal: AbortSignal): Promise<LedgerEntry | undefined>;
-  /** Yields the newest `countMax` entries of a ledger, newest first, including replaced ones. */
-  scanRecent(
-    ownerId: LogId,
-    countMax: number,
-    signal: AbortSignal,
-  ): AsyncIterable<LedgerEntry>;
-  /**
-   * Runs `action` while no other action holds one of the keys. The keys stay locked until
-   * the outcome of the action's `write` is known, even if that write rejects.
-   */
-  withLocks<T>(
-    keys: readonly LedgerKey[],
-    action: () => Promise<T>,
-  ): Promise<T>;
-  /**
-   * Applies an atomic write together with entries for existing ledgers. It resolves when
-   * the entries are readable.
-   */
-  write(
-    parts: Partial<Omit<AtomicWrite, "kind">>,
-    entries: readonly NewEntry[],
-  ): Promise<AtomicResult>;
+/** Returns the entry that writes a stored one again, with the same offsets and expiry. */
+export function toCopy({ ownerId, key, stored }: LedgerEntry): NewEntry {
+  return { ownerId, key, value: stored, ttlMs: Infinity, stamp: "copy" };
+}
+
+/** Returns the error for a write whose ledger does not exist. A retry creates it. */
+export function ledgerMissingError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "Cannot store a key, job ID or result now: its log has just been deleted or replaced",
+    { outcome: "not_done" },
+  );
 }

@@ -30,9 +30,9 @@ import {
   ENTRY_KINDS,
   type LedgerEntry,
   type LedgerKey,
-  type LedgerStore,
   type NewEntry,
 } from "../ledger/types.ts";
+import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica } from "../replica.ts";
 
 type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
@@ -40,7 +40,7 @@ type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
 /** The parts of a Raft group that hold the entries of jobs. */
 export interface JobLedger {
   readonly replica: Replica;
-  readonly ledgers: LedgerStore;
+  readonly ledgers: Ledgers;
 }
 
 const encoder = new TextEncoder();

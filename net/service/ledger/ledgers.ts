@@ -1,0 +1,344 @@
+/**
+ * Reads and writes ledgers on the leader. A caller locks its keys, looks them up, and
+ * writes entries in one atomic write with their records. No replica checks the lookups
+ * again, so they must be current when the write is decided.
+ *
+ * Invariants:
+ * 1. A write keeps its locks until its entries are readable or it has failed. The
+ *    cancellation of its request does not end it.
+ * 2. A write that fails may still be committed. Lookups then wait for a later command,
+ *    which decides it, and for the publication of its entries.
+ * 3. The lookups of a new leader wait for the parts that earlier leaders left unpublished.
+ * 4. An entry is proposed only in the term in which its key was locked, because another
+ *    leader may have written the key in between.
+ * 5. A ledger may be deleted with its owner at any time. Its keys are then absent, and
+ *    a write to it has no effect.
+ */
+import {
+  type AtomicCommand,
+  type AtomicResult,
+  type AtomicWrite,
+  decodeAtomicResult,
+  type EntryChange,
+  listTargetLogs,
+} from "../../../core/cluster/atomic_writes/commands.ts";
+import { decodeStoredValue } from "../../../core/cluster/atomic_writes/ledger_entries.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
+import {
+  findLedgerOwner,
+  ledgerName,
+} from "../../../core/cluster/logs/ledger_names.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../core/cluster/section_tags.ts";
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
+import type { KeyWatch } from "../../../core/replica/proposals/key_watches.ts";
+import {
+  type ScannedRecord,
+  type ScanRange,
+  scanRecords,
+} from "../queues/record_scan.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { findLatestWithRepair } from "../records/key_search.ts";
+import { waitForPublication } from "../records/publication.ts";
+import { batchRecords } from "../records/record_batch.ts";
+import { executeCommand } from "../replica.ts";
+import { raiseForRequest } from "../requests/level_raise.ts";
+import type { Call } from "../types.ts";
+import type { LedgerEntry, LedgerKey, NewEntry } from "./types.ts";
+
+/** The settings of a ledger. Only the sweeper may delete its records. */
+const SETTINGS = {
+  retentionBytes: Infinity,
+  retentionMs: Infinity,
+  labels: new Map([[COMPACTION_LABELS.mode, "on"]]),
+};
+
+const EMPTY_WRITE = {
+  kind: "write",
+  producerId: 0n,
+  sequence: 0,
+  checksum: 0,
+  appends: [],
+  commits: [],
+  jobs: [],
+} as const;
+
+/** The number of entries that `scanRecent` holds in memory. */
+const RECENT_WINDOW_ENTRIES = 64;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** The ledgers of a Raft group. Lookups and writes reject unless this node leads. */
+export class Ledgers {
+  readonly #raftGroup: RaftGroup;
+  /** The end of the last action that has requested each lock. */
+  readonly #lockQueues = new Map<string, Promise<void>>();
+  /** The term in which each held lock was acquired. */
+  readonly #lockTerms = new Map<string, AbortSignal>();
+  /** The wait that precedes the lookups of a term. A failed write discards it. */
+  #settling: { term: AbortSignal; done: Promise<void> } | undefined;
+  /** The terms in which a write has had an unknown outcome. */
+  readonly #doubtfulTerms = new WeakSet<AbortSignal>();
+
+  constructor(raftGroup: RaftGroup) {
+    this.#raftGroup = raftGroup;
+  }
+
+  /** Returns the ID of the ledger of a log, if it has one. */
+  findId(ownerId: LogId): LogId | undefined {
+    return this.#raftGroup.replica.logs.findId(ledgerName(ownerId));
+  }
+
+  /** Reports whether a log has a ledger. */
+  has(ownerId: LogId): boolean {
+    return this.findId(ownerId) !== undefined;
+  }
+
+  /** Returns the logs that have a ledger. */
+  listOwners(): LogId[] {
+    const names = Iterator.from(this.#raftGroup.replica.logs.names());
+    return names.map(findLedgerOwner).filter((id) => id !== undefined)
+      .toArray();
+  }
+
+  /** Creates a ledger if it is missing, and raises the feature level for that. */
+  async create(ownerId: LogId, call?: Call): Promise<void> {
+    if (this.has(ownerId)) return;
+    const { replica } = this.#raftGroup;
+    if (call === undefined) await replica.featureGate.require(FEATURES.ledgers);
+    else await raiseForRequest({ replica, call }, FEATURES.ledgers);
+    const owner = replica.logs.get(ownerId);
+    if (owner === undefined) return;
+    const name = ledgerName(ownerId);
+    const bytes = encodeLogCommand({
+      kind: "create",
+      name,
+      createdBy: owner.createdBy,
+      change: SETTINGS,
+    });
+    try {
+      await executeCommand(replica, { section: LOGS, bytes }, "internal");
+    } catch (cause) {
+      if (!isProglogError(cause)) throw cause;
+      if (cause.code === "already_exists") return;
+      const message = cause.message.replace(
+        `log "${name}"`,
+        `the internal log for the keys and job IDs of "${owner.name}"`,
+      );
+      const { code, details } = cause;
+      throw new ProglogError(code, message, { details, outcome: "not_done" });
+    }
+  }
+
+  /** Returns the newest entry of a key. It sees every decided write, in any term. */
+  async get(
+    { ownerId, key }: LedgerKey,
+    signal: AbortSignal,
+  ): Promise<LedgerEntry | undefined> {
+    await this.#settle();
+    const id = this.findId(ownerId);
+    if (id === undefined) return undefined;
+    await waitForPublication(this.#raftGroup, [id], { signal });
+    const log = this.#raftGroup.replica.logById(id);
+    const keyBytes = encoder.encode(key);
+    const batch = await findLatestWithRepair(log, keyBytes, {
+      signal,
+      deadlineMs: undefined,
+    });
+    if (batch === undefined) return undefined;
+    const { baseOffset: offset, appendTimeMs } = batch;
+    const record = decodeRecord(batchRecords(batch), 0);
+    return this.#toEntry(ownerId, { record, offset, appendTimeMs });
+  }
+
+  /** Yields the entries at a range of a ledger's offsets, including replaced ones. */
+  async *scan(
+    ownerId: LogId,
+    range: ScanRange,
+    signal: AbortSignal,
+  ): AsyncIterable<LedgerEntry> {
+    await this.#settle();
+    const { replica, timeSlicer } = this.#raftGroup;
+    const id = this.findId(ownerId);
+    if (id === undefined) return;
+    const records = scanRecords(replica.logById(id), range, {
+      signal,
+      timeSlicer,
+    });
+    for await (const scanned of records) yield this.#toEntry(ownerId, scanned);
+  }
+
+  /** Yields the newest `countMax` entries of a ledger, newest first, including replaced ones. */
+  async *scanRecent(
+    ownerId: LogId,
+    countMax: number,
+    signal: AbortSignal,
+  ): AsyncIterable<LedgerEntry> {
+    await this.#settle();
+    const id = this.findId(ownerId);
+    if (id === undefined) return;
+    await waitForPublication(this.#raftGroup, [id], { signal });
+    const { lowestOffset, endOffset } = this.#raftGroup.replica.logById(id);
+    const first = Math.max(lowestOffset, endOffset - countMax);
+    for (let end: number = endOffset; end > first;) {
+      const from = Math.max(first, end - RECENT_WINDOW_ENTRIES);
+      const window = this.scan(ownerId, { from, end }, signal);
+      yield* (await Array.fromAsync(window)).reverse();
+      end = from;
+    }
+  }
+
+  /**
+   * Runs `action` while no other action holds one of the keys. Actions run in the order
+   * of their calls. They must not call `withLocks`, which could deadlock.
+   */
+  async withLocks<T>(
+    keys: readonly LedgerKey[],
+    action: () => Promise<T>,
+  ): Promise<T> {
+    const names = new Set(keys.map(toLockName));
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    const predecessors = new Set<Promise<void> | undefined>();
+    for (const name of names) {
+      predecessors.add(this.#lockQueues.get(name));
+      this.#lockQueues.set(name, ended);
+    }
+    try {
+      await Promise.all(predecessors);
+      const term = await this.#settle();
+      for (const name of names) this.#lockTerms.set(name, term);
+      return await action();
+    } finally {
+      for (const name of names) {
+        this.#lockTerms.delete(name);
+        if (this.#lockQueues.get(name) === ended) this.#lockQueues.delete(name);
+      }
+      resolve();
+    }
+  }
+
+  /**
+   * Applies an atomic write together with entries for existing ledgers, and resolves to
+   * its result when its records and entries are readable. Rejects like
+   * `AtomicWriter.execute`, which describes `watch`.
+   */
+  async write(
+    parts: Partial<Omit<Extract<AtomicWrite, { kind: "write" }>, "kind">>,
+    entries: readonly NewEntry[],
+    watch?: KeyWatch,
+  ): Promise<AtomicResult> {
+    const { replica, leaderTerm } = this.#raftGroup;
+    const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
+    const ledgers = [];
+    for (const [ownerId, group] of Map.groupBy(entries, (e) => e.ownerId)) {
+      const logId = this.findId(ownerId);
+      if (logId === undefined) return { kind: "ledger_missing" };
+      for (const entry of group) {
+        // Invariant 4.
+        this.#lockTerms.get(toLockName(entry))?.throwIfAborted();
+      }
+      ledgers.push({ logId, entries: group.map(toEntryChange) });
+    }
+    const command: AtomicCommand = ledgers.length === 0
+      ? { ...EMPTY_WRITE, ...parts }
+      : { ...EMPTY_WRITE, ...parts, kind: "ledger_write", ledgers };
+    try {
+      const encoded = await replica.atomicWriter.execute(command, watch);
+      const result = decodeAtomicResult(encoded);
+      if (result.kind !== "applied") return result;
+      const logIds = listTargetLogs(command);
+      await waitForPublication(this.#raftGroup, logIds, { signal: term });
+      return result;
+    } catch (error) {
+      // Invariant 2. After any other error, the command was not proposed.
+      if (!isProglogError(error) || error.code === "unavailable") {
+        this.#doubtfulTerms.add(term);
+        this.#settling = undefined;
+      }
+      throw error;
+    }
+  }
+
+  /** Resolves to the current term when the entries of all ended writes are readable. */
+  async #settle(): Promise<AbortSignal> {
+    const { leaderTerm, replica } = this.#raftGroup;
+    const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
+    if (replica.isSkippingCommands || replica.restored.isInProgress) {
+      throw incompleteError();
+    }
+    if (this.#settling?.term !== term) {
+      this.#settling = { term, done: this.#publishAll(term) };
+    }
+    const settling = this.#settling;
+    try {
+      await settling.done;
+    } catch (error) {
+      if (this.#settling === settling) this.#settling = undefined;
+      throw isProglogError(error) ? withOutcome(error, "not_done") : error;
+    }
+    return term;
+  }
+
+  async #publishAll(term: AbortSignal): Promise<void> {
+    const { atomicWriter, atomicWrites } = this.#raftGroup.replica;
+    if (this.#doubtfulTerms.has(term)) await atomicWriter.execute(EMPTY_WRITE);
+    await waitForPublication(this.#raftGroup, atomicWrites.listLogs(), {
+      signal: term,
+    });
+  }
+
+  #toEntry(
+    ownerId: LogId,
+    { record, offset, appendTimeMs }: Omit<ScannedRecord, "sizeBytes">,
+  ): LedgerEntry {
+    const { replica, clock } = this.#raftGroup;
+    const stored = record.value;
+    const { expiresAtMs = Infinity, offsets, value } = decodeStoredValue(
+      stored,
+    );
+    const key = decoder.decode(record.key);
+    const nowMs = replica.producers.getClockMsAt(clock.wallMs());
+    const isExpired = expiresAtMs < nowMs;
+    return {
+      ownerId,
+      key,
+      value,
+      offsets,
+      isExpired,
+      offset,
+      appendTimeMs,
+      stored,
+    };
+  }
+}
+
+function toLockName({ ownerId, key }: LedgerKey): string {
+  return `${ownerId} ${key}`;
+}
+
+function toEntryChange({ key, value, ttlMs, stamp }: NewEntry): EntryChange {
+  return {
+    key: encoder.encode(key),
+    value,
+    ttlMs: ttlMs === Infinity ? undefined : Math.ceil(ttlMs),
+    stamp: typeof stamp === "object"
+      ? { kind: "record", ...stamp }
+      : { kind: stamp ?? "none" },
+  };
+}
+
+function incompleteError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "Cannot look up keys or job IDs now: a backup is being restored, or the leader has damaged entries",
+    { outcome: "not_done" },
+  );
+}

@@ -4,24 +4,24 @@
  * descriptors as server reflection.
  */
 import {
-  createFileRegistry,
+  createRegistry,
   type DescField,
   type DescMessage,
   type DescMethod,
-  type FileRegistry,
   fromBinary,
   fromJson,
   type JsonValue,
+  type Registry,
   ScalarType,
   toBinary,
   toJson,
   toJsonString,
 } from "@bufbuild/protobuf";
-import { anyUnpack, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
-import { fromBase64, toBase64 } from "../../core/bytes/base64.ts";
+import { anyUnpack } from "@bufbuild/protobuf/wkt";
+import { toBase64 } from "../../core/bytes/base64.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
+import { listProtoFiles } from "./descriptors.ts";
 import { checkElementCount, findImpreciseInteger } from "./json_scanner.ts";
 import { hideLegacyFlags } from "./legacy_flags.ts";
 import { methodPath } from "./protobuf.ts";
@@ -49,7 +49,7 @@ export class JsonCodec {
   #lastDetails:
     | { readonly status: Uint8Array; readonly details: readonly JsonDetail[] }
     | undefined;
-  #registry: FileRegistry | undefined;
+  #registry: Registry | undefined;
   readonly #fieldsToCheck = new Map<DescMessage, readonly DescField[]>();
 
   /**
@@ -187,13 +187,11 @@ export class JsonCodec {
   }
 
   /**
-   * The descriptors. They are loaded on first use, since most nodes never
+   * The descriptors. They are indexed on first use, since most nodes never
    * receive JSON.
    */
-  get #descriptors(): FileRegistry {
-    return this.#registry ??= createFileRegistry(
-      fromBinary(FileDescriptorSetSchema, fromBase64(DESCRIPTOR_SET_BASE64)),
-    );
+  get #descriptors(): Registry {
+    return this.#registry ??= createRegistry(...listProtoFiles());
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * Generates net/rpc/gen from net/rpc/proto: the message code, and the
- * descriptor set for server reflection. It fails if a change would break the
- * clients of a released version.
+ * Generates net/rpc/gen from net/rpc/proto: the message code, and the list of
+ * the files' descriptors for server reflection and JSON. It fails if a change
+ * would break the clients of a released version.
  *
  * With `--check` it writes nothing, and exits with status 1 if the generated
  * files are out of date. It then needs no git history, because it leaves the
@@ -19,6 +19,8 @@ const ROOT = new URL("../..", import.meta.url).pathname;
 const PROTO_RELATIVE_PATH = "net/rpc/proto";
 const PROTO_DIRECTORY = join(ROOT, PROTO_RELATIVE_PATH);
 const GEN_DIRECTORY = join(ROOT, "net/rpc/gen");
+/** The package that the generated code imports. */
+const RUNTIME = "@bufbuild/protobuf";
 
 const print = (line: string) => Deno.stdout.writeSync(encode(`${line}\n`));
 const encode = (text: string) => new TextEncoder().encode(text);
@@ -70,32 +72,29 @@ async function generate(outputDirectory: string): Promise<void> {
     }],
   };
   await runBuf(["generate", ".", "--template", JSON.stringify(template)]);
-  // The v1alpha reflection service reuses the messages of v1.
-  await Deno.remove(join(outputDirectory, "grpc/reflection/v1alpha"), {
-    recursive: true,
-  });
-  for (const path of await listFiles(outputDirectory)) {
+  const paths = (await listFiles(outputDirectory)).sort();
+  for (const path of paths) {
     const text = await Deno.readTextFile(join(outputDirectory, path));
+    const code = stripBoilerplate(path, text);
     await Deno.writeTextFile(
       join(outputDirectory, path),
-      stripBoilerplate(path, text),
+      // The v1alpha reflection service reuses the messages of v1.
+      path.includes("/v1alpha/") ? keepFileDescriptor(code) : code,
     );
   }
-  const descriptorSetPath = join(outputDirectory, "descriptor_set.binpb");
-  await runBuf([
-    "build",
-    ".",
-    "--as-file-descriptor-set",
-    "--exclude-source-info",
-    "-o",
-    descriptorSetPath,
-  ]);
-  const descriptorSet = await Deno.readFile(descriptorSetPath);
-  await Deno.remove(descriptorSetPath);
   await Deno.writeTextFile(
-    join(outputDirectory, "descriptor_set.ts"),
-    renderDescriptorModule(descriptorSet),
+    join(outputDirectory, "files.ts"),
+    renderFileList(paths),
   );
+}
+
+/** Removes the messages and services from a generated file. */
+function keepFileDescriptor(code: string): string {
+  const header = code.slice(0, code.indexOf("import "));
+  const descriptor = code.match(/^export const file_.*\n.*\n/m)?.[0];
+  return `${header}import { fileDesc, type GenFile } from "${RUNTIME}/codegenv2";
+
+${descriptor}`;
 }
 
 /**
@@ -147,15 +146,22 @@ async function runBuf(args: string[]): Promise<void> {
   );
 }
 
-/** Returns a TypeScript module that exports the descriptor set as base64. */
-function renderDescriptorModule(descriptorSet: Uint8Array): string {
-  const lines = descriptorSet.toBase64().match(/.{1,100}/g) ?? [];
-  const literal = lines.map((line) => `  "${line}"`).join(" +\n");
+/** Returns a module that lists the descriptors of the generated files. */
+function renderFileList(paths: readonly string[]): string {
+  const nameOf = (path: string) =>
+    `file_${path.replace("_pb.ts", "").replaceAll("/", "_")}`;
+  const imports = paths.map((path) =>
+    `import { ${nameOf(path)} } from "./${path}";`
+  );
   return `// Written by scripts/gen/protos.ts; do not edit.
 
-/** google.protobuf.FileDescriptorSet of net/rpc/proto, serialized, as base64. */
-export const DESCRIPTOR_SET_BASE64: string =
-${literal};
+import type { DescFile } from "${RUNTIME}";
+${imports.join("\n")}
+
+/** The descriptors of the files in net/rpc/proto. */
+export const PROTO_FILES: readonly DescFile[] = [
+${paths.map((path) => `  ${nameOf(path)},`).join("\n")}
+];
 `;
 }
 

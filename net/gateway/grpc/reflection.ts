@@ -2,12 +2,7 @@
  * Implements gRPC server reflection for clients such as grpcurl. The services
  * v1 and v1alpha have the same messages.
  */
-import {
-  create,
-  fromBinary,
-  type MessageInitShape,
-  toBinary,
-} from "../../rpc/protobuf.ts";
+import { create, type MessageInitShape, toBinary } from "../../rpc/protobuf.ts";
 import { quoteName } from "../../../core/names.ts";
 import { STATUS } from "../../protocol/grpc/status.ts";
 import type { MessageSink, MethodHandler } from "../../protocol/grpc/types.ts";
@@ -25,9 +20,8 @@ import {
   type DescriptorProto,
   type FileDescriptorProto,
   FileDescriptorProtoSchema,
-  FileDescriptorSetSchema,
+  listProtoFiles,
 } from "../../rpc/descriptors.ts";
-import { DESCRIPTOR_SET_BASE64 } from "../../rpc/gen/descriptor_set.ts";
 
 type ReflectionResponse = NonNullable<
   MessageInitShape<typeof ServerReflectionResponseSchema>["messageResponse"]
@@ -44,7 +38,7 @@ export function reflectionMethods(
     `grpc.reflection.${version}.ServerReflection`
   );
   const allServices = [...services, ...reflectionServices].sort();
-  // The index is built on first use, because it would add 30 ms to start-up.
+  // The index is built on first use, since most nodes never need it.
   let index: DescriptorIndex | undefined;
   const handle = (requests: AsyncIterable<Uint8Array>, sink: MessageSink) =>
     serveRequests(
@@ -147,8 +141,7 @@ class DescriptorIndex {
   readonly #symbols = new Map<string, FileDescriptorProto>();
 
   constructor() {
-    const bytes = Uint8Array.fromBase64(DESCRIPTOR_SET_BASE64);
-    for (const file of fromBinary(FileDescriptorSetSchema, bytes).file) {
+    for (const { proto: file } of listProtoFiles()) {
       this.#files.set(file.name, file);
       for (const symbol of fileSymbols(file)) this.#symbols.set(symbol, file);
     }

@@ -229,6 +229,12 @@ export const QUEUE_WAITING_JOBS_MAX = 250_000;
  * unfinished.
  */
 export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
+/** Maximum time for which a queue keeps the result of a job. */
+export const QUEUE_RESULT_TTL_MAX_MS = 30 * DAY_MS;
+/** Maximum number of names with stored settings, such as queues with limits. */
+export const SETTINGS_ROWS_MAX = 4_096;
+/** Maximum size of the stored settings of one name. */
+export const SETTINGS_ROW_BYTES_MAX = 1_024;
 /** Maximum number of job failure reasons stored per queue. */
 export const QUEUE_REASONS_MAX = 10_000;
 /** Minimum time for which a job ID is known after its job was added. */

@@ -6,6 +6,7 @@ import type { Cursors } from "./cursors/cursors.ts";
 import type { FeatureState } from "./features/feature_state.ts";
 import type { ConsumerGroups } from "./groups/consumer_groups.ts";
 import type { Logs } from "./logs/logs.ts";
+import type { NamedSettings } from "./named_settings.ts";
 import type { ProducerTable } from "./producers/producer_table.ts";
 import type { Queues } from "./queues/queues.ts";
 import type { RestoreState } from "./restore_state.ts";
@@ -30,4 +31,5 @@ export interface SectionSet {
   readonly idempotencyKeys: IdempotencyKeys;
   readonly access: AccessState;
   readonly streamBases: StreamBases;
+  readonly namedSettings: NamedSettings;
 }

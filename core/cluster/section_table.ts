@@ -145,6 +145,24 @@ export const SECTIONS: readonly SectionDefinition[] = [
     damage: FROZEN,
     loss: { tolerated: "an operator can pause or resume the queue again" },
   },
+  // After the cursors, because the limits of a queue end with its cursors.
+  {
+    tag: tags.NAMED_SETTINGS,
+    state: ({ namedSettings }) => namedSettings,
+    deletion: ({ namedSettings }) => namedSettings.removeOrphaned(),
+    backup: ({ namedSettings }) => namedSettings.removeOrphaned(),
+    // A client that does not know the section has copied it unchanged.
+    restore: {
+      isReplaced: true,
+      finish: ({ namedSettings }) => namedSettings.removeOrphaned(),
+    },
+    damage: FROZEN,
+    loss: { tolerated: "an operator can change the settings again" },
+    afterCommand({ namedSettings }, { command }) {
+      if (!CURSOR_DELETERS.includes(command.section)) return;
+      namedSettings.removeOrphaned();
+    },
+  },
   {
     tag: tags.TRANSACTIONS,
     state: ({ transactions }) => transactions,

@@ -20,3 +20,4 @@ export const IDLE_TRANSACTIONAL_IDS = 20;
 export const FINISHED_PRODUCERS = 21;
 export const ACCESS = 22;
 export const STREAM_BASES = 23;
+export const NAMED_SETTINGS = 24;

@@ -15,6 +15,7 @@ import type { GuardedClock } from "../../core/cluster/logs/log_lifetime.ts";
 import type { Logs } from "../../core/cluster/logs/logs.ts";
 import type { ProducerTable } from "../../core/cluster/producers/producer_table.ts";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
+import type { NamedSettings } from "../../core/cluster/named_settings.ts";
 import type { Queues } from "../../core/cluster/queues/queues.ts";
 import type {
   Command,
@@ -197,6 +198,7 @@ export interface GroupReplica {
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;
+  readonly namedSettings: NamedSettings;
   readonly topics: Topics;
   readonly streamBases: Pick<StreamBases, "get" | "hasRoom">;
   readonly consumerGroups: ConsumerGroups;

@@ -82,6 +82,7 @@ export function fakeGroup(): GroupReplica {
     queues,
     topics: sections.topics,
     streamBases: sections.streamBases,
+    namedSettings: sections.namedSettings,
     consumerGroups: sections.consumerGroups,
     transactions: sections.transactions,
     atomicWrites: sections.atomicWrites,

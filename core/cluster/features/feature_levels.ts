@@ -17,6 +17,7 @@ import {
   FINISHED_PRODUCERS,
   IDEMPOTENCY_KEYS,
   IDLE_TRANSACTIONAL_IDS,
+  NAMED_SETTINGS,
   QUEUE_PAUSES,
   QUEUES,
   STORAGE,
@@ -158,6 +159,12 @@ export const FEATURES = {
   },
   imports: { level: 14, version: "0.8.0", name: "imports from Kafka" },
   ledgers: { level: 14, version: "0.8.0", name: "job IDs and schedules" },
+  namedSettings: {
+    level: 14,
+    version: "0.8.0",
+    name: "the limits of queues",
+    section: NAMED_SETTINGS,
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

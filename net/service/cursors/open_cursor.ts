@@ -75,7 +75,13 @@ export function cursorRef(
   { state }: OpenedLog,
   name: string,
 ): CursorRef {
-  if (isShortName(name)) return { logId: state.id, name };
+  checkCursorName(name);
+  return { logId: state.id, name };
+}
+
+/** Throws `invalid_argument` unless a cursor can have this name. */
+export function checkCursorName(name: string): void {
+  if (isShortName(name)) return;
   throw new ProglogError(
     "invalid_argument",
     `Invalid cursor name ${

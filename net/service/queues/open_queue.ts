@@ -122,7 +122,8 @@ export async function openQueue(
   );
 }
 
-function parseSettings(
+/** Returns the settings that a request specifies. Throws `invalid_argument`. */
+export function parseSettings(
   { attemptsMax, retryMs, byKey }: QueueOptions,
 ): Partial<QueueSettings> {
   if (attemptsMax === 0) {

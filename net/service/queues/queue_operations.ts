@@ -1,6 +1,7 @@
 /** The operations on work queues. They need the permission "consume" on the log. */
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Outcome } from "../../../core/cluster/queues/queue_commands.ts";
+import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -20,6 +21,7 @@ import {
   type PauseQueueRequest,
   type PauseQueueResponse,
   type PutQueueRequest,
+  type PutQueueResponse,
   Queues,
 } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -47,6 +49,7 @@ import { pauseOrResumeQueue } from "./pause_queue.ts";
 import { settleJobs, takeJobs } from "./poll.ts";
 import { computeQueueStats, type QueueStatsInput } from "./queue_stats.ts";
 import { retentionHeldMs } from "./retention_hold.ts";
+import { putTopicQueue } from "./topic_queue.ts";
 import { serveWorkStream } from "./work_stream.ts";
 
 /** The operations on work queues. All of them run on the leader. */
@@ -54,7 +57,10 @@ export interface QueueOperations extends JobOperations {
   readonly work: DuplexOperation<WorkRequest, WorkResponse>;
   readonly takeJobs: UnaryOperation<TakeJobsRequest, WorkResponse>;
   readonly settleJobs: UnaryOperation<SettleJobsRequest, WorkResponse>;
-  readonly put: UnaryOperation<Plain<PutQueueRequest>, Record<never, never>>;
+  readonly put: UnaryOperation<
+    Plain<PutQueueRequest>,
+    Fields<PutQueueResponse>
+  >;
   readonly pause: PauseOperation;
   readonly resume: PauseOperation;
   readonly list: UnaryOperation<
@@ -146,7 +152,12 @@ async function putQueue(
   raftGroup: RaftGroup,
   call: Call,
   request: Plain<PutQueueRequest>,
-): Promise<Record<never, never> | Cold> {
+): Promise<Fields<PutQueueResponse> | Cold> {
+  if (request.isTopic) return await putTopicQueue(raftGroup, call, request);
+  if (request.limits !== undefined) {
+    const message = "Cannot set the limits of a queue without is_topic";
+    throw new ProglogError("invalid_argument", message);
+  }
   const options = requireOptions(request);
   const log = openLog(raftGroup, options.log, call);
   const outcomes = parseProgress(request, log);
@@ -270,6 +281,7 @@ function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
     ...stats,
     byKey: input.state.isByKey,
     isPaused: replica.queues.pauses.has(input.state),
+    limits: findQueueLimits(replica, input.state),
     isDelayedExact: !stats.isDelayedPartial,
     retentionHeldMs: heldMs,
     unwrittenLetters: stats.unwrittenLetters?.count,

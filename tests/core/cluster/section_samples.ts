@@ -16,6 +16,7 @@ import {
 import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { encodeGroupCommand } from "../../../core/cluster/groups/consumer_group_codec.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
+import { encodeSettingsChange } from "../../../core/cluster/named_settings.ts";
 import { producerKey } from "../../../core/cluster/producers/producer_key.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
@@ -283,6 +284,16 @@ export const SAMPLES: Record<number, Sample> = {
       );
     },
     has: ({ queues }, logId) => queues.pauses.has({ logId, name: "q" }),
+  },
+  [tags.NAMED_SETTINGS]: {
+    ...OF_LOG,
+    add(history, logId) {
+      openQueue(history, logId);
+      const settings = new Map([["runningMax", "1"]]);
+      history.execute(encodeSettingsChange({ logId, name: "q", settings }));
+    },
+    has: ({ namedSettings }, logId) =>
+      namedSettings.get({ logId, name: "q" }) !== undefined,
   },
   [tags.IDLE_TRANSACTIONAL_IDS]: {
     ...OF_LOG,

@@ -1,0 +1,147 @@
+/**
+ * Creates or changes a queue in all partitions of a topic, on the leader. Every step is
+ * idempotent, so a repeated request completes one that was interrupted.
+ */
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { encodeSettingsChange } from "../../../core/cluster/named_settings.ts";
+import {
+  findQueueLimits,
+  QUEUE_LIMIT_NAMES,
+} from "../../../core/cluster/queues/queue_limits.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { QUEUE_RESULT_TTL_MAX_MS } from "../../../core/limits.ts";
+import type { PutQueueRequest } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import { parseLogName } from "../access/guard.ts";
+import { authorizeCursor } from "../cursors/cursor_access.ts";
+import { checkCursorName, openLog } from "../cursors/open_cursor.ts";
+import { findLiveTopic, requireTopic } from "../logs/live_topics.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { executeChange, raiseForRequest } from "../requests/level_raise.ts";
+import { createTopic } from "../topics/topic_changes.ts";
+import type { Call } from "../types.ts";
+import { openQueue, parseSettings, requireOptions } from "./open_queue.ts";
+
+type Request = Plain<PutQueueRequest>;
+
+/** Executes a PutQueue request that names a topic. It writes only what differs. */
+export async function putTopicQueue(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: Request,
+): Promise<{ readonly partitions: number } | Cold> {
+  const { replica } = raftGroup;
+  const options = requireOptions(request);
+  checkRequest(request);
+  const [name, queue] = [parseLogName(options.log), options.queue];
+  const found = findLiveTopic(raftGroup, name);
+  if (found === undefined) raftGroup.guard.authorize(call.peer, name, "create");
+  checkRoom(raftGroup, call, { topic: found, queue });
+  await raiseForRequest({ replica, call }, FEATURES.ledgers);
+  const topic = found ?? await ensureTopic(raftGroup, call, name);
+  const open = async (partition: number) => {
+    const log = openLog(raftGroup, partitionLogName(name, partition), call);
+    // A new partition takes the settings of partition 0.
+    const model = replica.queues.get({ logId: log.state.id, name: queue })
+      ? undefined
+      : replica.queues.get({ logId: topic.logIds[0]!, name: queue });
+    const {
+      attemptsMax = model?.attemptsMax,
+      retryMs = model?.retryMs,
+      byKey = model?.isByKey,
+    } = options;
+    return await openQueue(raftGroup, log, {
+      options: { ...options, attemptsMax, retryMs, byKey },
+      call,
+    });
+  };
+  const opened = await Promise.all(topic.logIds.map((_, index) => open(index)));
+  const cold = opened.find(isCold);
+  if (cold !== undefined) return cold;
+  await changeLimits(raftGroup, call, { topic, queue, limits: request.limits });
+  return { partitions: topic.logIds.length };
+}
+
+/** Throws `invalid_argument` for an invalid request, so that it creates no topic. */
+function checkRequest(request: Request): void {
+  const options = requireOptions(request);
+  checkCursorName(options.queue);
+  parseSettings(options);
+  if (request.finished.length + request.failed.length > 0) {
+    const message = "Cannot import jobs with is_topic: name their log instead";
+    throw new ProglogError("invalid_argument", message);
+  }
+  const resultTtlMs = request.limits?.resultTtlMs ?? 0;
+  if (resultTtlMs > QUEUE_RESULT_TTL_MAX_MS) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Invalid result_ttl_ms ${resultTtlMs}: it must be at most ${QUEUE_RESULT_TTL_MAX_MS} (30 days)`,
+    );
+  }
+}
+
+/** Throws `too_large` unless the queue fits into all partitions that do not have it. */
+function checkRoom(
+  { replica }: RaftGroup,
+  { peer: { subject = "" } }: Call,
+  { topic, queue: name }: {
+    readonly topic: Topic | undefined;
+    readonly queue: string;
+  },
+): void {
+  const missing = topic?.logIds.filter((logId) =>
+    replica.queues.get({ logId, name }) === undefined
+  );
+  const count = missing?.length ?? 1;
+  if (count === 0) return;
+  const action = `create queue "${name}"` +
+    (count > 1 ? ` in ${count} partitions` : "");
+  // With the key of the first queue, a concurrent request for it counts only once.
+  const key = `${missing?.[0]} ${name}`;
+  replica.tables.check([{ table: "queues", subject, count, key, action }]);
+}
+
+/** Creates a topic with one partition, unless a concurrent request has created it. */
+async function ensureTopic(
+  raftGroup: RaftGroup,
+  call: Call,
+  name: string,
+): Promise<Topic> {
+  try {
+    const request = { name, partitionCount: 1, configs: {}, dryRun: false };
+    await createTopic(raftGroup, call, request);
+  } catch (error) {
+    if (!isProglogError(error) || !findLiveTopic(raftGroup, name)) throw error;
+  }
+  return requireTopic(raftGroup, name);
+}
+
+/** Stores the requested limits that differ from the current ones. */
+async function changeLimits(
+  raftGroup: RaftGroup,
+  call: Call,
+  { topic, queue: name, limits }: Pick<Request, "limits"> & {
+    readonly topic: Topic;
+    readonly queue: string;
+  },
+): Promise<void> {
+  const { replica } = raftGroup;
+  const row = { logId: topic.logIds[0]!, name };
+  const previous = findQueueLimits(replica, row) ?? {};
+  const settings = new Map<string, string>();
+  for (const key of QUEUE_LIMIT_NAMES) {
+    const value = limits?.[key];
+    if (value === undefined || value === (previous[key] ?? 0)) continue;
+    settings.set(key, value === 0 ? "" : String(value));
+  }
+  if (settings.size === 0) return;
+  for (const logId of topic.logIds) {
+    const cursor = { logId, name };
+    authorizeCursor(raftGroup, call.peer, { cursor, access: "manage" });
+  }
+  const command = encodeSettingsChange({ ...row, settings });
+  await executeChange({ replica, call }, command);
+}

@@ -8,21 +8,21 @@ import dgram from "node:dgram";
 import type { Random } from "../../core/env.ts";
 import { randomBelow } from "../../core/swim/random.ts";
 import { encodeCompound } from "../../core/swim/wire/compound.ts";
-import { decodeMessage } from "../../core/swim/wire/message_decoder.ts";
-import { decodeSerfMessage } from "../../core/swim/wire/serf_decoder.ts";
 import {
+  decodeMessage,
   encodeAccusation,
   encodeAlive,
   encodeUserPacket,
 } from "../../core/swim/wire/swim_messages.ts";
-import { MsgpackWriter } from "../../core/swim/wire/msgpack_writer.ts";
-import { encodePacket } from "../../core/swim/wire/packet.ts";
 import {
+  decodeSerfMessage,
   encodeJoinIntent,
   encodeLeaveIntent,
   encodeQuery,
   encodeUserEvent,
 } from "../../core/swim/wire/serf_messages.ts";
+import { MsgpackWriter } from "../../core/swim/wire/msgpack_writer.ts";
+import { encodePacket } from "../../core/swim/wire/packet.ts";
 import { encodeTags } from "../../core/swim/wire/tags.ts";
 import { Keyring } from "../../net/gossip/keyring.ts";
 import { SeededRandom } from "../sim/world/random.ts";

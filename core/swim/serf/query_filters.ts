@@ -5,6 +5,7 @@
  * The application supplies the regular expression engine as a `TagMatcher`.
  */
 import { assert } from "../../assert.ts";
+import { struct, text } from "../wire/msgpack_layout.ts";
 import { MsgpackReader } from "../wire/msgpack_reader.ts";
 import { emitNotice, type SerfContext } from "./context.ts";
 
@@ -12,6 +13,10 @@ const FILTER_NODE = 0;
 const FILTER_TAG = 1;
 /** Maximum length of an expression quoted in a notice. */
 const QUOTED_CHARS_MAX = 128;
+const TAG_FILTER = struct({
+  tag: ["Tag", text()],
+  expression: ["Expr", text()],
+});
 
 /** Reports whether evaluating `filters` requires a `TagMatcher`. */
 export function hasTagFilter(filters: readonly Uint8Array[]): boolean {
@@ -42,13 +47,7 @@ function includesName(reader: MsgpackReader, name: string): boolean {
 }
 
 function matchesTag(context: SerfContext, reader: MsgpackReader): boolean {
-  let [tag, expression] = ["", ""];
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    const key = reader.text();
-    if (key === "Tag") tag = reader.text();
-    else if (key === "Expr") expression = reader.text();
-    else reader.skip();
-  }
+  const { tag, expression } = TAG_FILTER.read(reader);
   if (!reader.ok) return false;
   const { tags, tagMatcher } = context;
   assert(tagMatcher !== undefined, "A tag filter needs a tag matcher");

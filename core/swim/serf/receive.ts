@@ -5,8 +5,7 @@
 import { unreachable } from "../../assert.ts";
 import { toEndpoint } from "../members.ts";
 import { formatEndpoint } from "../../address.ts";
-import { decodeSerfMessage } from "../wire/serf_decoder.ts";
-import type { Relay } from "../wire/serf_messages.ts";
+import { decodeSerfMessage, type Relay } from "../wire/serf_messages.ts";
 import { emitNotice, type SerfContext } from "./context.ts";
 import {
   applyJoinIntent,

@@ -2,8 +2,11 @@
  * Encodes and merges Serf's part of a push/pull (a full state exchange with a
  * peer): its Lamport clocks, join and leave intents, and recent user events.
  */
-import { decodeSerfState } from "../wire/serf_state_decoder.ts";
-import { encodeSerfState, type SerfState } from "../wire/serf_messages.ts";
+import {
+  decodeSerfState,
+  encodeSerfState,
+  type SerfState,
+} from "../wire/serf_messages.ts";
 import { checkLamportTime, emitNotice, type SerfContext } from "./context.ts";
 import { applyJoinIntent, applyLeaveIntent } from "./serf_members.ts";
 import { mergeRecentEvents } from "./user_events.ts";

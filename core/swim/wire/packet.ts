@@ -15,8 +15,11 @@ import {
 import { decodeCompound } from "./compound.ts";
 import { readCompressed } from "./compress.ts";
 import { checkLabel, encodeLabel } from "./label.ts";
-import { decodeMessage } from "./message_decoder.ts";
-import { MESSAGE_TYPE, type PacketMessage } from "./swim_messages.ts";
+import {
+  decodeMessage,
+  MESSAGE_TYPE,
+  type PacketMessage,
+} from "./swim_messages.ts";
 import { MsgpackReader } from "./msgpack_reader.ts";
 import {
   type Cipher,

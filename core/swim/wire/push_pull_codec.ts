@@ -9,13 +9,21 @@
  */
 import {
   META_BYTES_MAX,
-  NAME_BYTES_MAX,
   PUSH_PULL_NODES_MAX,
   STREAM_BYTES_MAX,
   STREAM_STRUCT_BYTES_MAX,
 } from "../swim_limits.ts";
-import { PORT_MAX, readVersions, U32_MAX } from "./message_decoder.ts";
-import { MESSAGE_TYPE } from "./swim_messages.ts";
+import {
+  ADDRESS,
+  BOOLEAN,
+  NAME,
+  PORT,
+  raw,
+  struct,
+  U32,
+  U8,
+} from "./msgpack_layout.ts";
+import { MESSAGE_TYPE, VERSIONS } from "./swim_messages.ts";
 import { MsgpackReader } from "./msgpack_reader.ts";
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
@@ -44,26 +52,36 @@ export interface PushPull {
   readonly userState: Uint8Array;
 }
 
+const HEADER = struct({
+  isJoin: ["Join", BOOLEAN],
+  nodeCount: ["Nodes", U32],
+  userStateBytes: ["UserStateLen", U32],
+});
+const NODE = struct<PushPullNode>({
+  name: ["Name", NAME],
+  address: ["Addr", ADDRESS],
+  port: ["Port", PORT],
+  meta: ["Meta", raw(META_BYTES_MAX)],
+  incarnation: ["Incarnation", U32],
+  status: ["State", {
+    zero: "alive",
+    // Treat a state added by a later protocol version as dead.
+    read: (reader) => STATUSES[U8.read(reader)] ?? "dead",
+    write: (writer, status) => writer.integer(STATUSES.indexOf(status)),
+  }],
+  versions: ["Vsn", VERSIONS],
+});
+
 /** Encodes a push/pull message. */
 export function encodePushPull(state: Omit<PushPull, "kind">): Uint8Array {
   const writer = new MsgpackWriter(512 + 160 * state.nodes.length);
-  writer.byte(MESSAGE_TYPE.pushPull).map(3);
-  writer.text("Join").boolean(state.isJoin);
-  writer.text("Nodes").integer(state.nodes.length);
-  writer.text("UserStateLen").integer(state.userState.length);
-  for (const node of state.nodes) writeNode(writer, node);
+  HEADER.write(writer.byte(MESSAGE_TYPE.pushPull), {
+    isJoin: state.isJoin,
+    nodeCount: state.nodes.length,
+    userStateBytes: state.userState.length,
+  });
+  for (const node of state.nodes) NODE.write(writer, node);
   return writer.bytes(state.userState).finish();
-}
-
-function writeNode(writer: MsgpackWriter, node: PushPullNode): void {
-  writer.map(7)
-    .text("Addr").raw(node.address)
-    .text("Incarnation").integer(node.incarnation)
-    .text("Meta").raw(node.meta)
-    .text("Name").text(node.name)
-    .text("Port").integer(node.port)
-    .text("State").integer(STATUSES.indexOf(node.status))
-    .text("Vsn").raw(node.versions);
 }
 
 /** The result of decoding the input received so far. */
@@ -76,9 +94,7 @@ const INCOMPLETE: PushPullProgress = { kind: "incomplete" };
 
 /** Decodes a push/pull message that arrives in chunks of any size. */
 export class PushPullDecoder {
-  #header:
-    | { isJoin: boolean; nodeCount: number; userStateBytes: number }
-    | undefined;
+  #header: typeof HEADER.zero | undefined;
   #nodes: PushPullNode[] = [];
   #position: number;
 
@@ -97,7 +113,7 @@ export class PushPullDecoder {
   decode(bytes: Uint8Array): PushPullProgress {
     if (this.#header === undefined) {
       const reader = new MsgpackReader(bytes, this.#position);
-      const header = readHeader(reader);
+      const header = HEADER.read(reader);
       if (!reader.ok) return this.#handleFailure(reader, bytes);
       this.#position = reader.position;
       this.#header = header;
@@ -110,7 +126,7 @@ export class PushPullDecoder {
     }
     while (this.#nodes.length < this.#header.nodeCount) {
       const reader = new MsgpackReader(bytes, this.#position);
-      const node = readNode(reader);
+      const node = NODE.read(reader);
       if (!reader.ok) return this.#handleFailure(reader, bytes);
       this.#position = reader.position;
       this.#nodes.push(node);
@@ -137,37 +153,4 @@ export class PushPullDecoder {
 
 function corruptResult(reason: string): PushPullProgress {
   return { kind: "corrupt", reason };
-}
-
-function readHeader(reader: MsgpackReader) {
-  let [isJoin, nodeCount, userStateBytes] = [false, 0, 0];
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    const key = reader.text();
-    if (key === "Join") isJoin = reader.boolean();
-    else if (key === "Nodes") nodeCount = reader.unsigned(U32_MAX);
-    else if (key === "UserStateLen") userStateBytes = reader.unsigned(U32_MAX);
-    else reader.skip();
-  }
-  return { isJoin, nodeCount, userStateBytes };
-}
-
-function readNode(reader: MsgpackReader): PushPullNode {
-  let [name, port, incarnation, state] = ["", 0, 0, 0];
-  let address: Uint8Array = new Uint8Array(0);
-  let meta = address;
-  let versions = address;
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    const key = reader.text();
-    if (key === "Name") name = reader.text(NAME_BYTES_MAX);
-    else if (key === "Addr") address = reader.raw(16);
-    else if (key === "Port") port = reader.unsigned(PORT_MAX);
-    else if (key === "Meta") meta = reader.raw(META_BYTES_MAX);
-    else if (key === "Incarnation") incarnation = reader.unsigned(U32_MAX);
-    else if (key === "State") state = reader.unsigned(0xff);
-    else if (key === "Vsn") versions = readVersions(reader);
-    else reader.skip();
-  }
-  // Treat a state added by a later protocol version as dead.
-  const status = STATUSES[state] ?? "dead";
-  return { name, address, port, meta, incarnation, status, versions };
 }

@@ -4,8 +4,16 @@
  * key. A response is type 8 and `{Keys, Message, PrimaryKey, Result}` with keys
  * in base64.
  */
-import { MsgpackReader } from "./msgpack_reader.ts";
-import { MsgpackWriter } from "./msgpack_writer.ts";
+import {
+  array,
+  BOOLEAN,
+  copied,
+  decodeTyped,
+  encodeTyped,
+  raw,
+  struct,
+  text,
+} from "./msgpack_layout.ts";
 import { SERF_TYPE } from "./serf_messages.ts";
 
 /** An operation on a keyring. "use" makes an installed key the primary key. */
@@ -56,7 +64,17 @@ export interface KeyReport {
 
 const KEY_BYTES_MAX = 32;
 const KEYS_MAX = 64;
-const TEXT_BYTES_MAX = 512;
+const TEXT = text(512);
+
+const REQUEST = struct<{ key: Uint8Array | undefined }>({
+  key: ["Key", { ...copied(raw(KEY_BYTES_MAX)), zero: undefined }],
+});
+const RESPONSE = struct({
+  isSuccess: ["Result", BOOLEAN],
+  message: ["Message", TEXT],
+  keys: ["Keys", array(TEXT, KEYS_MAX)],
+  primaryKey: ["PrimaryKey", TEXT],
+});
 
 /**
  * Returns the operation for a query name, or undefined if it is not a key
@@ -74,8 +92,7 @@ export function findKeyOperation(queryName: string): KeyOperation | undefined {
 
 /** Encodes the payload of a key query. */
 export function encodeKeyRequest(key: Uint8Array): Uint8Array {
-  return new MsgpackWriter().byte(SERF_TYPE.keyRequest).map(1)
-    .text("Key").raw(key).finish();
+  return encodeTyped(SERF_TYPE.keyRequest, REQUEST, { key });
 }
 
 /**
@@ -83,24 +100,12 @@ export function encodeKeyRequest(key: Uint8Array): Uint8Array {
  * has no key.
  */
 export function decodeKeyRequest(payload: Uint8Array): Uint8Array | undefined {
-  if (payload[0] !== SERF_TYPE.keyRequest) return undefined;
-  const reader = new MsgpackReader(payload, 1);
-  let key: Uint8Array | undefined;
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    if (reader.text() === "Key") key = reader.raw(KEY_BYTES_MAX).slice();
-    else reader.skip();
-  }
-  return reader.ok ? key : undefined;
+  return decodeTyped(SERF_TYPE.keyRequest, REQUEST, payload)?.key;
 }
 
 /** Encodes the response to a key query. */
 export function encodeKeyResponse(response: KeyResponse): Uint8Array {
-  const writer = new MsgpackWriter().byte(SERF_TYPE.keyResponse).map(4);
-  writer.text("Keys").array(response.keys.length);
-  for (const key of response.keys) writer.text(key);
-  return writer.text("Message").text(response.message)
-    .text("PrimaryKey").text(response.primaryKey)
-    .text("Result").boolean(response.isSuccess).finish();
+  return encodeTyped(SERF_TYPE.keyResponse, RESPONSE, response);
 }
 
 /**
@@ -109,24 +114,5 @@ export function encodeKeyResponse(response: KeyResponse): Uint8Array {
 export function decodeKeyResponse(
   payload: Uint8Array,
 ): KeyResponse | undefined {
-  if (payload[0] !== SERF_TYPE.keyResponse) return undefined;
-  const reader = new MsgpackReader(payload, 1);
-  let [isSuccess, message, primaryKey] = [false, "", ""];
-  const keys: string[] = [];
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    const field = reader.text();
-    if (field === "Result") isSuccess = reader.boolean();
-    else if (field === "Message") message = reader.text(TEXT_BYTES_MAX);
-    else if (field === "PrimaryKey") primaryKey = reader.text(TEXT_BYTES_MAX);
-    else if (field === "Keys") {
-      for (
-        let keysLeft = reader.array(KEYS_MAX);
-        keysLeft > 0 && reader.ok;
-        keysLeft--
-      ) {
-        keys.push(reader.text(TEXT_BYTES_MAX));
-      }
-    } else reader.skip();
-  }
-  return reader.ok ? { isSuccess, message, keys, primaryKey } : undefined;
+  return decodeTyped(SERF_TYPE.keyResponse, RESPONSE, payload);
 }

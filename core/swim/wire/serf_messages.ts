@@ -1,9 +1,36 @@
 /**
- * Defines and encodes Serf's messages, which are the payload of memberlist's
- * user messages. Each is a type byte followed by a msgpack map with sorted
- * keys. The type numbers and key names are those of serf/messages.go in
+ * Defines, encodes and decodes Serf's messages, which are the payload of
+ * memberlist's user messages. Each is a type byte followed by a msgpack map with
+ * sorted keys. The type numbers and key names are those of serf/messages.go in
  * HashiCorp's Serf.
+ *
+ * Malformed input yields undefined and never throws. A Lamport time of 2^53 or
+ * more is treated as malformed, since it could only be an attempt to overflow
+ * the clock.
  */
+import {
+  EVENT_RING_SLOT_MESSAGES_MAX,
+  PUSH_PULL_NODES_MAX,
+} from "../swim_limits.ts";
+import {
+  ADDRESS,
+  array,
+  BOOLEAN,
+  copied,
+  decodeTyped,
+  encodeTyped,
+  type Layout,
+  map,
+  NAME,
+  PORT,
+  raw,
+  struct,
+  text,
+  U32,
+  U8,
+  unsigned,
+} from "./msgpack_layout.ts";
+import { decodeTypedMessage, type MsgpackReader } from "./msgpack_reader.ts";
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
 /** The type byte of each Serf message, as defined by the protocol. */
@@ -123,61 +150,149 @@ export interface RecentEvents {
  * The number of nanoseconds in a millisecond. Query timeouts are encoded in
  * nanoseconds.
  */
-export const NANOSECONDS_PER_MS = 1_000_000;
+const NANOSECONDS_PER_MS = 1_000_000;
+const FILTERS_MAX = 64;
+/**
+ * Maximum number of event slots. Serf's default is 512, but peers may have
+ * more.
+ */
+const SLOTS_MAX = 4096;
+
+/** A Lamport time. ceilings.ts applies a lower limit after decoding. */
+const TIME = unsigned(Number.MAX_SAFE_INTEGER - 1);
+const PAYLOAD = copied(raw());
+const TIMEOUT_MS: Layout<number> = {
+  zero: 0,
+  read: (reader) =>
+    Math.ceil(reader.unsigned(Number.MAX_SAFE_INTEGER) / NANOSECONDS_PER_MS),
+  write: (writer, ms) => writer.integer(ms * NANOSECONDS_PER_MS),
+};
+/** The filters of a query. Those after the first `FILTERS_MAX` are ignored. */
+const FILTERS = array(PAYLOAD, undefined, (reader, count) => {
+  const filter = PAYLOAD.read(reader);
+  return count < FILTERS_MAX ? filter : undefined;
+});
+
+const JOIN = struct({ lamportTime: ["LTime", TIME], node: ["Node", NAME] });
+const LEAVE = struct({
+  lamportTime: ["LTime", TIME],
+  node: ["Node", NAME],
+  isPrune: ["Prune", BOOLEAN],
+});
+const USER_EVENT = struct({
+  lamportTime: ["LTime", TIME],
+  name: ["Name", text()],
+  payload: ["Payload", PAYLOAD],
+  canCoalesce: ["CC", BOOLEAN],
+});
+const QUERY = struct({
+  lamportTime: ["LTime", TIME],
+  id: ["ID", U32],
+  address: ["Addr", copied(ADDRESS)],
+  port: ["Port", PORT],
+  sourceNode: ["SourceNode", NAME],
+  filters: ["Filters", FILTERS],
+  flags: ["Flags", U32],
+  relayFactor: ["RelayFactor", U8],
+  timeoutMs: ["Timeout", TIMEOUT_MS],
+  name: ["Name", text()],
+  payload: ["Payload", PAYLOAD],
+});
+const QUERY_RESPONSE = struct({
+  lamportTime: ["LTime", TIME],
+  id: ["ID", U32],
+  from: ["From", NAME],
+  flags: ["Flags", U32],
+  payload: ["Payload", PAYLOAD],
+});
+/** The fields of a relay header that the relaying node needs. */
+const RELAY_HEADER = struct({
+  destination: [
+    "DestAddr",
+    struct({ address: ["IP", copied(ADDRESS)], port: ["Port", PORT] }),
+  ],
+});
+const EVENT = struct({ name: ["Name", text()], payload: ["Payload", PAYLOAD] });
+const SLOT = struct({
+  lamportTime: ["LTime", TIME],
+  events: ["Events", array(EVENT, EVENT_RING_SLOT_MESSAGES_MAX)],
+});
+/** The recent events. Serf sends its entire ring buffer, in which most slots are nil. */
+const SLOTS = array(
+  SLOT,
+  SLOTS_MAX,
+  (reader) => reader.takeNil() ? undefined : SLOT.read(reader),
+);
+/** A `SerfState`. It can be megabytes long, so every count has a limit. */
+const STATE = struct({
+  lamportTime: ["LTime", TIME],
+  statusTimes: ["StatusLTimes", map(NAME, TIME, PUSH_PULL_NODES_MAX)],
+  leftMembers: ["LeftMembers", array(NAME, PUSH_PULL_NODES_MAX)],
+  eventTime: ["EventLTime", TIME],
+  events: ["Events", SLOTS],
+  queryTime: ["QueryLTime", TIME],
+});
+
+/**
+ * Decodes a message from its type byte and body. Returns undefined if it is
+ * malformed or of an unknown type.
+ */
+export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | undefined {
+  return decodeTypedMessage(bytes, readBody);
+}
+
+function readBody(
+  bytes: Uint8Array,
+  reader: MsgpackReader,
+): SerfMessage | undefined {
+  switch (bytes[0]) {
+    case SERF_TYPE.leave:
+      return { kind: "leave", ...LEAVE.read(reader) };
+    case SERF_TYPE.join:
+      return { kind: "join", ...JOIN.read(reader) };
+    case SERF_TYPE.userEvent:
+      return { kind: "user_event", ...USER_EVENT.read(reader) };
+    case SERF_TYPE.query:
+      return { kind: "query", ...QUERY.read(reader) };
+    case SERF_TYPE.queryResponse:
+      return { kind: "query_response", ...QUERY_RESPONSE.read(reader) };
+    case SERF_TYPE.relay: {
+      const { destination } = RELAY_HEADER.read(reader);
+      const message = bytes.subarray(reader.position);
+      return { kind: "relay", ...destination, message };
+    }
+    default:
+      return undefined;
+  }
+}
 
 /** Encodes a join intent. */
 export function encodeJoinIntent(intent: Omit<JoinIntent, "kind">): Uint8Array {
-  return new MsgpackWriter().byte(SERF_TYPE.join).map(2)
-    .text("LTime").integer(intent.lamportTime)
-    .text("Node").text(intent.node).finish();
+  return encodeTyped(SERF_TYPE.join, JOIN, intent);
 }
 
 /** Encodes a leave intent. */
 export function encodeLeaveIntent(
   intent: Omit<LeaveIntent, "kind">,
 ): Uint8Array {
-  return new MsgpackWriter().byte(SERF_TYPE.leave).map(3)
-    .text("LTime").integer(intent.lamportTime)
-    .text("Node").text(intent.node)
-    .text("Prune").boolean(intent.isPrune).finish();
+  return encodeTyped(SERF_TYPE.leave, LEAVE, intent);
 }
 
 /** Encodes a user event. */
 export function encodeUserEvent(event: Omit<UserEvent, "kind">): Uint8Array {
-  return new MsgpackWriter().byte(SERF_TYPE.userEvent).map(4)
-    .text("CC").boolean(event.canCoalesce)
-    .text("LTime").integer(event.lamportTime)
-    .text("Name").text(event.name)
-    .text("Payload").raw(event.payload).finish();
+  return encodeTyped(SERF_TYPE.userEvent, USER_EVENT, event);
 }
 
 /** Encodes a query. */
 export function encodeQuery(query: Omit<Query, "kind">): Uint8Array {
-  const writer = new MsgpackWriter().byte(SERF_TYPE.query).map(11);
-  writer.text("Addr").raw(query.address);
-  writer.text("Filters").array(query.filters.length);
-  for (const filter of query.filters) writer.raw(filter);
-  return writer.text("Flags").integer(query.flags)
-    .text("ID").integer(query.id)
-    .text("LTime").integer(query.lamportTime)
-    .text("Name").text(query.name)
-    .text("Payload").raw(query.payload)
-    .text("Port").integer(query.port)
-    .text("RelayFactor").integer(query.relayFactor)
-    .text("SourceNode").text(query.sourceNode)
-    .text("Timeout").integer(query.timeoutMs * NANOSECONDS_PER_MS).finish();
+  return encodeTyped(SERF_TYPE.query, QUERY, query);
 }
 
 /** Encodes a query response. */
 export function encodeQueryResponse(
   response: Omit<QueryResponse, "kind">,
 ): Uint8Array {
-  return new MsgpackWriter().byte(SERF_TYPE.queryResponse).map(5)
-    .text("Flags").integer(response.flags)
-    .text("From").text(response.from)
-    .text("ID").integer(response.id)
-    .text("LTime").integer(response.lamportTime)
-    .text("Payload").raw(response.payload).finish();
+  return encodeTyped(SERF_TYPE.queryResponse, QUERY_RESPONSE, response);
 }
 
 /**
@@ -196,26 +311,15 @@ export function encodeRelay(
 
 /** Encodes Serf's part of a push/pull message. */
 export function encodeSerfState(state: SerfState): Uint8Array {
-  const writer = new MsgpackWriter().byte(SERF_TYPE.pushPull).map(6);
-  writer.text("EventLTime").integer(state.eventTime);
-  writer.text("Events").array(state.events.length);
-  for (const slot of state.events) writeRecentEvents(writer, slot);
-  writer.text("LTime").integer(state.lamportTime);
-  writer.text("LeftMembers").array(state.leftMembers.length);
-  for (const name of state.leftMembers) writer.text(name);
-  writer.text("QueryLTime").integer(state.queryTime);
-  writer.text("StatusLTimes").map(state.statusTimes.size);
-  for (const [name, time] of state.statusTimes) writer.text(name).integer(time);
-  return writer.finish();
+  return encodeTyped(SERF_TYPE.pushPull, STATE, state);
 }
 
-function writeRecentEvents(writer: MsgpackWriter, slot: RecentEvents): void {
-  writer.map(2).text("Events").array(slot.events.length);
-  for (const event of slot.events) {
-    writer.map(2).text("Name").text(event.name);
-    writer.text("Payload").raw(event.payload);
-  }
-  writer.text("LTime").integer(slot.lamportTime);
+/**
+ * Decodes a Serf state. Returns undefined if it is malformed or has another
+ * type byte.
+ */
+export function decodeSerfState(bytes: Uint8Array): SerfState | undefined {
+  return decodeTyped(SERF_TYPE.pushPull, STATE, bytes);
 }
 
 /**

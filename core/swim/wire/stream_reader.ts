@@ -7,12 +7,15 @@
 import { STREAM_BYTES_MAX, STREAM_STRUCT_BYTES_MAX } from "../swim_limits.ts";
 import { readCompressed } from "./compress.ts";
 import { checkLabel } from "./label.ts";
-import { readAck, readPing } from "./message_decoder.ts";
+import { struct, unsigned } from "./msgpack_layout.ts";
 import {
   type Ack,
   type ErrorMessage,
   MESSAGE_TYPE,
   type Ping,
+  readAck,
+  readError,
+  readPing,
   type UserMessage,
 } from "./swim_messages.ts";
 import { MsgpackReader } from "./msgpack_reader.ts";
@@ -30,6 +33,7 @@ export type StreamProgress =
   | { readonly kind: "message"; readonly message: StreamMessage };
 
 const INCOMPLETE: StreamProgress = { kind: "incomplete" };
+const USER_HEADER = struct({ length: ["UserMsgLen", unsigned(2 ** 32)] });
 
 /** Incrementally decodes the incoming message of one stream. */
 export class StreamReader {
@@ -147,15 +151,7 @@ export class StreamReader {
 
   #readUserMessage(): StreamProgress {
     const reader = new MsgpackReader(this.#receivedBytes(), 1);
-    let length = 0;
-    for (
-      let remaining = reader.map();
-      remaining > 0 && reader.ok;
-      remaining--
-    ) {
-      if (reader.text() === "UserMsgLen") length = reader.unsigned(2 ** 32);
-      else reader.skip();
-    }
+    const { length } = USER_HEADER.read(reader);
     if (!reader.ok) return this.#rejectOrAwaitMore(reader);
     if (length > STREAM_BYTES_MAX) {
       return rejectStream(`user message of ${length} bytes is too large`);
@@ -218,13 +214,4 @@ export class StreamReader {
 
 function rejectStream(reason: string): StreamProgress {
   return { kind: "rejected", reason };
-}
-
-function readError(reader: MsgpackReader): ErrorMessage {
-  let error = "";
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    if (reader.text() === "Error") error = reader.text();
-    else reader.skip();
-  }
-  return { kind: "error", error };
 }

@@ -1,9 +1,25 @@
 /**
- * Defines and encodes the memberlist messages. Each is a type byte followed by
+ * Defines, encodes and decodes the memberlist messages. Each is a type byte and
  * a msgpack map, with the type numbers and key names of net.go in HashiCorp's
  * memberlist. Keys are sorted by name, as go-msgpack 0.5.3 does, so the output
  * is byte-identical to Go's.
+ *
+ * Malformed input yields undefined and never throws. Decoded byte fields are
+ * views into the packet, so callers must copy those that they keep.
  */
+import { META_BYTES_MAX } from "../swim_limits.ts";
+import {
+  ADDRESS,
+  BOOLEAN,
+  encodeTyped,
+  NAME,
+  PORT,
+  raw,
+  struct,
+  text,
+  U32,
+} from "./msgpack_layout.ts";
+import { decodeTypedMessage, type MsgpackReader } from "./msgpack_reader.ts";
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
 /** The type byte of each memberlist message, as defined by the protocol. */
@@ -119,65 +135,88 @@ export type PacketMessage =
   | Alive
   | UserMessage;
 
+/** A member's six version bytes, or fewer if the peer sent fewer. */
+export const VERSIONS = raw(6);
+
+const SEQUENCE_FIELD = { seqNo: ["SeqNo", U32] } as const;
+/** The fields of a `PingSource`. Empty fields are omitted, as in Go. */
+const SOURCE_FIELDS = {
+  sourceAddress: ["SourceAddr", ADDRESS, (ip: Uint8Array) => ip.length === 0],
+  sourcePort: ["SourcePort", PORT, (port: number) => port === 0],
+  sourceName: ["SourceNode", NAME, (name: string) => name === ""],
+} as const;
+
+const PING = struct({
+  ...SEQUENCE_FIELD,
+  node: ["Node", NAME],
+  ...SOURCE_FIELDS,
+});
+const INDIRECT_PING = struct({
+  ...SEQUENCE_FIELD,
+  target: ["Target", ADDRESS],
+  port: ["Port", PORT],
+  node: ["Node", NAME],
+  wantsNack: ["Nack", BOOLEAN],
+  ...SOURCE_FIELDS,
+});
+const ACK = struct<Omit<Ack, "kind">>({
+  ...SEQUENCE_FIELD,
+  payload: ["Payload", {
+    ...raw(),
+    write: (writer, bytes) =>
+      bytes.length === 0 ? writer.nil() : writer.raw(bytes),
+  }],
+});
+const NACK = struct(SEQUENCE_FIELD);
+const ACCUSATION = struct({
+  incarnation: ["Incarnation", U32],
+  node: ["Node", NAME],
+  from: ["From", NAME],
+});
+const ALIVE = struct({
+  incarnation: ["Incarnation", U32],
+  node: ["Node", NAME],
+  address: ["Addr", ADDRESS],
+  port: ["Port", PORT],
+  meta: ["Meta", raw(META_BYTES_MAX)],
+  versions: ["Vsn", VERSIONS],
+});
+const ERROR = struct({ error: ["Error", text()] });
+
 /** Encodes a ping. */
 export function encodePing(ping: Omit<Ping, "kind">): Uint8Array {
-  const writer = new MsgpackWriter().byte(MESSAGE_TYPE.ping);
-  writer.map(2 + countSourceFields(ping.source));
-  writer.text("Node").text(ping.node);
-  writer.text("SeqNo").integer(ping.seqNo);
-  writeSource(writer, ping.source);
-  return writer.finish();
+  return encodeTyped(MESSAGE_TYPE.ping, PING, flattenSource(ping));
 }
 
 /** Encodes an indirect ping. */
 export function encodeIndirectPing(
   ping: Omit<IndirectPing, "kind">,
 ): Uint8Array {
-  const writer = new MsgpackWriter().byte(MESSAGE_TYPE.indirectPing);
-  writer.map(5 + countSourceFields(ping.source));
-  writer.text("Nack").boolean(ping.wantsNack);
-  writer.text("Node").text(ping.node);
-  writer.text("Port").integer(ping.port);
-  writer.text("SeqNo").integer(ping.seqNo);
-  writeSource(writer, ping.source);
-  writer.text("Target").raw(ping.target);
-  return writer.finish();
+  return encodeTyped(
+    MESSAGE_TYPE.indirectPing,
+    INDIRECT_PING,
+    flattenSource(ping),
+  );
 }
 
 /** Encodes an ack. An empty payload is written as nil, as in Go. */
 export function encodeAck(ack: Omit<Ack, "kind">): Uint8Array {
-  const writer = new MsgpackWriter().byte(MESSAGE_TYPE.ack).map(2);
-  writer.text("Payload");
-  if (ack.payload.length === 0) writer.nil();
-  else writer.raw(ack.payload);
-  return writer.text("SeqNo").integer(ack.seqNo).finish();
+  return encodeTyped(MESSAGE_TYPE.ack, ACK, ack);
 }
 
 /** Encodes a nack. */
 export function encodeNack(seqNo: number): Uint8Array {
-  return new MsgpackWriter().byte(MESSAGE_TYPE.nack).map(1)
-    .text("SeqNo").integer(seqNo).finish();
+  return encodeTyped(MESSAGE_TYPE.nack, NACK, { seqNo });
 }
 
 /** Encodes a suspect or dead message. */
 export function encodeAccusation(accusation: Accusation): Uint8Array {
-  return new MsgpackWriter()
-    .byte(MESSAGE_TYPE[accusation.kind]).map(3)
-    .text("From").text(accusation.from)
-    .text("Incarnation").integer(accusation.incarnation)
-    .text("Node").text(accusation.node).finish();
+  return encodeTyped(MESSAGE_TYPE[accusation.kind], ACCUSATION, accusation);
 }
 
 /** Encodes an alive message. */
 export function encodeAlive(alive: Omit<Alive, "kind">): Uint8Array {
-  return new MsgpackWriter()
-    .byte(MESSAGE_TYPE.alive).map(6)
-    .text("Addr").raw(alive.address)
-    .text("Incarnation").integer(alive.incarnation)
-    .text("Meta").raw(alive.meta)
-    .text("Node").text(alive.node)
-    .text("Port").integer(alive.port)
-    .text("Vsn").raw(alive.versions).finish();
+  return encodeTyped(MESSAGE_TYPE.alive, ALIVE, alive);
 }
 
 /** Encodes a user message for a packet. */
@@ -188,20 +227,75 @@ export function encodeUserPacket(payload: Uint8Array): Uint8Array {
 
 /** Encodes an error message for a stream. */
 export function encodeError(error: string): Uint8Array {
-  return new MsgpackWriter().byte(MESSAGE_TYPE.error).map(1)
-    .text("Error").text(error).finish();
-}
-
-function countSourceFields(source: PingSource): number {
-  return (source.address.length > 0 ? 1 : 0) +
-    (source.name === "" ? 0 : 1) + (source.port === 0 ? 0 : 1);
+  return encodeTyped(MESSAGE_TYPE.error, ERROR, { error });
 }
 
 /**
- * Writes the source fields in key order. Empty fields are omitted, as in Go.
+ * Decodes a message from its type byte and body. Returns undefined if it is
+ * malformed or of an unknown type.
  */
-function writeSource(writer: MsgpackWriter, source: PingSource): void {
-  if (source.address.length > 0) writer.text("SourceAddr").raw(source.address);
-  if (source.name !== "") writer.text("SourceNode").text(source.name);
-  if (source.port !== 0) writer.text("SourcePort").integer(source.port);
+export function decodeMessage(bytes: Uint8Array): PacketMessage | undefined {
+  return decodeTypedMessage(bytes, readBody);
+}
+
+function readBody(
+  bytes: Uint8Array,
+  reader: MsgpackReader,
+): PacketMessage | undefined {
+  switch (bytes[0]) {
+    case MESSAGE_TYPE.ping:
+      return readPing(reader);
+    case MESSAGE_TYPE.indirectPing:
+      return {
+        kind: "indirect_ping",
+        ...nestSource(INDIRECT_PING.read(reader)),
+      };
+    case MESSAGE_TYPE.ack:
+      return readAck(reader);
+    case MESSAGE_TYPE.nack:
+      return { kind: "nack", ...NACK.read(reader) };
+    case MESSAGE_TYPE.suspect:
+      return { kind: "suspect", ...ACCUSATION.read(reader) };
+    case MESSAGE_TYPE.dead:
+      return { kind: "dead", ...ACCUSATION.read(reader) };
+    case MESSAGE_TYPE.alive:
+      return { kind: "alive", ...ALIVE.read(reader) };
+    case MESSAGE_TYPE.user:
+      return { kind: "user", payload: bytes.subarray(1) };
+    default:
+      return undefined;
+  }
+}
+
+/** Reads the body of a ping. */
+export function readPing(reader: MsgpackReader): Ping {
+  return { kind: "ping", ...nestSource(PING.read(reader)) };
+}
+
+/** Reads the body of an ack. */
+export function readAck(reader: MsgpackReader): Ack {
+  return { kind: "ack", ...ACK.read(reader) };
+}
+
+/** Reads the body of an error message. */
+export function readError(reader: MsgpackReader): ErrorMessage {
+  return { kind: "error", ...ERROR.read(reader) };
+}
+
+/** Adds the fields of a ping's source to the ping itself, as on the wire. */
+function flattenSource<T extends Pick<Ping, "source">>(ping: T) {
+  const { address, port, name } = ping.source;
+  return {
+    ...ping,
+    sourceAddress: address,
+    sourcePort: port,
+    sourceName: name,
+  };
+}
+
+/** Reverses `flattenSource`. */
+function nestSource<T extends typeof PING.zero>(ping: T) {
+  const { sourceAddress, sourcePort, sourceName, ...fields } = ping;
+  const source = { address: sourceAddress, port: sourcePort, name: sourceName };
+  return { ...fields, source };
 }

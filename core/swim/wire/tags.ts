@@ -4,22 +4,21 @@
  * value of the tag `role`.
  */
 import { META_BYTES_MAX } from "../swim_limits.ts";
-import { MsgpackReader } from "./msgpack_reader.ts";
-import { MsgpackWriter } from "./msgpack_writer.ts";
+import { decodeTyped, encodeTyped, map, text } from "./msgpack_layout.ts";
 
 /** The key-value pairs that a member advertises. */
 export type Tags = Readonly<Record<string, string>>;
 
 const TAGS_MAGIC = 0xff;
+const TAGS = map(text(), text());
 
 /**
  * Encodes tags as metadata. Returns undefined if the result exceeds 512 bytes.
  */
 export function encodeTags(tags: Tags): Uint8Array | undefined {
   const names = Object.keys(tags).sort();
-  const writer = new MsgpackWriter().byte(TAGS_MAGIC).map(names.length);
-  for (const name of names) writer.text(name).text(tags[name]!);
-  const meta = writer.finish();
+  const pairs = new Map(names.map((name) => [name, tags[name]!]));
+  const meta = encodeTyped(TAGS_MAGIC, TAGS, pairs);
   return meta.length <= META_BYTES_MAX ? meta : undefined;
 }
 
@@ -31,11 +30,5 @@ export function decodeTags(meta: Uint8Array): Tags {
   if (meta[0] !== TAGS_MAGIC) {
     return { role: new TextDecoder().decode(meta) };
   }
-  const reader = new MsgpackReader(meta, 1);
-  const tags: [string, string][] = [];
-  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
-    const name = reader.text();
-    tags.push([name, reader.text()]);
-  }
-  return reader.ok ? Object.fromEntries(tags) : {};
+  return Object.fromEntries(decodeTyped(TAGS_MAGIC, TAGS, meta) ?? []);
 }

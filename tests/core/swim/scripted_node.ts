@@ -17,7 +17,7 @@ import {
 } from "../../../core/swim/wire/swim_messages.ts";
 import { decodePacket, encodePacket } from "../../../core/swim/wire/packet.ts";
 import { PushPullDecoder } from "../../../core/swim/wire/push_pull_codec.ts";
-import { decodeSerfMessage } from "../../../core/swim/wire/serf_decoder.ts";
+import { decodeSerfMessage } from "../../../core/swim/wire/serf_messages.ts";
 import { encodeTags, type Tags } from "../../../core/swim/wire/tags.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Re2TagMatcher } from "../../../net/gossip/tag_matcher.ts";

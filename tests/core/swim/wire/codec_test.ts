@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import {
+  decodeMessage,
   encodeIndirectPing,
 } from "../../../../core/swim/wire/swim_messages.ts";
-import { decodeMessage } from "../../../../core/swim/wire/message_decoder.ts";
 import { formatIp, parseIp } from "../../../../core/swim/wire/ip.ts";
 import { lzwCompress, lzwDecompress } from "../../../../core/swim/wire/lzw.ts";
 import { MsgpackReader } from "../../../../core/swim/wire/msgpack_reader.ts";

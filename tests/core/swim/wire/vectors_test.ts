@@ -13,8 +13,8 @@ import {
   readCompressed,
 } from "../../../../core/swim/wire/compress.ts";
 import { lzwCompress, lzwDecompress } from "../../../../core/swim/wire/lzw.ts";
-import { decodeMessage } from "../../../../core/swim/wire/message_decoder.ts";
 import {
+  decodeMessage,
   encodeAck,
   encodeAlive,
   encodePing,
@@ -25,9 +25,9 @@ import {
   encodePushPull,
   PushPullDecoder,
 } from "../../../../core/swim/wire/push_pull_codec.ts";
-import { decodeSerfMessage } from "../../../../core/swim/wire/serf_decoder.ts";
-import { decodeSerfState } from "../../../../core/swim/wire/serf_state_decoder.ts";
 import {
+  decodeSerfMessage,
+  decodeSerfState,
   encodeJoinIntent,
   encodeLeaveIntent,
   encodeSerfState,

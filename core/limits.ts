@@ -241,6 +241,12 @@ export const QUEUE_REASONS_MAX = 10_000;
 export const JOB_ID_TTL_MS = 24 * HOUR_MS;
 /** Maximum size of a job's result. */
 export const JOB_RESULT_BYTES_MAX = 256 * 1024;
+/** Maximum number of schedules of a topic. */
+export const SCHEDULES_PER_TOPIC_MAX = 1_000;
+/** Maximum size of a schedule's ID, which leaves room for the time in a job ID. */
+export const SCHEDULE_ID_BYTES_MAX = 200;
+/** Maximum size of a schedule's record. */
+export const SCHEDULE_RECORD_BYTES_MAX = 64 * 1024;
 /**
  * Maximum size of the log, cursor and producer metadata in a backup. At the
  * limits above it is about 40 MB.

@@ -26,6 +26,7 @@ import {
   LOCAL_LEADER,
 } from "../service/requests/forward.ts";
 import { RaftGroup } from "../service/raft_group.ts";
+import { ScheduleTimer } from "../service/schedules/schedule_timer.ts";
 import { TransactionExpiry } from "../service/kafka/transactions/expiry.ts";
 import type { Guard, GuardSource } from "../service/access/guard.ts";
 import type {
@@ -121,6 +122,7 @@ export class AgentNode implements Node, LeaderFinder {
   readonly raftGroup: RaftGroup;
   readonly #stopGroupExpiry: () => void;
   readonly #transactionExpiry: TransactionExpiry;
+  readonly #scheduleTimer: ScheduleTimer;
   readonly #options: AgentNodeOptions;
   /** The replica of group 0, which holds the membership and all logs. */
   readonly #replica: Replica;
@@ -165,6 +167,10 @@ export class AgentNode implements Node, LeaderFinder {
       (cause) => host.fail(cause),
       options.recentIdsTarget,
     );
+    this.#scheduleTimer = new ScheduleTimer(
+      this.raftGroup,
+      (cause) => host.fail(cause),
+    );
     this.leaderChanged();
   }
 
@@ -189,6 +195,7 @@ export class AgentNode implements Node, LeaderFinder {
   close(): void {
     this.#stopGroupExpiry();
     this.#transactionExpiry.stop();
+    this.#scheduleTimer.stop();
     this.raftGroup.close();
   }
 

@@ -135,6 +135,7 @@ export function assembleAgent(
       isMemoryExhausted,
       server: () => rpc.server,
       queues: () => rpc.queues,
+      schedules: () => rpc.schedules,
       members: () => gossip.members(),
       authenticator: () => rpc.service?.authenticator,
       certificates: () => security.chainExpiries,

@@ -28,6 +28,7 @@ import { ProducePauses } from "./records/produce_pauses.ts";
 import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { RequestPlan } from "./request_plan.ts";
+import type { ScheduleIndex } from "./schedules/schedule_index.ts";
 import { LeaderTerm } from "./leader_term.ts";
 import { Ledgers } from "./ledger/ledgers.ts";
 import { TopicGuard } from "./access/topic_guard.ts";
@@ -102,6 +103,7 @@ export class RaftGroup {
   readonly forwarder: Forwarder;
   readonly producePauses: ProducePauses;
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
+  readonly schedules: ScheduleIndex = new Map();
   readonly leaderTerm: LeaderTerm;
   readonly ledgers: Ledgers = new Ledgers(this);
   readonly coordinator: Coordinator;

@@ -77,6 +77,10 @@ import {
   recordOperations,
 } from "./records/record_operations.ts";
 import {
+  type ScheduleOperations,
+  scheduleOperations,
+} from "./schedules/schedule_operations.ts";
+import {
   type StreamOperations,
   streamOperations,
 } from "./streams/stream_operations.ts";
@@ -136,6 +140,7 @@ export class Service {
   readonly transactions: TransactionOperations;
   readonly transactionAdmin: TransactionAdminOperations;
   readonly queues: QueueOperations;
+  readonly schedules: ScheduleOperations;
   readonly access: AccessOperations;
   readonly admin: AdminOperations;
   readonly backups: BackupOperations;
@@ -166,6 +171,7 @@ export class Service {
     this.transactions = transactionOperations(dispatcher);
     this.transactionAdmin = transactionAdminOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
+    this.schedules = scheduleOperations(dispatcher);
     this.access = accessOperations(dispatcher);
     this.admin = adminOperations(dispatcher, options.process);
     this.backups = backupOperations(dispatcher, options.process);

@@ -139,6 +139,7 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "casbin": "net/auth/authorizer.ts",
   "commander": "cli/options/commander.ts",
   "crc-32": "net/protocol/kafka/records/crc32c.ts",
+  "croner": "net/service/schedules/occurrences.ts",
   "htm": "cli/console/ui/",
   "node-forge": "certs/",
   "pino": "net/telemetry/logger.ts",

@@ -14,7 +14,11 @@ import { createCallMetrics, createLimitMetrics } from "./call_metrics.ts";
 import { createConsumerMetrics } from "./consumer_metrics.ts";
 import type { ConsumerSources } from "./lag_survey.ts";
 import { oncePerScrape } from "./per_scrape.ts";
-import { createQueueMetrics, type QueueSources } from "./queue_metrics.ts";
+import {
+  createQueueMetrics,
+  createScheduleMetric,
+  type QueueSources,
+} from "./queue_metrics.ts";
 import type { EventCounts } from "./event_counts.ts";
 import { createKafkaMetrics, type KafkaSources } from "./kafka_metrics.ts";
 import { createLogMetrics } from "./log_metrics.ts";
@@ -69,6 +73,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     ...createLogMetrics(getReplica),
     ...createConsumerMetrics(sources),
     ...createQueueMetrics(sources),
+    createScheduleMetric(sources),
     ...createStorageMetrics(sources),
     ...createTransactionMetrics(sources),
     {

@@ -15,6 +15,7 @@ import {
   type QueueStatsInput,
 } from "../../service/queues/queue_stats.ts";
 import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
+import type { ScheduleIndex } from "../../service/schedules/schedule_index.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
 import { toSeconds } from "./consumer_metrics.ts";
@@ -42,6 +43,7 @@ export interface QueueSources {
   readonly clock: Clock;
   readonly groups: Pick<GroupPart, "serviceReplica" | "replica">;
   readonly queues: () => LeaderQueues | undefined;
+  readonly schedules: () => ScheduleIndex | undefined;
 }
 
 /** Returns the backlog and failure metrics of work queues. */
@@ -60,6 +62,39 @@ export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
         return value === undefined ? [] : [{ labels: { log, queue }, value }];
       }),
   }));
+}
+
+/** Returns the metric of late schedules. It has a series for each topic with a schedule. */
+export function createScheduleMetric(sources: QueueSources): Metric {
+  const { prepare, get } = oncePerScrape(() => collectScheduleDelays(sources));
+  return {
+    name: "proglog_schedule_late_seconds",
+    help:
+      "Longest time for which a schedule of a topic has been due without adding its job.",
+    type: "gauge",
+    prepare,
+    read: () =>
+      [...get()].map(([topic, lateMs]) => ({
+        labels: { topic },
+        value: lateMs / 1_000,
+      })),
+  };
+}
+
+function* collectScheduleDelays(
+  { clock, groups, schedules }: QueueSources,
+): Steps<Map<string, number>> {
+  const delaysMs = new Map<string, number>();
+  for (const { ownerId, nextMs } of schedules()?.values() ?? []) {
+    const topic = groups.serviceReplica.logs.name(ownerId);
+    // The item of a catalog has no next occurrence once it has been read.
+    if (topic !== undefined && nextMs < Infinity) {
+      const lateMs = clock.wallMs() - nextMs;
+      delaysMs.set(topic, Math.max(lateMs, delaysMs.get(topic) ?? 0));
+    }
+    yield;
+  }
+  return delaysMs;
 }
 
 const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {

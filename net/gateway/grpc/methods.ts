@@ -102,6 +102,8 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Queues.method.retryJobs, queues.retryJobs),
     binder.unary(Queues.method.discardJobs, queues.discardJobs),
     binder.unary(Queues.method.requeueLetters, queues.requeueLetters),
+    binder.unary(Queues.method.putSchedule, service.schedules.put),
+    binder.unary(Queues.method.listSchedules, service.schedules.list),
 
     binder.unary(Admin.method.getStatus, admin.status),
     binder.unary(Admin.method.getEvents, admin.events),

@@ -153,7 +153,7 @@ function summarize(job: InspectedJob) {
 }
 
 /** Copies the start of the key and value, so that the read buffer can be freed. */
-function toPreview({ key, value }: NewRecord) {
+export function toPreview({ key, value }: NewRecord) {
   const copy = (bytes: Uint8Array) =>
     new Uint8Array(bytes.subarray(0, PREVIEW_BYTES));
   return { key: key && copy(key), value: copy(value) };

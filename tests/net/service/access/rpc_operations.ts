@@ -431,6 +431,16 @@ function queueOperations(): Operation[] {
       { variant: "of another subject's dead jobs" },
     ),
     row(
+      rpc(method.putSchedule, {
+        topic: log,
+        id: "report",
+        schedule: { cron: "0 0 1 1 *" },
+      }),
+      PRODUCE,
+      "leader",
+    ),
+    row(rpc(method.listSchedules, { topic: log }), CONSUME, "leader"),
+    row(
       rpc(method.requeueLetters, { log: "orders.dead" }),
       allOf(has("consume", "orders.dead"), PRODUCE),
       "leader",

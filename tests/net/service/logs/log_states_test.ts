@@ -199,6 +199,21 @@ const ROWS: Record<string, Row> = {
     absent: "NOT_FOUND",
     results: { compacted: INVALID, restoring: UNSPECIFIED },
   },
+  "Queues.PutSchedule without a key": {
+    request: ({ topic }) =>
+      rpc(Queues.method.putSchedule, {
+        topic,
+        id: "report",
+        schedule: { cron: "0 0 1 1 *" },
+      }),
+    absent: "NOT_FOUND",
+    results: { compacted: INVALID, restoring: "UNAVAILABLE" },
+  },
+  "Queues.ListSchedules": {
+    request: ({ topic }) => rpc(Queues.method.listSchedules, { topic }),
+    absent: "NOT_FOUND",
+    results: { restoring: "UNAVAILABLE" },
+  },
   "Queues.PauseQueue": {
     prepare: (cluster, { log }) =>
       run(

@@ -82,6 +82,8 @@ const OPERATIONS = {
   "queues.retryJobs": [QUEUE],
   "queues.discardJobs": [QUEUE],
   "queues.requeueLetters": [{ log: LOG, page: "" }],
+  "schedules.put": [{ topic: LOG }],
+  "schedules.list": [{ topic: LOG }],
   "admin.trim": [{ log: LOG }],
   "cluster.transferLeader": [{ log: LOG, to: "" }],
 };

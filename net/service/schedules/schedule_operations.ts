@@ -1,0 +1,267 @@
+/** The operations that declare, delete and list the schedules of a topic. */
+import { equalBytes } from "../../../core/bytes/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import {
+  SCHEDULE_ID_BYTES_MAX,
+  SCHEDULE_RECORD_BYTES_MAX,
+  SCHEDULES_PER_TOPIC_MAX,
+} from "../../../core/limits.ts";
+import {
+  encodeRecords,
+  fromTimeFields,
+} from "../../../core/log/record/record.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
+import { isPlainName, quoteName } from "../../../core/names.ts";
+import { DAY_MS, SECOND_MS } from "../../../core/timing/time.ts";
+import {
+  type ListSchedulesRequest,
+  type ListSchedulesResponse,
+  type PutScheduleRequest,
+  type PutScheduleResponse,
+  Queues,
+  type Schedule,
+  type ScheduleInfo,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { parseLogName } from "../access/guard.ts";
+import { authorizeRead } from "../cursors/open_cursor.ts";
+import { requireTopic } from "../logs/live_topics.ts";
+import { toPreview } from "../queues/job_operations.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import {
+  always,
+  type ApiOperation,
+  type Dispatcher,
+} from "../requests/dispatcher.ts";
+import type { Call } from "../types.ts";
+import { parseOccurrences } from "./occurrences.ts";
+import { toJobs, writeEntries } from "./run_schedule.ts";
+import {
+  CATALOG_ID,
+  type Definition,
+  type Progress,
+  readCatalog,
+  readSchedule,
+  type ScheduleRef,
+  type StoredSchedule,
+  toCatalogEntry,
+  toJobId,
+  toLedgerKey,
+  toScheduleEntry,
+} from "./schedule_entries.ts";
+import { markUnread, toIndexKey } from "./schedule_index.ts";
+
+/** The policies for missed occurrences, by their value in `Schedule.Missed`. */
+const MISSED_POLICIES = ["once", "once", "skip", "all"] as const;
+const INTERVAL_MAX_MS = 3_660 * DAY_MS;
+/** Maximum size of a cron expression, which its stored layout sets. */
+const CRON_BYTES_MAX = 255;
+
+const encoder = new TextEncoder();
+
+/** The operations on schedules. They run on the leader. */
+export interface ScheduleOperations {
+  readonly put: ApiOperation<PutScheduleRequest, PutScheduleResponse>;
+  readonly list: ApiOperation<ListSchedulesRequest, ListSchedulesResponse>;
+}
+
+/** Returns the operations on schedules. */
+export function scheduleOperations(dispatcher: Dispatcher): ScheduleOperations {
+  const { node } = dispatcher;
+  return {
+    put: dispatcher.onLeader({
+      method: Queues.method.putSchedule,
+      isRepeatable: "yes",
+      isAudited: always,
+      // The record is application data, and every server declares at every start.
+      toAuditLines: ({ topic, id, delete: isDeletion }, response) =>
+        response?.changed === false ? [] : [{ topic, id, delete: isDeletion }],
+      authorize: (call, { topic }: Plain<PutScheduleRequest>) => {
+        const name = parseLogName(topic);
+        node.guard.authorize(call.peer, name, "produce");
+        return name;
+      },
+      execute: putSchedule,
+    }),
+    list: dispatcher.onLeader({
+      method: Queues.method.listSchedules,
+      isRepeatable: "yes",
+      authorize: (call, { topic }: Plain<ListSchedulesRequest>) =>
+        authorizeRead(node, topic, call),
+      execute: listSchedules,
+    }),
+  };
+}
+
+async function putSchedule(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: Plain<PutScheduleRequest>,
+): Promise<Fields<PutScheduleResponse>> {
+  const { ledgers, schedules, clock } = raftGroup;
+  const definition = parseRequest(request, clock.wallMs());
+  const ownerId = findOwner(raftGroup, request.topic);
+  const ref = { ownerId, id: request.id };
+  if (definition !== undefined) {
+    // A record that the topic refuses is an error now, not at the first occurrence.
+    toJobs(raftGroup, { ...ref, definition, timesMs: [0] });
+    await ledgers.create(ownerId, call);
+  }
+  const keys = [ref, { ownerId, id: CATALOG_ID }].map(toLedgerKey);
+  return await ledgers.withLocks(keys, async () => {
+    const stored = await readSchedule(ledgers, ref, call.signal);
+    const nowMs = Math.floor(clock.wallMs());
+    const schedule = definition &&
+      { definition, progress: carryProgress(stored, definition, nowMs) };
+    const entry = toScheduleEntry(ref, schedule);
+    const changed = !equalBytes(
+      entry.value,
+      toScheduleEntry(ref, stored).value,
+    );
+    if (changed) {
+      const entries = [entry];
+      if (stored === undefined || schedule === undefined) {
+        const others = (await readCatalog(ledgers, ownerId, call.signal))
+          .filter((id) => id !== ref.id);
+        if (schedule !== undefined) checkRoom(request, others.length);
+        entries.push(
+          toCatalogEntry(ownerId, schedule ? [...others, ref.id] : others),
+        );
+      }
+      // A write that fails may still take effect, so the timer is notified first.
+      markUnread(schedules, ref, nowMs);
+      await writeEntries(raftGroup, [], entries);
+    }
+    return { changed, nextMs: schedule && getNextMs(schedule) };
+  });
+}
+
+function findOwner(raftGroup: RaftGroup, topic: string): LogId {
+  return requireTopic(raftGroup, parseLogName(topic)).logIds[0]!;
+}
+
+/** Returns the schedule of a request, or undefined for a deletion. Throws `invalid_argument`. */
+function parseRequest(
+  { id, schedule, delete: isDeletion }: Plain<PutScheduleRequest>,
+  nowMs: number,
+): Definition | undefined {
+  const check = (isValid: boolean, reason: string): void => {
+    if (isValid) return;
+    const message = `Invalid schedule ${quoteName(id)}: ${reason}`;
+    throw new ProglogError("invalid_argument", message);
+  };
+  check(
+    isPlainName(id) && encoder.encode(id).length <= SCHEDULE_ID_BYTES_MAX,
+    `an ID has 1 to ${SCHEDULE_ID_BYTES_MAX} bytes of visible text`,
+  );
+  check(!schedule === isDeletion, "set exactly one of schedule and delete");
+  if (schedule === undefined) return undefined;
+  const definition = toDefinition(schedule);
+  const { cron, intervalMs, record } = definition;
+  check(!cron !== !intervalMs, "set either a cron expression or an interval");
+  check(!!cron || !schedule.timeZone, "a time zone needs a cron expression");
+  check(
+    !!cron || (intervalMs >= SECOND_MS && intervalMs <= INTERVAL_MAX_MS),
+    `an interval must be from 1 s to 10 years, got ${intervalMs} ms`,
+  );
+  check(
+    encoder.encode(cron).length <= CRON_BYTES_MAX,
+    `a cron expression has at most ${CRON_BYTES_MAX} bytes`,
+  );
+  check(schedule.missed in MISSED_POLICIES, "the value of missed is unknown");
+  check(
+    record.length <= SCHEDULE_RECORD_BYTES_MAX,
+    `its record has ${record.length} bytes, and the limit is ${SCHEDULE_RECORD_BYTES_MAX}`,
+  );
+  check(
+    parseOccurrences(definition).after(nowMs) < Infinity,
+    `the cron expression ${quoteName(cron)} never matches`,
+  );
+  return definition;
+}
+
+function toDefinition(schedule: Plain<Schedule>): Definition {
+  const { cron, timeZone, intervalMs, record } = schedule;
+  return {
+    ...{ cron, intervalMs, timeZone: cron && (timeZone || "UTC") },
+    missed: MISSED_POLICIES[schedule.missed] ?? "once",
+    overlap: schedule.skipOverlap ? "skip" : "allow",
+    record: encodeRecords([
+      record
+        ? { ...record, ...fromTimeFields(record) }
+        : { value: new Uint8Array(0) },
+    ]),
+  };
+}
+
+/** Returns the progress of a declared schedule. Only new times make it start from now. */
+function carryProgress(
+  stored: StoredSchedule | undefined,
+  { cron, timeZone, intervalMs }: Definition,
+  nowMs: number,
+): Progress {
+  if (stored === undefined) {
+    return { handledMs: nowMs, rewoundFromMs: 0, lastMs: 0 };
+  }
+  const { definition: old, progress } = stored;
+  const hasSameTimes = old.cron === cron && old.timeZone === timeZone &&
+    old.intervalMs === intervalMs;
+  if (hasSameTimes) return progress;
+  return { ...progress, handledMs: Math.max(progress.handledMs, nowMs) };
+}
+
+function checkRoom(
+  { topic, id }: Plain<PutScheduleRequest>,
+  count: number,
+): void {
+  if (count < SCHEDULES_PER_TOPIC_MAX) return;
+  throw new ProglogError(
+    "too_large",
+    `Cannot add schedule ${
+      quoteName(id)
+    }: topic "${topic}" has ${count} schedules, which is the limit; delete one, or use another topic`,
+  );
+}
+
+function getNextMs({ definition, progress }: StoredSchedule): number {
+  const nextMs = parseOccurrences(definition).after(progress.handledMs);
+  return nextMs === Infinity ? 0 : nextMs;
+}
+
+async function listSchedules(
+  raftGroup: RaftGroup,
+  { signal }: Call,
+  { topic }: Plain<ListSchedulesRequest>,
+): Promise<Fields<ListSchedulesResponse>> {
+  const { ledgers, timeSlicer } = raftGroup;
+  const ownerId = findOwner(raftGroup, topic);
+  const schedules = [];
+  for (const id of await readCatalog(ledgers, ownerId, signal)) {
+    const stored = await readSchedule(ledgers, { ownerId, id }, signal);
+    if (stored) schedules.push(describe(raftGroup, { ownerId, id }, stored));
+    await timeSlicer.yieldIfDue();
+  }
+  return { schedules };
+}
+
+function describe(
+  { schedules }: RaftGroup,
+  ref: ScheduleRef,
+  stored: StoredSchedule,
+): Fields<ScheduleInfo> {
+  const { definition, progress: { lastMs } } = stored;
+  return {
+    id: ref.id,
+    schedule: {
+      ...definition,
+      missed: MISSED_POLICIES.lastIndexOf(definition.missed),
+      skipOverlap: definition.overlap === "skip",
+      record: toPreview(decodeRecord(definition.record, 0)),
+    },
+    lastMs,
+    lastJobId: lastMs === 0 ? "" : toJobId(ref.id, lastMs),
+    nextMs: getNextMs(stored),
+    error: schedules.get(toIndexKey(ref))?.failure?.message,
+  };
+}

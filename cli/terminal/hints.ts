@@ -3,6 +3,7 @@
  * selected by the error's `details.kind`, then by the command and error code,
  * then by the error code alone.
  */
+import { TABLE_NAMES } from "../../core/cluster/tables.ts";
 import type { ErrorCode, ProglogError } from "../../core/errors.ts";
 import type { ErrorKind } from "../../core/error_kinds.ts";
 import {
@@ -37,6 +38,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
     if (hint !== undefined) return hint;
   }
   const { kind = "", directory = "DIR", flags = "" } = error.details;
+  // Only some tables have holders and quotas. The message has the remedy of the others.
+  const hasQuotas = TABLE_NAMES.some((name) => name === error.details["table"]);
+  if (kind === "table_limit" && !hasQuotas) return "";
   const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
     findCommandHint(commandName, error.code) ??
     HINTS_BY_CODE[error.code];

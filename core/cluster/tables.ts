@@ -61,7 +61,7 @@ export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
   queues: "Delete unused queues with `proglog groups delete NAME`",
   groups: "Delete unused groups with `proglog groups delete --owner SUBJECT`",
   producers:
-    "Reuse producers: each counts once per log, for an hour after its last append",
+    "Raise the quota with `proglog access quotas set`, and reuse producers: each counts once per log, for an hour after its last append",
   connections: "Reuse or close connections",
 };
 
@@ -74,7 +74,8 @@ export const TRANSACTIONAL_ID_TABLE = {
 /** The table of idempotency keys. It stores no subject names, and `--limit` does not apply. */
 export const IDEMPOTENCY_KEY_TABLE = {
   name: "idempotency_keys",
-  remedy: "Wait until keys expire, and use a shorter TTL",
+  remedy:
+    "Run `proglog cluster feature-level raise`: from level 14, only the disk limits the keys",
 } as const;
 
 /** The table of users, credentials and rules. It counts bytes, and `--limit` does not apply. */
@@ -123,6 +124,12 @@ export function fitsTable({ total, held }: Occupancy, limit: number): boolean {
 
 /** The value of `details.kind` in the error for a full table or an exhausted quota. */
 export const TABLE_LIMIT_KIND = "table_limit";
+
+/**
+ * The retry delay of a table limit that has the code `overloaded`. It exceeds the default
+ * timeout of clients, so those of 0.7.0 and earlier also fail at once.
+ */
+export const TABLE_LIMIT_RETRY_MS = 15_000;
 
 /** Reports whether an error means that a table is full or a quota is exhausted. */
 export function isTableLimitError(

@@ -358,10 +358,13 @@ export class GroupMachine {
     const { protocolType } = request;
     const omissibleBytes = topicListBytes(request) -
       (member?.topicListBytes ?? 0);
-    return this.#checkGrowth(
+    const error = this.#checkGrowth(
       { bytes: growth, omissibleBytes, protocolType },
       context,
     );
+    // A running member must not fail because other groups have grown.
+    const isFull = error === "coordinator_not_available" && !member;
+    return isFull ? "coordinator_full" : error;
   }
 
   /** Checks a growth by `bytes`, of which `#toStored` can omit `omissibleBytes`. */

@@ -14,8 +14,9 @@ export type GroupState =
 
 /** The reason why a group rejects a request. */
 export type GroupError =
+  | "coordinator_full" // the coordinator has no room for another group or member
   | "coordinator_loading" // the client must retry on the same connection
-  | "coordinator_not_available" // a store failed, or the coordinator is full
+  | "coordinator_not_available" // a store failed, or a member cannot grow yet
   | "fenced_instance_id" // another member has taken over the instance ID
   | "fenced_member_epoch" // the member must give up its partitions and join again
   | "group_not_found" // the group does not exist, or uses the other protocol

@@ -128,6 +128,6 @@ export function checkLabelLimits(
   }
   const growth = countLabelChars(after) - countLabelChars(before);
   return growth > 0 && table.labelChars + growth > LABEL_CHARS_MAX
-    ? `Cannot label the log: the labels of all logs are limited to ${LABEL_CHARS_MAX} characters in total`
+    ? `Cannot label the log: the labels of all logs are limited to ${LABEL_CHARS_MAX} characters in total. Remove unused labels with \`proglog topics set NAME --label KEY=\``
     : undefined;
 }

@@ -16,6 +16,7 @@ import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { QUEUE_REASONS_MAX, QUEUE_WORKERS_MAX } from "../../limits.ts";
+import { TABLE_LIMIT_KIND } from "../tables.ts";
 import type { Steps } from "../../timing/steps.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { Cursors } from "../cursors/cursors.ts";
@@ -545,6 +546,7 @@ function fencedResult({ name }: CursorRef): CommandResult {
 
 function tooManyWorkersResult({ name }: CursorRef): CommandResult {
   const message =
-    `Queue "${name}" has reached the limit of ${QUEUE_WORKERS_MAX} workers`;
-  return { ok: false, reason: "too_large", message };
+    `Queue "${name}" has reached the limit of ${QUEUE_WORKERS_MAX} workers. Stop some, and raise the concurrency of the others`;
+  const details = { kind: TABLE_LIMIT_KIND } as const;
+  return { ok: false, reason: "too_large", message, details };
 }

@@ -574,7 +574,8 @@ export class ConsumerGroup {
       : bytes + this.#estimateAssignment(settings.topics) <=
         GENERATION_BYTES_MAX;
     if (!fits) return "group_too_large";
-    return growth > freeBytes ? "coordinator_not_available" : undefined;
+    if (growth <= freeBytes) return undefined;
+    return previous ? "coordinator_not_available" : "coordinator_full";
   }
 
   /** Returns the least stored size of the assignment of `topics`. */

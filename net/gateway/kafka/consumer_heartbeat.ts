@@ -34,6 +34,8 @@ const UNCHANGED_TIMEOUT = -1;
 
 /** The messages of the errors that have no more specific one. */
 const MESSAGES: Partial<Record<GroupError, string>> = {
+  coordinator_full:
+    "The limit on active groups or on the size of their members has been reached: stop unused consumers",
   fenced_instance_id: "The instance ID belongs to another member",
   fenced_member_epoch:
     "The member epoch is not current: give up all partitions and join again",

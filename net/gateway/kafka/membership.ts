@@ -21,6 +21,7 @@ import {
 } from "./route.ts";
 
 const GROUP_ERROR_CODES: Readonly<Record<GroupError, KafkaErrorCode>> = {
+  coordinator_full: KAFKA_ERROR.POLICY_VIOLATION,
   coordinator_loading: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
   coordinator_not_available: KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
   fenced_instance_id: KAFKA_ERROR.FENCED_INSTANCE_ID,

@@ -3,6 +3,7 @@ import type { AtomicResult } from "../../../core/cluster/atomic_writes/commands.
 import {
   IDEMPOTENCY_KEY_TABLE,
   TABLE_LIMIT_KIND,
+  TABLE_LIMIT_RETRY_MS,
 } from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
@@ -15,9 +16,6 @@ type PartList = "appends" | "commits" | "jobs";
 /** The result of a transaction that was not applied. */
 type Failure = Exclude<AtomicResult, { kind: "applied" | "duplicate" }>;
 type ErrorFields = Pick<ProglogError, "code" | "message" | "details">;
-
-/** The delay after which a client should retry a request whose key did not fit. */
-const KEY_TABLE_RETRY_MS = 1_000;
 
 /** Maps one list of a request, and adds the name of the part to an error. */
 export function mapParts<List extends PartList, Result>(
@@ -117,7 +115,7 @@ function keyTableFullError(): ProglogError {
   const details = {
     kind: TABLE_LIMIT_KIND,
     table: IDEMPOTENCY_KEY_TABLE.name,
-    retry_after_ms: KEY_TABLE_RETRY_MS,
+    retry_after_ms: TABLE_LIMIT_RETRY_MS,
   } as const;
   return new ProglogError(
     "overloaded",

@@ -228,7 +228,7 @@ Deno.test("join() rejects an invalid request without disturbing the group", () =
     assert.deepEqual(outcome(group.join(request)), error);
   }
   group.freeBytes = 0;
-  assert.deepEqual(outcome(group.join()), "coordinator_not_available");
+  assert.deepEqual(outcome(group.join()), "coordinator_full");
   assert.deepEqual([group.state, group.memberIds.length], ["Stable", 1]);
 });
 

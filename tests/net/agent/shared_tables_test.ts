@@ -164,6 +164,22 @@ Deno.test("a quota holds for concurrent requests, and a reload changes it", asyn
   }
 });
 
+Deno.test("produce fails at once at the quota of producers, with a remedy that works", () =>
+  withTenants(
+    { limits: [{ subject: "root", resource: "producers", max: 1 }] },
+    async ({ other, run }) => {
+      const file = `${CERTIFICATES}/one_line`;
+      Deno.writeTextFileSync(file, "a\n");
+      await ADD.producers(other, 1);
+      const { code, err } = await run(`produce --file ${file}`);
+      assert.equal(code, 1);
+      assert.match(err, /Raise the quota with `proglog access quotas set`/);
+      const raised = await run("access quotas set root producers=10");
+      assert.equal(raised.code, 0, raised.err);
+      assert.equal((await run(`produce --file ${file}`)).code, 0);
+    },
+  ));
+
 Deno.test("the quota of logs covers topics and automatic creation, and a deletion frees it", () =>
   withTenants({
     limits: [{ subject: "*", resource: "logs", max: 4 }],

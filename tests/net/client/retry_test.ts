@@ -42,3 +42,17 @@ Deno.test("errorToReport() prefers an earlier unsupported feature to a timeout",
     assert.match(retry.errorToReport(TIMEOUT).message, /node-2/);
   }
 });
+
+Deno.test("backOff() fails at once at a full table, and retries other overloads", async () => {
+  const time = new InstantTime();
+  const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
+  const retry = new RetryState(env, 3_600_000);
+  const overloaded = (kind) =>
+    new ProglogError("overloaded", kind, { details: { kind } });
+  await retry.backOff(overloaded("memory_budget"));
+  const full = overloaded("table_limit");
+  await assert.rejects(retry.backOff(full), full);
+  await assert.rejects(retry.backOffDuringOutage(full, "outage"), full);
+  // An operation without a time limit waits for the operator.
+  await retry.backOffDuringOutage(full, "attempt");
+});

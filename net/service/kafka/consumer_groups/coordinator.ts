@@ -404,7 +404,7 @@ export class Coordinator {
     if (!this.#load()) return "not_coordinator";
     const owner = this.#options.store.get(groupId)?.owner ?? subject;
     if (!this.#findActive(groupId) && !this.#budget.allowsGroup(owner)) {
-      return "coordinator_not_available";
+      return "coordinator_full";
     }
     return this.#groups.get(groupId) ?? this.#activate(groupId, owner);
   }

@@ -270,7 +270,7 @@ export class TransactionCoordinator {
       );
     }
     return this.#raftGroup.replica.transactions.isAtRangeLimit
-      ? Promise.reject(transactionError("overloaded", { id }))
+      ? Promise.reject(transactionError("throttled", { id }))
       : session.batches.track(this.#batches.track(propose()));
   }
 

@@ -1,4 +1,5 @@
 /** The errors with which the coordinator rejects the requests of transactional producers. */
+import { TABLE_LIMIT_KIND } from "../../../../core/cluster/tables.ts";
 import type { TransactionStatus } from "../../../../core/cluster/transactions/commands.ts";
 import { isSameEpoch } from "../../../../core/cluster/transactions/transactions.ts";
 import type {
@@ -17,6 +18,7 @@ export type Rejection =
   | "invalid_timeout"
   | "not_attempted"
   | "stale_connection"
+  | "throttled"
   | "unknown_id";
 
 /** The error code and the default explanation of each rejection. */
@@ -51,8 +53,9 @@ const REJECTIONS: Readonly<Record<Rejection, readonly [ErrorCode, string]>> = {
   not_attempted: ["cancelled", "another partition of the request was rejected"],
   overloaded: [
     "overloaded",
-    "the limit on open transactions, their ranges or their offsets has been reached",
+    "the limit on open transactions, their partitions or their offsets has been reached. End some with `proglog cluster transactions abort`",
   ],
+  throttled: ["overloaded", "too many aborted ranges are waiting to be packed"],
   cursor_taken: [
     "conflict",
     "the cursor of the consumer group belongs to another reader or to a work queue",
@@ -80,10 +83,14 @@ export function transactionError(
   const name = id === undefined
     ? "the transactional ID"
     : `transactional ID ${quoteName(id)}`;
+  const details = {
+    transaction_rejection: rejection,
+    ...(rejection === "overloaded" && { kind: TABLE_LIMIT_KIND } as const),
+  };
   return new ProglogError(
     code,
     `Cannot use ${name}: ${explanation ?? defaultExplanation}`,
-    { details: { transaction_rejection: rejection }, outcome: "not_done" },
+    { details, outcome: "not_done" },
   );
 }
 

@@ -44,5 +44,5 @@ export function checkNewId(
   }
   if (transactions.recentCount < TRANSACTIONAL_ID_COUNT_MAX) return undefined;
   const explanation = "new IDs are throttled until older ones are compacted";
-  return transactionError("overloaded", { id, explanation });
+  return transactionError("throttled", { id, explanation });
 }

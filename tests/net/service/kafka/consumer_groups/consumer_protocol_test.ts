@@ -556,7 +556,7 @@ test("limits the memory of one subject's groups of the consumer protocol", async
   for (let index = 0; index < 11; index++) {
     assert.equal(await send(`g${index}`, "alice"), undefined);
   }
-  assert.equal(await send("late", "alice"), "coordinator_not_available");
+  assert.equal(await send("late", "alice"), "coordinator_full");
   assert.equal(await send("other", "bob"), undefined);
   await send("g0", "alice", -1);
   assert.equal(await send("late", "alice"), undefined);

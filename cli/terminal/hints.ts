@@ -97,6 +97,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   withheld:
     "Try again when the transaction has ended; `proglog cluster transactions` lists and aborts open ones",
   key_lost: "`proglog consume` still prints the older records",
+  "key_lost unavailable": "",
   records_lost:
     "Read on from that offset with --offset, or move a cursor there with `proglog groups reset`",
   backup_lost: "`proglog copy` can save the records before the lost ones",

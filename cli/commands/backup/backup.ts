@@ -319,7 +319,7 @@ function contentsToJson({ head, logs, sections, fileBytes }: BackupContents) {
 
 /** Yields lines that describe the contents of a backup. */
 export function* formatContents(contents: BackupContents) {
-  const { head, logs, sections } = contents;
+  const { head, logs, ledgers, sections } = contents;
   const createdAt = formatLocalSeconds(head.createdMs);
   yield `backup of ${createdAt}, as of entry ${head.index} of cluster ${head.clusterId}`;
   const rows = logs.map(toRow);
@@ -328,6 +328,12 @@ export function* formatContents(contents: BackupContents) {
     optional: ["OFFSETS", "SIZE"],
   });
   yield `${sections.cursors.size} cursors`;
+  if (ledgers.length > 0) {
+    const bytes = ledgers.reduce((sum, log) => sum + log.recordBytes, 0);
+    yield `${
+      formatSize(bytes)
+    } of idempotency keys, job IDs, results and schedules`;
+  }
   yield* formatAccess(reportAccess(sections.access));
 }
 

@@ -15,6 +15,10 @@ import {
 } from "../../../core/cluster/backup/backup_codec.ts";
 import { decodeBackupState } from "../../../core/cluster/backup/backup_state.ts";
 import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
+import {
+  isLedgerName,
+  withoutLedgers,
+} from "../../../core/cluster/logs/ledger_names.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -52,6 +56,8 @@ export interface BackupContents {
   /** The replicated cluster state: logs, cursors, producers and queues. */
   readonly sections: Sections;
   readonly logs: readonly BackupLog[];
+  /** The ledgers of the logs. */
+  readonly ledgers: readonly BackupLog[];
   readonly fileBytes: number;
 }
 
@@ -197,7 +203,8 @@ class BackupValidator {
       const log = sections.logs.get(id);
       return log === undefined ? [] : [this.#finishLog(log)];
     });
-    return { head, sections, logs };
+    const ledgers = logs.filter(({ name }) => isLedgerName(name));
+    return { head, sections, logs: withoutLedgers(logs), ledgers };
   }
 
   /**

@@ -290,7 +290,10 @@ async function restoreAll(
       { ...report, restored: !await hasOwnAccess(client, contents) };
     if (!isDryRun) {
       await withProgress(
-        logs.reduce((sum, log) => sum + log.recordCount, 0),
+        [...logs, ...contents.ledgers].reduce(
+          (sum, log) => sum + log.recordCount,
+          0,
+        ),
         (onRecords) =>
           restoreBackup({ client, disk, path, contents, onRecords }),
       ).catch((error) => {
@@ -389,6 +392,12 @@ async function restoreSelected(
       };
     },
   );
+  for (const { log } of selections) {
+    if (!contents.sections.logs.ledgers.has(log.id)) continue;
+    printNotice(
+      `${log.name}: --topic restores no idempotency keys, job IDs, results or schedules; declare the schedules again, or restore the whole backup`,
+    );
+  }
   if (options.json) {
     const { backupId, index } = contents.head;
     const counts = {

@@ -119,9 +119,11 @@ function describeConflict(
 
 /** Restores the cluster state and all records of a validated backup. */
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
-  const { client, contents: { head, sections, logs } } = options;
+  const { client, contents: { head, sections, logs, ledgers } } = options;
   const { backupId } = head;
-  const firstOffsets = new Map(logs.map((log) => [log.id, log.firstOffset]));
+  const firstOffsets = new Map(
+    [...logs, ...ledgers].map((log) => [log.id, log.firstOffset]),
+  );
   sections.logs.resetAllLogs(({ id, nextOffset }) =>
     firstOffsets.get(id) ?? nextOffset
   );

@@ -17,6 +17,10 @@ import {
   mayHaveGaps,
 } from "../../../core/cluster/logs/compaction_settings.ts";
 import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
+import {
+  isLedgerName,
+  withoutLedgers,
+} from "../../../core/cluster/logs/ledger_names.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
@@ -81,7 +85,7 @@ export interface BackupSummary {
   /** The Raft index at which the cluster state was captured. */
   readonly index: number;
   readonly logCount: number;
-  /** The number of records, without aborted ones. */
+  /** The number of records, without aborted ones and the entries of ledgers. */
   readonly recordCount: number;
   /**
    * The number of records that retention deleted before the backup reached
@@ -168,6 +172,7 @@ export async function writeBackup(
     clusterId,
     index,
     ...totals,
+    logCount: withoutLedgers(logs).length,
     recordCount: committedCount,
     expiredCount,
     openCount,
@@ -199,12 +204,13 @@ function selectState(
   const allLogs = [...sections.logs.ids()].flatMap((id) =>
     sections.logs.get(id) ?? []
   );
-  // The name of a topic selects all its partitions.
+  // The name of a topic selects all its partitions, and a log selects its ledger.
   const ids = new Set<LogId>(
-    selectLogs(allLogs, patterns).flatMap(({ id, name }) =>
+    selectLogs(withoutLedgers(allLogs), patterns).flatMap(({ id, name }) =>
       sections.topics.find(name)?.logIds ?? id
     ),
   );
+  for (const id of [...ids]) ids.add(sections.logs.ledgers.get(id) ?? id);
   const { transactions } = sections;
   const selected = allLogs.filter(({ id }) => ids.has(id));
   const openCount = transactions.open.values()
@@ -303,9 +309,11 @@ async function writeRecords(
     expiredCount -= Math.max(end - batch.baseOffset, 0);
     await writer.addRecords(batch);
     recordCount += count;
-    committedCount += batchRecordCount(
-      omitAborted(batch, sections.transactions),
-    );
+    if (!isLedgerName(log.name)) {
+      committedCount += batchRecordCount(
+        omitAborted(batch, sections.transactions),
+      );
+    }
     recordBytes += batch.records.length;
     onRecords(count);
     await throttle.consume(batch.records.length);

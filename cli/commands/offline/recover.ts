@@ -4,6 +4,7 @@
  * must be stopped. With --yes, it turns the most up-to-date directory into a
  * new single-node cluster.
  */
+import { withoutLedgers } from "../../../core/cluster/logs/ledger_names.ts";
 import { addOptions, type AnyCommand } from "../../options/commander.ts";
 import type { Configuration } from "../../../core/raft/configuration.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -242,7 +243,7 @@ function* formatArchive({ clusterId, sections: { storage } }: Survivor) {
 }
 
 function listLogs({ sections: { logs } }: Survivor) {
-  return [...logs.ids()].flatMap((id) => logs.get(id) ?? []);
+  return withoutLedgers([...logs.ids()].flatMap((id) => logs.get(id) ?? []));
 }
 
 function* formatResult(

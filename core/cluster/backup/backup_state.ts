@@ -178,6 +178,8 @@ export function completeUploadedState(
   const attachment = findAttachment(upload);
   if (attachment === undefined) {
     sections.reset(upload);
+    // An older client takes ledgers for plain logs, and understates the level.
+    sections.features.raiseTo(findContentLevel(sections));
     return NO_BYTES;
   }
   const attached = sections.createEmpty();
@@ -236,6 +238,7 @@ function findContentLevel(sections: Sections): LevelVersion {
   );
   const nameFeature = findStoredNameFeature(sections);
   if (nameFeature !== undefined) used.push(nameFeature);
+  if (logs.ledgers.size > 0) used.push(FEATURES.ledgers);
   if (hasJobHistory) used.push(FEATURES.jobHistory);
   if (sections.access.isGrantsOnly) used.push(FEATURES.grantsOnly);
   if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {

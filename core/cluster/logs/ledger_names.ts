@@ -22,3 +22,10 @@ export function findLedgerOwner(name: string): LogId | undefined {
     ? Number(name.slice(PREFIX.length)) as LogId
     : undefined;
 }
+
+/** Returns the logs that are not ledgers. */
+export function withoutLedgers<Log extends { readonly name: string }>(
+  logs: readonly Log[],
+): Log[] {
+  return logs.filter(({ name }) => !isLedgerName(name));
+}

@@ -8,12 +8,14 @@
  * 1. Rows are sorted by log ID, and IDs are never reused.
  * 2. A row without a name is the tombstone of a deleted log. Tombstones are
  *    compacted away once they outnumber the other rows.
+ * 3. A ledger has a row, but is in no listing of names and counts toward no quota.
  */
 import { binarySearch } from "../../collections/binary_search.ts";
 import type { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { compareText, SortedList } from "../../pack/sorted_list.ts";
 import { collectInSteps, sortInSteps, type Steps } from "../../timing/steps.ts";
+import { findLedgerOwner, isLedgerName } from "./ledger_names.ts";
 import {
   countLabelChars,
   DEFAULT_LOG_SETTINGS,
@@ -60,14 +62,20 @@ export class LogTable {
   #nameIndex = new SortedList(compareText).edit();
   #lastIndexedId = 0;
   readonly #holdings = new SubjectCounts();
+  readonly #ledgers = new Map<LogId, LogId>();
   #labelChars = 0;
 
-  /** The number of logs by creator, without the default log. */
+  /** The IDs of the ledgers, by the ID of their owner. */
+  get ledgers(): ReadonlyMap<LogId, LogId> {
+    return this.#ledgers;
+  }
+
+  /** The number of logs by creator, without the default log and the ledgers. */
   get holdings(): Holdings {
     return this.#holdings;
   }
 
-  /** The number of logs. */
+  /** The number of logs, including ledgers. */
   get size(): number {
     return this.#idsByName.size;
   }
@@ -96,16 +104,16 @@ export class LogTable {
     }
   }
 
-  /** Returns the names of all logs in no particular order. */
+  /** Returns the names of all logs except ledgers, in no particular order. */
   names(): Iterable<string> {
-    return this.#idsByName.keys();
+    return this.#idsByName.keys().filter((name) => !isLedgerName(name));
   }
 
   /** Adds one more log to the sorted index. Returns false if the index is complete. */
   extendNameIndex(): boolean {
     const row = this.findRowAfter(this.#lastIndexedId);
     if (row === undefined) return false;
-    this.#nameIndex.set(this.name(row));
+    if (!isLedgerName(this.name(row))) this.#nameIndex.set(this.name(row));
     this.#lastIndexedId = this.id(row);
     return true;
   }
@@ -159,14 +167,18 @@ export class LogTable {
     this.#names.push(name);
     this.#settings.push(this.#intern(settings, row - 1));
     this.#labelChars += countLabelChars(settings);
-    if (id !== DEFAULT_LOG_ID) this.#holdings.add(settings.createdBy, 1);
+    const ownerId = findLedgerOwner(name);
+    if (ownerId !== undefined) this.#ledgers.set(ownerId, id);
+    else if (id !== DEFAULT_LOG_ID) this.#holdings.add(settings.createdBy, 1);
     this.#idsByName.set(name, id);
     return row;
   }
 
   /** Removes the log in a row. */
   remove(row: number): void {
-    this.#holdings.add(this.settings(row).createdBy, -1);
+    const ownerId = findLedgerOwner(this.name(row));
+    if (ownerId !== undefined) this.#ledgers.delete(ownerId);
+    else this.#holdings.add(this.settings(row).createdBy, -1);
     this.#idsByName.delete(this.name(row));
     this.#nameIndex.delete(this.name(row));
     this.#names[row] = undefined;
@@ -190,6 +202,7 @@ export class LogTable {
     this.#settings = [];
     this.#labelChars = 0;
     this.#holdings.clear();
+    this.#ledgers.clear();
     this.#idsByName.clear();
     this.#nameIndex = new SortedList(compareText).edit();
     this.#lastIndexedId = 0;

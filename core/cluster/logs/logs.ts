@@ -9,6 +9,7 @@
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
  * 2. A log's start offset never decreases. Its offsets have no gaps unless it
  *    is or was compacted, or has been part of a Kafka transaction.
+ * 3. A ledger is created only for an existing log, and is deleted with it.
  */
 import { assert, failAssertion } from "../../assert.ts";
 import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
@@ -18,6 +19,7 @@ import { LOG_COUNT_MAX } from "../../limits.ts";
 import { DEFAULT_LOG } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { ALLOW_GAPS, mayHaveGaps } from "./compaction_settings.ts";
+import { findLedgerOwner } from "./ledger_names.ts";
 import {
   createRejection,
   type LogModification,
@@ -121,7 +123,7 @@ export class Logs implements TableSection {
     this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, DEFAULT_LOG_SETTINGS);
   }
 
-  /** The number of logs by creator, without the default log. */
+  /** The number of logs by creator, without the default log and the ledgers. */
   get holdings(): Holdings {
     return this.#table.holdings;
   }
@@ -136,9 +138,14 @@ export class Logs implements TableSection {
     );
   }
 
-  /** The number of logs, including `default`. */
+  /** The number of logs, including `default` but not the ledgers. */
   get size(): number {
-    return this.#table.size;
+    return this.#table.size - this.ledgers.size;
+  }
+
+  /** The IDs of the ledgers, by the ID of their owner. */
+  get ledgers(): ReadonlyMap<LogId, LogId> {
+    return this.#table.ledgers;
   }
 
   /** The ID that the next new log will get. */
@@ -417,7 +424,7 @@ export class Logs implements TableSection {
     });
   }
 
-  /** Returns the names of all logs in no particular order. */
+  /** Returns the names of all logs except ledgers, in no particular order. */
   names(): Iterable<string> {
     return this.#table.names();
   }
@@ -582,6 +589,10 @@ export class Logs implements TableSection {
     const result = modifyLog(parts, command);
     const releasesName = command.kind === "delete" || command.kind === "rename";
     if (result.ok && releasesName) this.#nameChangeCount += 1;
+    if (result.ok && command.kind === "delete") {
+      const id = this.ledgers.get(command.id);
+      if (id !== undefined) modifyLog(parts, { kind: "delete", id });
+    }
     return result;
   }
 
@@ -591,7 +602,11 @@ export class Logs implements TableSection {
   ): CommandResult {
     const table = this.#table;
     if (table.findId(name) !== undefined) return nameTakenRejection(name);
-    const rejection = this.checkCapacity(1);
+    const ownerId = findLedgerOwner(name);
+    if (ownerId !== undefined && table.findRow(ownerId) === undefined) {
+      return createRejection("not_found", `Log ${ownerId} was deleted`);
+    }
+    const rejection = this.checkCapacity(ownerId === undefined ? 1 : 0);
     if (rejection !== undefined) return rejection;
     const settings = applyLogChange(
       { ...DEFAULT_LOG_SETTINGS, createdBy },

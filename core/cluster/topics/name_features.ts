@@ -68,8 +68,8 @@ export function checkEarlierNameRules(
 export function findStoredNameFeature(
   { logs, topics }: { readonly logs: Logs; readonly topics: TopicTable },
 ): Feature | undefined {
-  for (const id of logs.ids()) {
-    const name = logs.name(id)!;
+  for (const name of logs.names()) {
+    const id = logs.findId(name)!;
     const feature = findFeature({
       name,
       newName: isOverlongDeadLetterLogName(name) ? "" : name,

@@ -20,6 +20,7 @@ import {
   findDeletedOrRenamedLog,
   type LogChange,
 } from "../logs/log_commands.ts";
+import { isLedgerName } from "../logs/ledger_names.ts";
 import type { Logs } from "../logs/logs.ts";
 import type { Queues } from "../queues/queues.ts";
 import type {
@@ -108,18 +109,18 @@ export class Topics implements TableSection {
    */
   find(name: string): Topic | undefined {
     const id = this.#logs.findId(name);
-    if (id === undefined) return undefined;
+    if (id === undefined || isLedgerName(name)) return undefined;
     const stored = this.#partitions.get(id);
     if (stored === undefined) return plainTopic(name, id);
     return stored.partition === 0 ? stored.topic : undefined;
   }
 
-  /** Returns the topic and the partition of a log, if the log exists. */
+  /** Returns the topic and the partition of a log, unless it is missing or a ledger. */
   findByLog(id: LogId): Partition | undefined {
     const stored = this.#partitions.get(id);
     if (stored !== undefined) return stored;
     const name = this.#logs.name(id);
-    if (name === undefined) return undefined;
+    if (name === undefined || isLedgerName(name)) return undefined;
     return { topic: plainTopic(name, id), partition: 0 };
   }
 
@@ -146,13 +147,14 @@ export class Topics implements TableSection {
     return checkTopicCommand({ logs, queues, features, topics: this }, command);
   }
 
-  /** Returns the logs that a command of any section is about to delete or rename. */
+  /** Returns the logs that a command of any section is about to delete or rename, and their ledgers. */
   findReleasedLogs(command: Command): readonly LogId[] {
+    const withLedger = (id: LogId) => [id, this.#logs.ledgers.get(id) ?? []];
     const id = findDeletedOrRenamedLog(command);
-    if (id !== undefined) return [id];
+    if (id !== undefined) return withLedger(id).flat();
     const decoded = tryDecodeTopicCommand(command);
     if (decoded?.kind !== "delete") return [];
-    return [...this.#findDeletedLogs(decoded.logIds)];
+    return [...this.#findDeletedLogs(decoded.logIds)].map(withLedger).flat(2);
   }
 
   /** Returns the listed logs that exist, and partitions that were added since. */

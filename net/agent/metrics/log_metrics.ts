@@ -1,9 +1,11 @@
 /**
  * Per-log metrics of offsets, size and traffic. To bound the number of series,
  * only the oldest and the largest logs are exported individually; the others are
- * counted, and summed under the label `_other`.
+ * counted, and summed under the label `_other`. The size of all ledgers has the label
+ * `:ledgers`, which no log can have.
  */
 import type { LogId } from "../../../core/ids.ts";
+import { isLedgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs/logs.ts";
 import type { BytesByLog } from "../../../core/replica/reads/bytes_by_log.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -15,12 +17,14 @@ import { selectWorst } from "./worst_cases.ts";
 /** The number of oldest logs that have series, and the number of largest other ones. */
 const LOGS_MAX = 100;
 const OTHER_LOGS_LABEL = "_other";
+const LEDGERS_LABEL = ":ledgers";
 
 /** The logs that have series, and the totals of the others. */
 interface LogSurvey {
   readonly exported: readonly LogState[];
   readonly omittedCount: number;
   readonly omittedBytes: number;
+  readonly ledgerBytes: number;
 }
 
 const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
@@ -77,7 +81,8 @@ export function createLogMetrics(
     })),
     {
       name: "proglog_log_size_bytes",
-      help: "Approximate size of the records of a log.",
+      help:
+        'Approximate size of the records of a log. ":ledgers" is that of all idempotency keys, job IDs, results and schedules.',
       type: "gauge",
       prepare,
       read: () => collectSizeSamples(get()),
@@ -106,18 +111,24 @@ export function createLogMetrics(
  */
 function* surveyLogs(logs: Logs | undefined): Steps<LogSurvey> {
   if (logs === undefined) {
-    return { exported: [], omittedCount: 0, omittedBytes: 0 };
+    return { exported: [], omittedCount: 0, omittedBytes: 0, ledgerBytes: 0 };
   }
   const nonEmpty: { readonly id: LogId; readonly sizeBytes: number }[] = [];
   // Empty logs fill the places that remain.
-  const firstIds = logs.ids().take(2 * LOGS_MAX).toArray();
+  const firstIds = logs.ids().filter((id) => !isLedgerName(logs.name(id)!))
+    .take(2 * LOGS_MAX).toArray();
   const oldestIds = firstIds.slice(0, LOGS_MAX);
   const lastOldestId = oldestIds.at(-1)!;
   let totalBytes = 0;
-  for (const id of logs.scanNonEmptyLogs(({ id }) => id > lastOldestId)) {
-    if (id === undefined) yield;
-    else {
-      const { sizeBytes } = logs.get(id)!;
+  let ledgerBytes = 0;
+  for (const id of logs.scanNonEmptyLogs(() => true)) {
+    if (id === undefined) {
+      yield;
+      continue;
+    }
+    const { name, sizeBytes } = logs.get(id)!;
+    if (isLedgerName(name)) ledgerBytes += sizeBytes;
+    else if (id > lastOldestId) {
       nonEmpty.push({ id, sizeBytes });
       totalBytes += sizeBytes;
     }
@@ -136,6 +147,7 @@ function* surveyLogs(logs: Logs | undefined): Steps<LogSurvey> {
   );
   return {
     exported,
+    ledgerBytes,
     omittedCount: logs.size - exported.length,
     omittedBytes: largest.reduce(
       (rest, { sizeBytes }) => rest - sizeBytes,
@@ -144,11 +156,16 @@ function* surveyLogs(logs: Logs | undefined): Steps<LogSurvey> {
   };
 }
 
-function collectSizeSamples({ exported, omittedBytes }: LogSurvey): Sample[] {
+function collectSizeSamples(
+  { exported, omittedBytes, ledgerBytes }: LogSurvey,
+): Sample[] {
   const perLog = exported.map(({ name, sizeBytes }) => ({
     labels: { log: name },
     value: sizeBytes,
   }));
+  if (ledgerBytes > 0) {
+    perLog.push({ labels: { log: LEDGERS_LABEL }, value: ledgerBytes });
+  }
   return [...perLog, {
     labels: { log: OTHER_LOGS_LABEL },
     value: omittedBytes,
@@ -157,7 +174,7 @@ function collectSizeSamples({ exported, omittedBytes }: LogSurvey): Sample[] {
 
 /**
  * Returns the byte counts of each log in one direction. The default log has a
- * series even before it has any traffic. The counts of deleted logs are removed
+ * series even before it has any traffic. The counts of deleted logs and ledgers are removed
  * from `bytes`.
  */
 function collectTrafficSamples(
@@ -172,7 +189,7 @@ function collectTrafficSamples(
   ]);
   const perLog = [...ids].flatMap((id) => {
     const log = logs.get(id)?.name;
-    if (log !== undefined) {
+    if (log !== undefined && !isLedgerName(log)) {
       return [{ labels: { log, direction }, value: bytes.get(id) }];
     }
     bytes.remove(id);

@@ -12,6 +12,7 @@ import {
   OPEN_LOG_END_OFFSET,
 } from "../../../core/cluster/backup/backup_state.ts";
 import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
+import { isLedgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../../core/ids.ts";
@@ -242,6 +243,8 @@ async function sendRange(
     const name = raftGroup.replica.logs.get(logId as LogId)?.name;
     const log = name === undefined ? undefined : raftGroup.log(name);
     if (name === undefined || log === undefined) return;
+    // The sweeper has moved the live entries to offsets that the backup omits.
+    if (isLedgerName(name) && from < log.lowestOffset) throw sweptError();
     from = offset(Math.max(from, log.lowestOffset));
     const updateEnd = (): Offset =>
       range.acceptsGaps && !mayHaveTransactions(raftGroup, range)
@@ -401,6 +404,13 @@ function overtakenError(name: string): ProglogError {
   return new ProglogError(
     "conflict",
     `Cannot complete the backup: log "${name}" was compacted after the backup began, and its newer records may be parts of transactions; a backup delays compaction only for a limited time, so take the backup again, or give the log a compaction lag that is longer than the backup takes`,
+  );
+}
+
+function sweptError(): ProglogError {
+  return new ProglogError(
+    "conflict",
+    "Cannot complete the backup: idempotency keys, job IDs or schedules were moved after it began; take the backup again",
   );
 }
 

@@ -1,4 +1,5 @@
 /** Deletes the oldest records of a log on an operator's request. */
+import { isLedgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import {
   checkTrim,
   planTrim,
@@ -6,7 +7,7 @@ import {
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
-import { DEFAULT_LOG } from "../../../core/names.ts";
+import { DEFAULT_LOG, isLogName } from "../../../core/names.ts";
 import {
   Admin,
   type TrimRequest,
@@ -24,6 +25,7 @@ import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
+import { authorizeAdmin } from "./admin_access.ts";
 
 /** How far a caller's clock may be ahead of the leader's. */
 const CLOCK_SKEW_MAX_MS = 60_000;
@@ -37,12 +39,13 @@ export async function trim(
   call: Call,
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse>> {
-  const name = parseLogName(request.log);
+  const name = parseTrimmedName(request.log);
   let ranLocally = false;
   const response = await runOnLeader(node, {
     method: Admin.method.trim,
     isRepeatable: "yes",
     authorize: () => {
+      if (isLedgerName(name)) authorizeAdmin(node, call);
       node.guard.authorize(call.peer, name, "delete");
       return name;
     },
@@ -62,7 +65,7 @@ async function trimOnLeader(
   call: Call,
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse> | Cold> {
-  const name = parseLogName(request.log);
+  const name = parseTrimmedName(request.log);
   const log = await findLogAfterBarrier(
     raftGroup,
     { name, action: "delete" },
@@ -91,6 +94,13 @@ async function trimOnLeader(
   if (request.dryRun) return { plan };
   const removedBytes = await log.trim(startOffset);
   return { plan, removedBytes, lowestOffset: log.lowestOffset };
+}
+
+/** Validates the name of a log. An administrator may trim a ledger, to get past damage. */
+function parseTrimmedName(name: string): string {
+  return isLedgerName(name) && isLogName(name.slice(1))
+    ? name
+    : parseLogName(name);
 }
 
 /** Returns the offset at which the log will start. Throws like `checkTrimTime`. */

@@ -25,10 +25,7 @@ import {
 import { decodeStoredValue } from "../../../core/cluster/atomic_writes/ledger_entries.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
-import {
-  findLedgerOwner,
-  ledgerName,
-} from "../../../core/cluster/logs/ledger_names.ts";
+import { ledgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 import {
@@ -70,7 +67,7 @@ const EMPTY_WRITE = {
   jobs: [],
 } as const;
 
-/** The number of entries that `scanRecent` holds in memory. */
+/** The number of entries that `scanBackward` holds in memory. */
 const RECENT_WINDOW_ENTRIES = 64;
 
 const encoder = new TextEncoder();
@@ -94,7 +91,7 @@ export class Ledgers {
 
   /** Returns the ID of the ledger of a log, if it has one. */
   findId(ownerId: LogId): LogId | undefined {
-    return this.#raftGroup.replica.logs.findId(ledgerName(ownerId));
+    return this.#raftGroup.replica.logs.ledgers.get(ownerId);
   }
 
   /** Reports whether a log has a ledger. */
@@ -104,9 +101,7 @@ export class Ledgers {
 
   /** Returns the logs that have a ledger. */
   listOwners(): LogId[] {
-    const names = Iterator.from(this.#raftGroup.replica.logs.names());
-    return names.map(findLedgerOwner).filter((id) => id !== undefined)
-      .toArray();
+    return [...this.#raftGroup.replica.logs.ledgers.keys()];
   }
 
   /** Creates a ledger if it is missing, and raises the feature level for that. */
@@ -128,13 +123,8 @@ export class Ledgers {
       await executeCommand(replica, { section: LOGS, bytes }, "internal");
     } catch (cause) {
       if (!isProglogError(cause)) throw cause;
-      if (cause.code === "already_exists") return;
-      const message = cause.message.replace(
-        `log "${name}"`,
-        `the internal log for the keys and job IDs of "${owner.name}"`,
-      );
-      const { code, details } = cause;
-      throw new ProglogError(code, message, { details, outcome: "not_done" });
+      if (cause.code === "already_exists" || cause.code === "not_found") return;
+      throw withOutcome(cause, "not_done");
     }
   }
 
@@ -152,7 +142,7 @@ export class Ledgers {
     const batch = await findLatestWithRepair(log, keyBytes, {
       signal,
       deadlineMs: undefined,
-    });
+    }).catch(explainLostKey);
     if (batch === undefined) return undefined;
     const { baseOffset: offset, appendTimeMs } = batch;
     const record = decodeRecord(batchRecords(batch), 0);
@@ -187,8 +177,17 @@ export class Ledgers {
     if (id === undefined) return;
     await waitForPublication(this.#raftGroup, [id], { signal });
     const { lowestOffset, endOffset } = this.#raftGroup.replica.logById(id);
-    const first = Math.max(lowestOffset, endOffset - countMax);
-    for (let end: number = endOffset; end > first;) {
+    const from = Math.max(lowestOffset, endOffset - countMax);
+    yield* this.scanBackward(ownerId, { from, end: endOffset }, signal);
+  }
+
+  /** Like `scan`, but yields the newest entry first. */
+  async *scanBackward(
+    ownerId: LogId,
+    { from: first, end }: ScanRange,
+    signal: AbortSignal,
+  ): AsyncIterable<LedgerEntry> {
+    while (end > first) {
       const from = Math.max(first, end - RECENT_WINDOW_ENTRIES);
       const window = this.scan(ownerId, { from, end }, signal);
       yield* (await Array.fromAsync(window)).reverse();
@@ -333,6 +332,18 @@ function toEntryChange({ key, value, ttlMs, stamp }: NewEntry): EntryChange {
       ? { kind: "record", ...stamp }
       : { kind: stamp ?? "none" },
   };
+}
+
+/** Rethrows the error of a lookup. A lost range only delays it until the sweeper has run. */
+function explainLostKey(cause: unknown): never {
+  if (!isProglogError(cause) || cause.details["kind"] !== "key_lost") {
+    throw cause;
+  }
+  throw new ProglogError(
+    "unavailable",
+    "Cannot look up keys or job IDs now: some were given up with `proglog repair accept-loss`, and the leader is saving the others. Try again in a minute",
+    { details: cause.details, outcome: "not_done", cause },
+  );
 }
 
 function incompleteError(): ProglogError {

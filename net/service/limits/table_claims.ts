@@ -4,6 +4,7 @@ import {
   type CursorRef,
   decodeCursorCommand,
 } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { isLedgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import { tryDecodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { decodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
@@ -85,7 +86,7 @@ function findLogClaims({ logs }: State, command: Command): Claim[] {
   const decoded = tryDecodeLogCommand(command);
   if (decoded?.kind !== "create") return [];
   const { name, createdBy: subject } = decoded;
-  if (logs.findId(name) !== undefined) return [];
+  if (logs.findId(name) !== undefined || isLedgerName(name)) return [];
   const action = `create log ${quoteName(name)}`;
   return [{ table: "logs", subject, count: 1, key: `${name} 1`, action }];
 }

@@ -1,4 +1,5 @@
 /** Adds to the plan of a deletion how it affects the open Kafka transactions. */
+import { ledgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import type { Plan } from "../../../core/cluster/retention/plan.ts";
 import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -52,6 +53,16 @@ export function addTransactionRemarks(
   if (isSkippingCommands) {
     remarks.push(
       "damaged entries may hold commits or aborts: if this drops them, input can be repeated and uncommitted records can appear; stop the consumers first, and check the agent's warnings afterwards",
+    );
+  }
+  const owner = deletions.find(({ logId, startOffset }) =>
+    startOffset !== undefined && logs.ledgers.has(logId)
+  );
+  if (isSkippingCommands && owner !== undefined) {
+    remarks.push(
+      `its keys, job IDs, results and schedules may also need a trim: \`proglog topics trim ${
+        ledgerName(owner.logId)
+      } --before OFFSET\``,
     );
   }
   if (isSkippingCommands && access.revision > 0) {

@@ -227,6 +227,16 @@ export class Replica {
     return this.#parts.reader.compactedOffset(DEFAULT_LOG_ID);
   }
 
+  /** Whether any member may be serving a backup. Only the leader knows. */
+  get mayHaveBackup(): boolean {
+    return this.#parts.reports.mayHaveBackup;
+  }
+
+  /** Returns the end of a log's lost records. See `ReplicaReader.findLostEnd`. */
+  findLostEnd(logId: LogId): number {
+    return this.#parts.reader.findLostEnd(logId);
+  }
+
   /** Counts the aborted offsets in a range. See `ReplicaReader.countAborted`. */
   countAborted(range: Range): number {
     return this.#parts.reader.countAborted(DEFAULT_LOG_ID, range);

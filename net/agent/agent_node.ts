@@ -25,6 +25,9 @@ import {
   type LeaderLocation,
   LOCAL_LEADER,
 } from "../service/requests/forward.ts";
+import { LedgerSweeper } from "../service/ledger/sweeper.ts";
+import { ENTRY_KINDS } from "../service/ledger/types.ts";
+import { resolveIdEntry } from "../service/queues/job_entries.ts";
 import { RaftGroup } from "../service/raft_group.ts";
 import { ScheduleTimer } from "../service/schedules/schedule_timer.ts";
 import { TransactionExpiry } from "../service/kafka/transactions/expiry.ts";
@@ -123,6 +126,7 @@ export class AgentNode implements Node, LeaderFinder {
   readonly #stopGroupExpiry: () => void;
   readonly #transactionExpiry: TransactionExpiry;
   readonly #scheduleTimer: ScheduleTimer;
+  readonly #ledgerSweeper: LedgerSweeper;
   readonly #options: AgentNodeOptions;
   /** The replica of group 0, which holds the membership and all logs. */
   readonly #replica: Replica;
@@ -171,6 +175,13 @@ export class AgentNode implements Node, LeaderFinder {
       this.raftGroup,
       (cause) => host.fail(cause),
     );
+    this.#ledgerSweeper = new LedgerSweeper({
+      raftGroup: this.raftGroup,
+      isInUse: async (entry, term) =>
+        entry.key.startsWith(ENTRY_KINDS.jobId) &&
+        await resolveIdEntry(this.raftGroup, entry, term) !== undefined,
+      fail: (cause) => host.fail(cause),
+    });
     this.leaderChanged();
   }
 
@@ -196,6 +207,7 @@ export class AgentNode implements Node, LeaderFinder {
     this.#stopGroupExpiry();
     this.#transactionExpiry.stop();
     this.#scheduleTimer.stop();
+    this.#ledgerSweeper.stop();
     this.raftGroup.close();
   }
 

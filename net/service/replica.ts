@@ -212,6 +212,10 @@ export interface GroupReplica {
   readonly restored: RestoreState;
   readonly restoredLogs: Pick<RestoredLogs, "check">;
   readonly backupLeases: BackupLeases;
+  /** Whether any member may be serving a backup. Only the leader knows. */
+  readonly mayHaveBackup: boolean;
+  /** Returns the offset after the last live record of a log whose loss was accepted, or 0. */
+  findLostEnd(id: LogId): number;
   /**
    * The entry at which a restored backup last replaced all logs, or 0.
    * It is recorded from feature level 4 on.

@@ -145,6 +145,13 @@ export class ReplicaReader {
     return offset(Math.max(this.lowestOffset(logId), endOffset));
   }
 
+  /** Returns the offset after the last live record of a log whose loss was accepted, or 0. */
+  findLostEnd(logId: LogId): number {
+    const live = { fromOffset: this.lowestOffset(logId), endOffset: Infinity };
+    const extents = this.#manifest.extentsBackward(logId, live);
+    return extents.find(isLost)?.endOffset ?? 0;
+  }
+
   /** Returns the offset below which the records of a log may have superseded others. */
   compactedOffset(logId: LogId): Offset {
     const progress = this.#manifest.logs.get(logId)?.compaction;

@@ -1,0 +1,170 @@
+/** Tests the sweeper on three replicas in virtual time. */
+import assert from "node:assert/strict";
+import { createPauseCommand } from "../../../../core/cluster/logs/retention_pause.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { LedgerSweeper } from "../../../../net/service/ledger/sweeper.ts";
+import { withClient } from "../atomic_writes/fixture.ts";
+import { TOPIC } from "../topic_records/topic_fixture.ts";
+
+const { signal } = new AbortController();
+const HOUR_MS = 3_600_000;
+/** The time in which the sweeper makes one pass. */
+const PASS_MS = 16_000;
+
+/** Runs a test on a topic that has a ledger, with a sweeper on each node. */
+function withSweepers(test) {
+  return withClient(async (client, fixture) => {
+    const leader = () => fixture.cluster.leader.group;
+    const ownerId = leader().replica.logs.findId(TOPIC);
+    await leader().ledgers.create(ownerId);
+    const id = leader().ledgers.findId(ownerId);
+    const groups = ["a", "b", "c"].map((id) => fixture.cluster.node(id).group);
+    const world = {
+      client,
+      fixture,
+      leader,
+      ownerId,
+      id,
+      isInUse: ({ key }) => Promise.resolve(key === "open"),
+      write: (...entries) =>
+        leader().ledgers.write(
+          {},
+          entries.map(([key, value, ttlMs = Infinity]) => (
+            { ownerId, key, value: Uint8Array.of(value), ttlMs }
+          )),
+        ),
+      /** Makes the entries so far old enough to be swept. */
+      async age() {
+        await fixture.sleep(100);
+        const cutoffMs = leader().clock.wallMs();
+        for (const { replica } of groups) {
+          replica.expiryClock.nowMs = () => cutoffMs + 25 * HOUR_MS;
+        }
+      },
+      list: () =>
+        Array.fromAsync(
+          leader().ledgers.scan(ownerId, { from: 0, end: 2 ** 40 }, signal),
+          ({ key, value }) => `${key}=${value}`,
+        ),
+    };
+    const failures = [];
+    const sweepers = groups.map((raftGroup) =>
+      new LedgerSweeper({
+        raftGroup,
+        isInUse: (entry) => world.isInUse(entry),
+        fail: (cause) => failures.push(cause),
+      })
+    );
+    try {
+      await test(world);
+    } finally {
+      for (const sweeper of sweepers) sweeper.stop();
+    }
+    assert.deepEqual(failures, []);
+  });
+}
+
+Deno.test("LedgerSweeper keeps the newest entries that are unexpired or in use", () =>
+  withSweepers(async ({ fixture, write, age, list }) => {
+    await write(["a", 1], ["gone", 1], ["open", 1, 1], ["expired", 1, 1]);
+    await write(["a", 2], ["gone", 2, 0], ["replaced", 1]);
+    await fixture.sleep(PASS_MS);
+    assert.equal((await list()).length, 7, "young entries stay");
+    await age();
+    await write(["replaced", 2], ["young", 1, 1]);
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), ["replaced=2", "young=1", "a=2", "open=1"]);
+  }));
+
+Deno.test("LedgerSweeper does not overwrite an entry that is written under a lock", () =>
+  withSweepers(async ({ fixture, leader, ownerId, write, age, list }) => {
+    await write(["a", 1]);
+    await age();
+    await leader().ledgers.withLocks([{ ownerId, key: "a" }], async () => {
+      await fixture.sleep(PASS_MS);
+      await write(["a", 2]);
+    });
+    await fixture.sleep(1_000);
+    assert.deepEqual(await list(), ["a=2"]);
+  }));
+
+Deno.test("LedgerSweeper continues on a new leader after a failure between the copy and the trim", () =>
+  withSweepers(async ({ fixture, write, age, list }) => {
+    await write(["a", 1], ["b", 1, 1]);
+    await age();
+    fixture.cluster.leader.replica.trim = () =>
+      Promise.reject(new ProglogError("unavailable", "crashed"));
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), ["a=1", "b=1", "a=1"]);
+    await fixture.changeLeader();
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), ["a=1"]);
+  }));
+
+Deno.test("LedgerSweeper does not trim if the copy fails", () =>
+  withSweepers(async ({ fixture, leader, write, age, list }) => {
+    await write(["a", 1]);
+    await age();
+    leader().ledgers.write = () => Promise.resolve({ kind: "ledger_missing" });
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), ["a=1"]);
+  }));
+
+Deno.test("LedgerSweeper waits for a pause of retention, and for a backup on a follower", () =>
+  withSweepers(async ({ fixture, leader, ownerId, write, age, list }) => {
+    await write(["a", 1, 1]);
+    await age();
+    await leader().replica.execute(createPauseCommand(ownerId, "confirmed"));
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), ["a=1"]);
+    const { backupLeases } = fixture.cluster.follower.replica;
+    let isRunning = true;
+    backupLeases.acquire("first", () => isRunning);
+    await leader().replica.execute(createPauseCommand(ownerId, ""));
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), ["a=1"]);
+    isRunning = false;
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual(await list(), []);
+  }));
+
+Deno.test("a backup fails if the sweeper has trimmed a ledger since it began", () =>
+  withSweepers(async ({ client, fixture, id, write, age }) => {
+    await write(["a", 1]);
+    await age();
+    await fixture.sleep(PASS_MS);
+    const range = { logId: id, from: 0, end: 1, acceptsGaps: true };
+    await assert.rejects(Array.fromAsync(client.backups.readRecords([range])), {
+      code: "conflict",
+      message: /take the backup again/,
+    });
+  }));
+
+Deno.test("LedgerSweeper catches up with more entries than one pass takes", () =>
+  withSweepers(async ({ fixture, write, age, list }) => {
+    for (let from = 0; from < 110_000; from += 1_000) {
+      await write(
+        ...Array.from(
+          { length: 1_000 },
+          (_, n) => [`k${from + n}`, 1, n % 100 === 0 ? Infinity : 1],
+        ),
+      );
+    }
+    await age();
+    await fixture.sleep(PASS_MS);
+    assert.equal((await list()).length, 1_100);
+  }));
+
+Deno.test("a ledger is deleted with its owner, and is not created without it", () =>
+  withSweepers(async ({ client, leader, ownerId, id, write }) => {
+    const { logs, atomicWrites } = leader().replica;
+    const writing = write(["a", 1]);
+    const deleting = client.topics.delete(TOPIC, "do");
+    await Promise.all([writing, deleting]);
+    assert.deepEqual([logs.get(id), atomicWrites.listLogs()], [undefined, []]);
+    // The leader has not applied the deletion when it proposes the creation.
+    logs.get = () => ({ createdBy: "" });
+    await leader().ledgers.create(ownerId);
+    delete logs.get;
+    assert.equal(logs.ledgers.size, 0);
+  }));

@@ -143,6 +143,7 @@ export type ErrorKind =
   | "topic_name"
   | "topic_queues"
   | "translate"
+  | "unknown_job"
   | "unknown_key"
   | "unknown_log"
   | "unknown_topic"

@@ -136,7 +136,7 @@ export class RaftGroup {
     this.autoCreator = options.createsLogs
       ? new AutoCreator({ ...options, guard: this.guard })
       : undefined;
-    this.consumers = new ConsumerState(options);
+    this.consumers = new ConsumerState({ ...options, ledgers: this.ledgers });
     this.accessWatcher = new AccessWatcher(this.guard, options.scheduler);
     this.forwarder = new Forwarder({
       ...options,

@@ -183,7 +183,7 @@ function toHeldJob(
   };
 }
 
-/** Converts a result. Throws `invalid_argument` if it has no outcome. */
+/** Converts a result. Throws `invalid_argument` if its outcome is missing or does not fit. */
 function toJobResult(result: api.JobResult): JobResult {
   const { offset, attempt, epoch, reason, retryAfterMs } = result;
   const outcome = OUTCOMES[result.outcome];
@@ -193,12 +193,20 @@ function toJobResult(result: api.JobResult): JobResult {
       `Cannot settle job ${offset}: its result has no outcome`,
     );
   }
+  if (result.result !== undefined && outcome !== "done") {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot settle job ${offset}: only OUTCOME_DONE can have a result`,
+    );
+  }
   return {
     offset: Number(offset),
     attempt,
     epoch: Number(epoch),
     outcome,
     reason,
+    result: result.result,
+    stack: result.stack,
     retryAfterMs: retryAfterMs === undefined ? undefined : Number(retryAfterMs),
   };
 }

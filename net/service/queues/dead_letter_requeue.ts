@@ -3,7 +3,7 @@
  *
  * A job is appended before its dead letter is marked as resolved. If the leader
  * fails in between, the dead letter stays unresolved, so a job may be
- * duplicated but is never lost.
+ * duplicated but is never lost. The append also moves the job's ID to the new record.
  */
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
 import {
@@ -20,6 +20,7 @@ import {
   encodeRecords,
   type NewRecord,
 } from "../../../core/log/record/record.ts";
+import type { JobFailure } from "../../../core/log/record/dead_letter.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { checkNotDenied } from "../access/rules/indirect_access.ts";
 import type { Call } from "../types.ts";
@@ -32,6 +33,17 @@ import { tryFindLog } from "../logs/log_lookup.ts";
 import { admitAppend } from "../records/admit_append.ts";
 import { startsWithDeadLetter } from "../logs/rename_log.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import type { NewEntry } from "../ledger/types.ts";
+import {
+  createIdEntry,
+  decodeFailure,
+  findHistory,
+  findLiveJob,
+  locateLog,
+  readEntry,
+  readIdHeader,
+  toIdKey,
+} from "./job_entries.ts";
 import type { PageRange } from "./job_inspector.ts";
 import {
   type DeadLetterLog,
@@ -43,6 +55,16 @@ import { CURSORS } from "../../../core/cluster/section_tags.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_THRESHOLD_BYTES = 1024 * 1024;
+/** Maximum number of jobs with an ID in a batch. The entry of each may hold a stack. */
+const BATCH_IDS_MAX = 200;
+
+/** A job of a batch that has an ID in its header. */
+interface IdClaim {
+  readonly id: string;
+  /** Its index in the batch. */
+  readonly record: number;
+  readonly letter: JobFailure;
+}
 
 /**
  * Serializes the changes to each dead-letter log, so that no dead letter is
@@ -71,6 +93,7 @@ export class JobBatch {
   readonly #call: Call;
   readonly #log;
   #records: Uint8Array[] = [];
+  #claims: IdClaim[] = [];
   #sizeBytes = 0;
 
   /** Opens a log for appending. Throws `permission_denied` or `not_found`. */
@@ -97,20 +120,23 @@ export class JobBatch {
 
   /** Whether the batch should be appended before more jobs are added. */
   get isFull(): boolean {
-    return this.#sizeBytes >= BATCH_THRESHOLD_BYTES;
+    return this.#sizeBytes >= BATCH_THRESHOLD_BYTES ||
+      this.#claims.length >= BATCH_IDS_MAX;
   }
 
   /**
    * Adds a job and returns undefined, or returns the reason why it cannot be
    * appended.
    */
-  add(job: NewRecord | undefined): string | undefined {
+  add(job: NewRecord | undefined, letter: JobFailure): string | undefined {
     if (job === undefined) return "its record was deleted";
     const record = encodeRecords([job]);
     const bytesMax = this.#raftGroup.getRecordBytesMax(getLogId(this.#log));
     if (record.length > bytesMax) {
       return `its record has ${record.length} bytes, and the limit is ${bytesMax}`;
     }
+    const id = readIdHeader(job);
+    if (id !== undefined) this.#claims.push({ id, record: this.count, letter });
     this.#records.push(record);
     this.#sizeBytes += record.length;
     return undefined;
@@ -131,7 +157,43 @@ export class JobBatch {
     if (error !== undefined) throw error;
     this.#records = [];
     this.#sizeBytes = 0;
-    await this.#log.propose({ records, count });
+    const claims = this.#claims.splice(0);
+    const { replica, ledgers } = this.#raftGroup;
+    const { ownerId } = locateLog(replica, logId);
+    if (claims.length === 0 || !ledgers.has(ownerId)) {
+      return void await this.#log.propose({ records, count });
+    }
+    const keys = claims.map(({ id }) => toIdKey(ownerId, id));
+    const { kind } = await ledgers.withLocks(keys, async () => {
+      const entries = [];
+      for (const claim of claims) entries.push(await this.#moveId(claim));
+      const appends = [{ position: 0, logId, count, records }];
+      return await ledgers.write({ appends }, entries.flat());
+    });
+    if (kind === "applied") return;
+    throw new ProglogError("not_found", `Log "${this.logName}" was deleted`);
+  }
+
+  /** Returns the new entry of an ID, or none if the ID does not belong to the dead job. */
+  async #moveId({ id, record, letter }: IdClaim): Promise<NewEntry[]> {
+    const [raftGroup, { signal }] = [this.#raftGroup, this.#call];
+    const { replica } = raftGroup;
+    const logId = getLogId(this.#log);
+    const { ownerId } = locateLog(replica, logId);
+    const job = await findLiveJob(raftGroup, { ownerId, id }, signal);
+    if (job?.logId !== logId || job.offset !== letter.offset) return [];
+    const queue = replica.queues.get({ logId, name: letter.queue });
+    const entry = queue &&
+      await readEntry(raftGroup, { ...job, queue, kind: "failure" }, signal);
+    const failure = entry && decodeFailure(entry);
+    const earlier = queue && findHistory(job, queue);
+    const history = failure && {
+      ...failure,
+      queue: letter.queue,
+      attempts: failure.attempts + (earlier?.attempts ?? 0),
+    };
+    const stamp = { append: 0, record };
+    return [createIdEntry(replica, { id, logId, stamp, history })];
   }
 }
 
@@ -227,7 +289,7 @@ async function requeueBatch(
       );
     }
     const job = await deadLetterLog.readJob(letter);
-    const rejectionReason = batch.add(job);
+    const rejectionReason = batch.add(job, letter);
     if (job === undefined) skipped += 1;
     else if (rejectionReason !== undefined) {
       // Do not skip an oversized job: it can be requeued once the limit is

@@ -12,7 +12,7 @@ import {
 import type { Plain } from "../../rpc/types.ts";
 import { authorizeCursor } from "../cursors/cursor_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { JobInspector } from "./job_inspector.ts";
+import { type InspectorScope, JobInspector } from "./job_inspector.ts";
 import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
 import { type DeadLetterLocks, JobBatch } from "./dead_letter_requeue.ts";
 
@@ -32,9 +32,21 @@ interface ChangedJob {
 /** The arguments of one RetryJobs or DiscardJobs request. */
 export interface JobChangeOptions {
   readonly action: "retry" | "discard";
-  readonly request: Plain<ChangeJobsRequest>;
+  readonly request: Plain<ChangeJobsRequest> & InspectorScope;
   readonly call: Call;
   readonly locks: DeadLetterLocks;
+}
+
+/** Throws `invalid_argument` if a request selects too many jobs. */
+export function checkJobCount(
+  { action }: JobChangeOptions,
+  count: number,
+): void {
+  if (count <= JOBS_MAX) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot ${action} ${count} jobs in one request: the limit is ${JOBS_MAX}`,
+  );
 }
 
 /** One RetryJobs or DiscardJobs request. */
@@ -60,19 +72,14 @@ export class JobChange {
     const { request, action, locks } = this.#options;
     const inspector = this.#inspector;
     const offsets = [...new Set(request.offsets)];
-    if (offsets.length > JOBS_MAX) {
-      throw new ProglogError(
-        "invalid_argument",
-        `Cannot ${action} ${offsets.length} jobs in one request: the limit is ${JOBS_MAX}`,
-      );
-    }
+    checkJobCount(this.#options, offsets.length);
     const { open = [], other = [] } = Object.groupBy(
       offsets,
       (offset) =>
         !request.isLetter && inspector.isOpen(offset) ? "open" : "other",
     );
     if (open.length > 0 || action === "discard") this.#authorizeOwner();
-    const deadLetterLog = other.length > 0
+    const deadLetterLog = other.length > 0 && !this.#isCancellation
       ? inspector.openDeadLetterLog(() => {
         if (action === "discard") this.#authorizeOwner();
       })
@@ -86,6 +93,12 @@ export class JobChange {
       skipped: this.#skipped,
       otherQueues: this.#listOtherQueues(),
     };
+  }
+
+  /** Whether the request cancels jobs, which leaves dead ones unchanged. */
+  get #isCancellation(): boolean {
+    const { action, request } = this.#options;
+    return action === "discard" && request.drop && request.ids.length > 0;
   }
 
   #authorizeOwner(): void {
@@ -109,6 +122,10 @@ export class JobChange {
 
   #skipMissing(offsets: Iterable<number>): void {
     for (const offset of offsets) {
+      if (this.#isCancellation && this.#inspector.queue.finished.has(offset)) {
+        this.#skip(offset, "it has finished");
+        continue;
+      }
       this.#skip(
         offset,
         this.#options.request.isLetter
@@ -137,7 +154,9 @@ export class JobChange {
     const notBeforeTimesMs = new Map<number, number | undefined>();
     for (const offset of offsets) {
       await timeSlicer.yieldIfDue();
-      const headers = (await inspector.read(offset))?.record.headers;
+      const headers = inspector.isWithheld(offset)
+        ? []
+        : (await inspector.read(offset))?.record.headers;
       notBeforeTimesMs.set(offset, headers && parseNotBefore(headers));
     }
     // The caller may have lost its permission during the reads.
@@ -161,10 +180,11 @@ export class JobChange {
     const discardOutcome = request.drop ? "done" : "dead";
     const outcome = action === "retry" ? "released" : discardOutcome;
     const reason = request.reason || DEFAULT_REASON;
+    const isCanceled = this.#isCancellation;
     const decision = { attempt: 0, epoch: 0, outcome, reason } as const;
     const rejectedOffsets = await queues.open(inspector.currentQueue())
       .applyOperatorResults(
-        jobs.map(({ offset }) => ({ ...decision, offset })),
+        jobs.map(({ offset }) => ({ ...decision, offset, isCanceled })),
       );
     for (const job of jobs) {
       if (!rejectedOffsets.includes(job.offset)) this.#changed.push(job);
@@ -200,7 +220,7 @@ export class JobChange {
           this.#inspector.openedLog.name,
           call,
         );
-        const problem = batch.add(await deadLetterLog.readJob(letter));
+        const problem = batch.add(await deadLetterLog.readJob(letter), letter);
         if (problem !== undefined) {
           this.#skip(requestedOffset, problem);
           continue;

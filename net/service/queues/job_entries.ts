@@ -17,6 +17,7 @@ import {
   optional,
   struct,
   text,
+  u8,
   type ValueOf,
   varint,
 } from "../../../core/bytes/layout.ts";
@@ -26,6 +27,8 @@ import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { JOB_ID_TTL_MS } from "../../../core/limits.ts";
+import { JOB_ID_HEADER } from "../../../core/log/record/job_headers.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import {
   ENTRY_KINDS,
   type LedgerEntry,
@@ -44,14 +47,17 @@ export interface JobLedger {
 }
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const LONG_TEXT = convert(BYTES, {
   toStored: (value: string) => encoder.encode(value),
   fromStored: (bytes) => decoder.decode(bytes),
 });
 
 const FAILURE_FIELDS = { attempts: varint, reason: text, stack: LONG_TEXT };
-const FAILURE = struct(FAILURE_FIELDS);
+const FAILURE = struct({
+  ...FAILURE_FIELDS,
+  isDead: convert(u8, { toStored: Number, fromStored: (code) => code === 1 }),
+});
 
 const OUTCOME = struct({
   attempts: varint,
@@ -79,6 +85,8 @@ export interface RegisteredJob extends ValueOf<typeof POSITION> {
   readonly id: string;
   readonly logId: LogId;
   readonly offset: number;
+  /** Whether it was added less than `JOB_ID_TTL_MS` ago. */
+  readonly isRecent: boolean;
 }
 
 /** A job in one queue. */
@@ -173,6 +181,22 @@ export function decodeFailure({ value }: LedgerEntry): StoredFailure {
   return decode(FAILURE, value, "the failure of a job");
 }
 
+/** Returns the entry of a job's outcome or last failure. */
+export async function readEntry(
+  { replica, ledgers }: JobLedger,
+  job: QueuedJob & { readonly kind: "outcome" | "failure" },
+  signal: AbortSignal,
+): Promise<LedgerEntry | undefined> {
+  const key = toOutcomeKey(replica, job, job.kind);
+  return ledgers.has(key.ownerId) ? await ledgers.get(key, signal) : undefined;
+}
+
+/** Returns the ID in a record's header. Any producer can write it, so check its entry. */
+export function readIdHeader({ headers }: NewRecord): string | undefined {
+  const header = headers?.findLast(({ name }) => name === JOB_ID_HEADER);
+  return header && decoder.decode(header.value);
+}
+
 /** Returns the job with an ID, or undefined if the ID is unknown or free again. */
 export async function findLiveJob(
   source: JobLedger,
@@ -189,23 +213,34 @@ export async function findLiveJob(
  * the job is open, and while its outcome or last failure is kept.
  */
 export async function resolveIdEntry(
-  { replica, ledgers }: JobLedger,
+  source: JobLedger,
   { ownerId, key, value, offsets, isExpired }: LedgerEntry,
   signal: AbortSignal,
 ): Promise<RegisteredJob | undefined> {
+  const { replica } = source;
   const position = decode(POSITION, value, "the position of a job");
   const topic = replica.topics.findByLog(ownerId)?.topic;
   const logId = topic?.logIds[position.partition];
   if (logId === undefined) return undefined;
-  const job = { ...position, id: key.slice(1), logId, offset: offsets[0]! };
+  const [id, offset] = [key.slice(1), offsets[0]!];
+  const job = { ...position, id, logId, offset, isRecent: !isExpired };
   if (!isExpired || isJobOpen(replica, job)) return job;
   for (const queue of listQueues(replica, logId)) {
     for (const kind of ["outcome", "failure"] as const) {
-      const key = toOutcomeKey(replica, { queue, offset: job.offset }, kind);
-      if ((await ledgers.get(key, signal))?.isExpired === false) return job;
+      const entry = await readEntry(source, { queue, offset, kind }, signal);
+      if (entry?.isExpired === false) return job;
     }
   }
   return undefined;
+}
+
+/** Returns the failures of a job in a queue before its requeue, unless the queue was reset. */
+export function findHistory(
+  { history, queues }: RegisteredJob,
+  queue: QueueState,
+): RegisteredJob["history"] {
+  const isSameRun = queues.some(({ epoch }) => epoch === queue.epoch);
+  return isSameRun && history?.queue === queue.name ? history : undefined;
 }
 
 /** Reports whether a job's record exists, and a queue has yet to finish it or there is none. */

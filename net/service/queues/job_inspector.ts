@@ -14,6 +14,7 @@ import { parseNotBefore } from "../../../core/log/record/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record/record.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
+import type { LedgerEntry } from "../ledger/types.ts";
 import { checkNotDenied } from "../access/rules/indirect_access.ts";
 import type { Call } from "../types.ts";
 import { cursorRef, type OpenedLog, openLog } from "../cursors/open_cursor.ts";
@@ -24,6 +25,17 @@ import {
   openDeadLetters,
   type StoredDeadLetter,
 } from "./dead_letter_log.ts";
+import {
+  decodeFailure,
+  decodeOutcome,
+  findHistory,
+  findLiveJob,
+  locateLog,
+  readEntry,
+  readIdHeader,
+  type RegisteredJob,
+  toOutcomeKey,
+} from "./job_entries.ts";
 import {
   readRecord,
   type ScanContext,
@@ -39,6 +51,9 @@ const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
  * at most.
  */
 const CLOCK_SKEW_MAX_MS = 3_600_000;
+/** Maximum number and size of the ledger entries that a listing of results visits. */
+const RECENT_ENTRIES_MAX = 10_000;
+const RECENT_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A job and its state. */
 export interface InspectedJob {
@@ -53,6 +68,21 @@ export interface InspectedJob {
   readonly letter: number | undefined;
   /** The record of the job, or undefined if it was deleted. */
   readonly record: NewRecord | undefined;
+  readonly id?: string | undefined;
+  /** The name of its log, if it was found by its ID. */
+  readonly log?: string;
+  readonly result?: Uint8Array | undefined;
+  readonly stack?: string | undefined;
+  readonly finishedMs?: number;
+  readonly isCanceled?: boolean;
+}
+
+/** The queue that an inspector reads. */
+export interface InspectorScope {
+  readonly log: string;
+  readonly queue: string;
+  /** The jobs that the request has selected by ID, by offset. */
+  readonly registered?: ReadonlyMap<number, RegisteredJob>;
 }
 
 /** The offsets that a listing has yet to visit. */
@@ -75,11 +105,12 @@ export class JobInspector {
   readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #context: ScanContext;
+  readonly #registered: InspectorScope["registered"];
 
   /** Opens a queue. Throws `permission_denied` or `not_found`. */
   constructor(
     raftGroup: RaftGroup,
-    name: { readonly log: string; readonly queue: string },
+    name: InspectorScope,
     call: Call,
   ) {
     this.openedLog = openLog(raftGroup, name.log, call);
@@ -97,6 +128,7 @@ export class JobInspector {
     this.queue = queue;
     this.#raftGroup = raftGroup;
     this.#call = call;
+    this.#registered = name.registered;
     const access = leaderAccessContext(raftGroup, this.openedLog.name, call);
     this.#context = {
       timeSlicer: raftGroup.timeSlicer,
@@ -166,35 +198,121 @@ export class JobInspector {
   isOpen(offset: number): boolean {
     const { lowestOffset, stableOffset } = this.openedLog.log;
     const { finished, deadOffsets } = this.queue;
-    return offset >= lowestOffset && offset < stableOffset &&
+    const exists = offset < stableOffset || this.isWithheld(offset);
+    return offset >= lowestOffset && exists &&
       !finished.has(offset) && !deadOffsets.has(offset);
+  }
+
+  /** Reports whether a job that was selected by ID is not readable yet. */
+  isWithheld(offset: number): boolean {
+    return offset >= this.openedLog.log.stableOffset &&
+      this.#registered?.has(offset) === true;
   }
 
   /** Returns the job at an offset of the queue's log. Throws `not_found`. */
   async getJob(offset: number): Promise<InspectedJob> {
-    const scanned = await this.read(offset);
-    if (scanned !== undefined && this.isOpen(offset)) {
-      return this.#describeOpenJob(scanned);
+    const isWithheld = this.isWithheld(offset);
+    const scanned = isWithheld ? undefined : await this.read(offset);
+    if (this.isOpen(offset) && (scanned !== undefined || isWithheld)) {
+      return await this.#addDetails(
+        this.#describeOpenJob(scanned ?? { offset }),
+      );
     }
     const deadJob = this.queue.dead.find((job) => job.offset === offset);
-    if (deadJob !== undefined) {
-      return describeFinishedJob(offset, scanned, deadJob);
-    }
+    const job = describeFinishedJob(offset, scanned, deadJob);
+    if (deadJob !== undefined) return await this.#addDetails(job);
+    const outcome = await this.#readEntry(offset, "outcome");
+    return await this.#addDetails(
+      outcome ? addOutcome(job, outcome) : await this.#findEnding(job, scanned),
+    );
+  }
+
+  /** Determines how a job without an outcome entry has ended. Throws `not_found`. */
+  async #findEnding(
+    job: InspectedJob,
+    scanned: ScannedRecord | undefined,
+  ): Promise<InspectedJob> {
+    const { offset } = job;
+    const { epoch, deletedCount, deadLetterCount, finished } = this.queue;
+    const registered = this.#registered?.get(offset);
+    const entry = await this.#readEntry(offset, "failure");
+    const { isDead, attempts = 0, reason = "" } = entry
+      ? decodeFailure(entry)
+      : {};
     // A denial of the dead letters must not hide a job that has none.
     const deadLetterLog = this.#openDeadLetterLog();
-    const letter = deadLetterLog &&
+    // A dead job with an ID has an entry for 30 days.
+    const letter = deadLetterLog && (isDead || !registered?.isRecent) &&
       await this.#findLetter(deadLetterLog, offset, scanned);
     if (deadLetterLog && letter) {
-      const job = await describeDeadJob(deadLetterLog, letter);
+      const deadJob = await describeDeadJob(deadLetterLog, letter);
       this.#checkLettersNotDenied(deadLetterLog.name);
-      return job;
+      return deadJob;
     }
-    if (scanned !== undefined) return describeFinishedJob(offset, scanned);
+    const mayLackLetters = deadLetterCount > 0 &&
+      deadLetterLog?.log.lowestOffset !== 0;
+    if (isDead && mayLackLetters) {
+      return { ...job, state: JobState.RESOLVED, attempts, reason };
+    }
+    // Without its record, a job is known to be done only if the queue is older than the
+    // job and has lost none since.
+    const isDone = scanned !== undefined || (finished.has(offset) &&
+      registered?.queues.some((queue) =>
+        queue.epoch === epoch && queue.deletedCount === deletedCount
+      ));
+    if (isDone) return { ...job, attempts, reason };
     throw new ProglogError(
       "not_found",
       `Cannot find job ${offset}: ${this.explainNotOpen(offset)}`,
-      { details: { offset } },
+      { details: { offset, ...(registered && { kind: "unknown_job" }) } },
     );
+  }
+
+  async #readEntry(
+    offset: number,
+    kind: "outcome" | "failure",
+  ): Promise<LedgerEntry | undefined> {
+    const job = { queue: this.queue, offset, kind };
+    const entry = await readEntry(this.#raftGroup, job, this.#call.signal);
+    this.#context.recheck?.();
+    return entry;
+  }
+
+  /** Adds a job's ID, its stack, and the failures from before it was requeued. */
+  async #addDetails(job: InspectedJob): Promise<InspectedJob> {
+    const { offset, attempts, reason } = job;
+    const registered = await this.#findRegistered(job);
+    const history = registered && findHistory(registered, this.queue);
+    const id = registered?.id;
+    if (attempts === 0) return { ...job, ...history, id };
+    const entry = await this.#readEntry(offset, "failure");
+    const stored = entry && decodeFailure(entry);
+    // A later attempt may have failed without a stack.
+    const failure = stored?.attempts === attempts ? stored : undefined;
+    return {
+      ...job,
+      id,
+      attempts: attempts + (history?.attempts ?? 0),
+      reason: failure?.reason ?? reason,
+      stack: failure?.stack,
+    };
+  }
+
+  /** Returns the ID entry of a job, unless its header has none or that of another job. */
+  async #findRegistered(
+    { offset, record }: InspectedJob,
+  ): Promise<RegisteredJob | undefined> {
+    if (this.#registered !== undefined) return this.#registered.get(offset);
+    const id = record && readIdHeader(record);
+    if (id === undefined) return undefined;
+    const [raftGroup, { logId }] = [this.#raftGroup, this.queue];
+    const { ownerId } = locateLog(raftGroup.replica, logId);
+    const job = await findLiveJob(
+      raftGroup,
+      { ownerId, id },
+      this.#call.signal,
+    );
+    return job?.logId === logId && job.offset === offset ? job : undefined;
   }
 
   /** Returns the job of the dead letter at an offset. Throws `not_found`. */
@@ -202,7 +320,9 @@ export class JobInspector {
     const deadLetterLog = this.openDeadLetterLog();
     const letter = await deadLetterLog?.readLetter(offset);
     if (deadLetterLog && letter?.queue === this.queue.name) {
-      return await describeDeadJob(deadLetterLog, letter);
+      return await this.#addDetails(
+        await describeDeadJob(deadLetterLog, letter),
+      );
     }
     throw new ProglogError(
       "not_found",
@@ -264,11 +384,13 @@ export class JobInspector {
    * it.
    */
   #describeOpenJob(
-    { offset, record, appendTimeMs }: ScannedRecord,
+    { offset, record, appendTimeMs = 0 }: Partial<ScannedRecord> & {
+      offset: number;
+    },
   ): InspectedJob {
     const status = this.statusOf({
       offset,
-      notBeforeMs: parseNotBefore(record.headers),
+      notBeforeMs: parseNotBefore(record?.headers ?? []),
     });
     return { ...status, appendTimeMs, letter: undefined, record };
   }
@@ -330,9 +452,42 @@ export class JobInspector {
         return { jobs, next: { from: offset, end } };
       }
       readBytes += sizeBytes;
-      if (job !== undefined) jobs.push(summarize(job));
+      if (job !== undefined) jobs.push(summarize(await this.#addDetails(job)));
     }
     return { jobs, next: undefined };
+  }
+
+  /** Returns the done jobs whose outcomes are among the newest entries, newest first. */
+  async listDone<Summary extends Pick<InspectedJob, "finishedMs">>(
+    limit: number,
+    summarize: (job: InspectedJob) => Summary,
+  ): Promise<Summary[]> {
+    const [{ replica, ledgers, timeSlicer }, { queue }] = [
+      this.#raftGroup,
+      this,
+    ];
+    const { ownerId } = locateLog(replica, queue.logId);
+    if (!ledgers.has(ownerId)) return [];
+    const jobs = new Map<number, Summary>();
+    let readBytes = 0;
+    const { signal } = this.#call;
+    for await (
+      const entry of ledgers.scanRecent(ownerId, RECENT_ENTRIES_MAX, signal)
+    ) {
+      readBytes += entry.value.length;
+      if (jobs.size === limit || readBytes >= RECENT_BYTES_MAX) break;
+      const offset = Number(entry.key.split(" ")[1]);
+      const { key } = toOutcomeKey(replica, { queue, offset }, "outcome");
+      if (entry.key !== key || entry.isExpired) continue;
+      await timeSlicer.yieldIfDue();
+      const scanned = await this.read(offset);
+      readBytes += scanned?.sizeBytes ?? 0;
+      const job = addOutcome(describeFinishedJob(offset, scanned), entry);
+      jobs.set(offset, summarize(await this.#addDetails(job)));
+    }
+    this.#context.recheck?.();
+    // The sweeper appends old entries again.
+    return [...jobs.values()].sort((a, b) => b.finishedMs! - a.finishedMs!);
   }
 
   async *#visitOpen(state: JobState, range: PageRange): AsyncGenerator<Visit> {
@@ -406,6 +561,14 @@ async function describeDeadJob(
     letter: letterOffset,
     record: await deadLetterLog.readJob(letter),
   };
+}
+
+/** Adds the outcome entry to a job that is done. An expired result is omitted. */
+function addOutcome(job: InspectedJob, entry: LedgerEntry): InspectedJob {
+  const { result, ...outcome } = decodeOutcome(entry);
+  const isCanceled = result === undefined;
+  const kept = entry.isExpired ? undefined : result;
+  return { ...job, ...outcome, isCanceled, result: kept };
 }
 
 /** Describes a job that is done, or dead but still without a dead letter. */

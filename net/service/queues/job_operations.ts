@@ -29,6 +29,7 @@ import {
 } from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { JobChange } from "./job_changes.ts";
+import { changeJobsById, waitForJob } from "./job_ids.ts";
 import {
   type InspectedJob,
   JobInspector,
@@ -38,7 +39,7 @@ import { DeadLetterLocks, requeueLetters } from "./dead_letter_requeue.ts";
 
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 1_000;
-/** Maximum length of a key, value or reason in a listing. */
+/** Maximum length of a key, value, result, reason or stack in a listing. */
 const PREVIEW_BYTES = 256;
 
 /** The operations with which an operator inspects and repairs jobs. */
@@ -73,7 +74,9 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
       isAudited: unlessDryRun,
       authorize,
       execute: (raftGroup, call, request: Plain<ChangeJobsRequest>) =>
-        new JobChange(raftGroup, { action, request, call, locks }).run(),
+        request.ids.length > 0
+          ? changeJobsById(raftGroup, { action, request, call, locks })
+          : new JobChange(raftGroup, { action, request, call, locks }).run(),
     });
   return {
     listJobs: dispatcher.onLeader({
@@ -85,7 +88,8 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
     getJob: dispatcher.onLeader({
       method: method.getJob,
       isRepeatable: "yes",
-      responseBytes: ({ valueBytes = 0 }) => Number(valueBytes),
+      responseBytes: ({ valueBytes = 0, result }) =>
+        Number(valueBytes) + (result?.length ?? 0),
       authorize,
       execute: getJob,
     }),
@@ -115,10 +119,7 @@ async function getJob(
   call: Call,
   request: Plain<GetJobRequest>,
 ): Promise<Fields<JobInfo>> {
-  const inspector = new JobInspector(raftGroup, request, call);
-  const job = request.isLetter
-    ? await inspector.getJobByLetter(request.offset)
-    : await inspector.getJob(request.offset);
+  const job = await waitForJob(raftGroup, call, request);
   const record = job.record && { ...job.record, ...toTimeFields(job.record) };
   return { ...job, record, valueBytes: record?.value.length };
 }
@@ -129,34 +130,44 @@ async function listJobs(
   request: Plain<ListJobsRequest>,
 ): Promise<Fields<ListJobsResponse>> {
   const { state } = request;
-  if (state > JobState.DEAD || state < JobState.UNSPECIFIED) {
+  if (state === JobState.RESOLVED || !(state in JobState)) {
     throw new ProglogError(
       "invalid_argument",
-      "Cannot list jobs in this state: only open and dead jobs can be listed",
+      "Cannot list jobs in this state: only open, dead and done jobs can be listed",
     );
   }
   const limit = Math.min(request.limit || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
   const range = parsePageToken(request.page);
-  const { jobs, next } = await new JobInspector(raftGroup, request, call)
+  const inspector = new JobInspector(raftGroup, request, call);
+  if (state === JobState.DONE) {
+    if (range !== undefined) throw invalidPageError(request.page);
+    return { jobs: await inspector.listDone(limit, summarize) };
+  }
+  const { jobs, next } = await inspector
     .listPage({ state, limit, range }, summarize);
   return { jobs, nextPage: formatPageToken(next) };
 }
 
 function summarize(job: InspectedJob) {
-  const { record, reason } = job;
+  const { record, reason, result, stack } = job;
   return {
     ...job,
     reason: reason.slice(0, PREVIEW_BYTES).toWellFormed(),
+    stack: stack?.slice(0, PREVIEW_BYTES).toWellFormed(),
+    result: result && copyStart(result),
     valueBytes: record?.value.length,
     record: record && toPreview(record),
   };
 }
 
-/** Copies the start of the key and value, so that the read buffer can be freed. */
+/** Returns the start of the key and value of a record. */
 export function toPreview({ key, value }: NewRecord) {
-  const copy = (bytes: Uint8Array) =>
-    new Uint8Array(bytes.subarray(0, PREVIEW_BYTES));
-  return { key: key && copy(key), value: copy(value) };
+  return { key: key && copyStart(key), value: copyStart(value) };
+}
+
+/** Copies the start of some bytes, so that the read buffer can be freed. */
+function copyStart(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes.subarray(0, PREVIEW_BYTES));
 }
 
 function formatPageToken(range: PageRange | undefined): string {
@@ -168,7 +179,11 @@ function parsePageToken(page: string): PageRange | undefined {
   if (page === "") return undefined;
   const match = /^(\d{1,15})-(\d{1,15})$/.exec(page);
   if (match !== null) return { from: Number(match[1]), end: Number(match[2]) };
-  throw new ProglogError(
+  throw invalidPageError(page);
+}
+
+function invalidPageError(page: string): ProglogError {
+  return new ProglogError(
     "invalid_argument",
     `Invalid page ${quoteName(page)}: pass the next_page of a response`,
   );

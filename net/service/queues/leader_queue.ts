@@ -28,13 +28,21 @@ import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
+import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import {
   DeadLetterWriter,
   type LetterErrorListener,
 } from "./dead_letter_writer.ts";
 import { JobPump } from "./job_pump.ts";
-import { OutcomeWriter, truncateReason } from "./outcome_writer.ts";
+import { JobWaiters } from "./job_waiters.ts";
+import {
+  type JobOutcome,
+  OutcomeWriter,
+  truncateReason,
+  truncateStack,
+} from "./outcome_writer.ts";
+import { queueChangedError, ResultWriter } from "./result_writer.ts";
 import { WorkerLeases } from "./worker_leases.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 import { DeferredJobs } from "./deferred_jobs.ts";
@@ -53,6 +61,7 @@ export interface LeaderQueueOptions {
   /** Finds a log by its name. */
   readonly findLog: (name: string) => ServedLog | undefined;
   readonly replica: GroupReplica;
+  readonly ledgers: Ledgers;
   readonly memory: JobMemory;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -111,6 +120,7 @@ export class LeaderQueue {
   readonly #deferred = new DeferredJobs();
   readonly #leases: WorkerLeases;
   readonly #outcomeWriter: OutcomeWriter;
+  readonly #waiters: JobWaiters;
   readonly #pump: JobPump;
   readonly #deadLetterWriter: DeadLetterWriter;
   /** Workers that are being removed from the replicated state. */
@@ -133,8 +143,11 @@ export class LeaderQueue {
       onJobsExpired: (name, offsets, reason) =>
         this.#requeueLostJobs(name, offsets, reason),
     });
+    this.#waiters = new JobWaiters(options.scheduler);
+    const resultWriter = new ResultWriter(options);
     this.#outcomeWriter = new OutcomeWriter({
       ...options,
+      store: (outcomes) => resultWriter.store(outcomes),
       commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
       onCommitted: (outcomes) => this.#apply(outcomes),
       onFailure,
@@ -147,7 +160,9 @@ export class LeaderQueue {
       writer: this.#outcomeWriter,
       signal: this.#ended.signal,
       assignmentDelayMs: () => this.#assignmentDelayMs(),
-      isPaused: () => options.replica.queues.pauses.has(state),
+      isPaused: () =>
+        options.replica.queues.pauses.has(state) ||
+        this.#outcomeWriter.isBacklogged,
       onFailure,
     });
     this.#deadLetterWriter = new DeadLetterWriter({
@@ -157,6 +172,7 @@ export class LeaderQueue {
       pendingJobs: () => state.dead,
       onWritten: (offset) => {
         this.#dispatcher.finish(offset);
+        this.#waiters.wake(offset);
         this.#pump.run();
       },
     });
@@ -238,6 +254,19 @@ export class LeaderQueue {
     return this.#pump.waitForAssignments(() =>
       this.#leases.getLink(name) === link
     );
+  }
+
+  /**
+   * Resolves when a job may have finished, or when the wait is over. Rejects if the
+   * queue ends.
+   */
+  async waitForFinish(
+    offset: number,
+    wait: Parameters<JobWaiters["wait"]>[1],
+  ): Promise<void> {
+    if (this.#state.finished.has(offset)) return;
+    await this.#waiters.wait(offset, wait);
+    this.#ended.signal.throwIfAborted();
   }
 
   /** Registers a worker or renews it, and extends the leases of the jobs it may keep. */
@@ -390,13 +419,13 @@ export class LeaderQueue {
    */
   async applyOperatorResults(results: readonly JobResult[]): Promise<number[]> {
     const lost: number[] = [];
-    const outcomes: Outcome[] = [];
+    const outcomes: JobOutcome[] = [];
     for (const result of results) {
-      const { offset } = result;
+      const { offset, isCanceled } = result;
       const job = this.#dispatcher.get(offset);
-      if (
-        job === undefined ? !this.#isOpen(offset) : job.state === "settling"
-      ) {
+      // A job can be canceled while an open transaction withholds it.
+      const isOpen = this.#isOpen(offset, isCanceled ? Infinity : undefined);
+      if (job === undefined ? !isOpen : job.state === "settling") {
         lost.push(offset);
         continue;
       }
@@ -411,7 +440,8 @@ export class LeaderQueue {
       );
     }
     await this.#outcomeWriter.write(outcomes);
-    return lost;
+    const tooLate = outcomes.filter((job) => job.isCanceled && !job.isStored);
+    return [...lost, ...tooLate.map(({ offset }) => offset)];
   }
 
   /**
@@ -427,6 +457,7 @@ export class LeaderQueue {
    */
   logChanged(): void {
     for (const link of this.#leases.links()) link.logChanged();
+    this.#waiters.wakeAll();
     this.#pump.wake();
   }
 
@@ -448,6 +479,7 @@ export class LeaderQueue {
     this.#deadLetterWriter.stop();
     this.#outcomeWriter.stop(error);
     this.#leases.stop(error);
+    this.#waiters.wakeAll();
     this.#options.onEnd();
   }
 
@@ -477,9 +509,12 @@ export class LeaderQueue {
     return epoch === 0 || epoch === this.#state.epoch;
   }
 
-  #isOpen(offset: number): boolean {
+  #isOpen(
+    offset: number,
+    end: number = this.#options.log.stableOffset,
+  ): boolean {
     const { finished, deadOffsets } = this.#state;
-    return offset < this.#options.log.stableOffset && !finished.has(offset) &&
+    return offset < end && !finished.has(offset) &&
       !deadOffsets.has(offset);
   }
 
@@ -582,14 +617,22 @@ export class LeaderQueue {
   #toOutcome(
     result: Omit<JobResult, "attempt" | "epoch">,
     attemptsBefore: number,
-  ): Outcome {
-    const { offset, outcome, retryAfterMs } = result;
-    if (outcome === "done") return { kind: "done", offset, count: 1 };
+  ): JobOutcome {
+    const { offset, outcome, retryAfterMs, result: value, isCanceled } = result;
+    if (outcome === "done") {
+      return { kind: "done", offset, count: 1, result: value, isCanceled };
+    }
     const { attemptsMax, retryMs } = this.#state;
     const attempts = attemptsBefore + 1;
     const reason = truncateReason(result.reason ?? "");
+    const failure = {
+      offset,
+      attempts,
+      reason,
+      stack: truncateStack(result.stack),
+    };
     if (outcome === "dead" || attempts >= attemptsMax) {
-      return { kind: "dead", offset, attempts, reason };
+      return { kind: "dead", ...failure };
     }
     // The exponent is bounded, because a `retryMs` of 0 times Infinity would be
     // NaN.
@@ -599,7 +642,7 @@ export class LeaderQueue {
     );
     const dueMs = this.#options.clock.wallMs() + (retryAfterMs ?? backoffMs);
     const clampedDueMs = Math.min(Math.ceil(dueMs), Number.MAX_SAFE_INTEGER);
-    return { kind: "retry", offset, attempts, dueMs: clampedDueMs, reason };
+    return { kind: "retry", ...failure, dueMs: clampedDueMs };
   }
 
   /** Puts the jobs that a worker has lost back into the queue. */
@@ -662,6 +705,8 @@ export class LeaderQueue {
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
       // A dead job blocks its key until its dead letter is written.
       if (outcome.kind === "done") this.#dispatcher.finish(outcome.offset);
+      if (outcome.kind === "done") this.#waiters.wake(offset);
+      if (outcome.kind === "deleted") this.#waiters.wakeAll();
       if (outcome.kind === "retry") {
         this.#dispatcher.retry(outcome.offset, outcome);
       }
@@ -702,10 +747,7 @@ export class LeaderQueue {
     // The state is also replaced when it is rebuilt after a repair. Workers get
     // the current state when they reconnect.
     if (replica.queues.get(this.#state) !== this.#state) {
-      throw new ProglogError(
-        "unavailable",
-        `Queue "${name}" has changed: connect again`,
-      );
+      throw queueChangedError(name);
     }
     if (!result.ok) throw new ProglogError(result.reason, result.message);
   }

@@ -10,6 +10,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
+import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letter_writer.ts";
@@ -18,6 +19,7 @@ import type { JobMemory } from "./job_memory.ts";
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
   readonly replica: GroupReplica;
+  readonly ledgers: Ledgers;
   /** Finds a log by its name. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
@@ -86,6 +88,7 @@ export class LeaderQueues {
     if (log === undefined) throw logDeletedError(state);
     const queue = new LeaderQueue({
       ...{ state, replica, log, findLog, logName, clock, scheduler },
+      ledgers: this.#options.ledgers,
       memory: this.#memory,
       recordBytesMax: this.#options.recordBytesMax,
       onLetterError: this.#options.onLetterError,

@@ -14,17 +14,34 @@ import type { Clock } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import type { GroupReplica } from "../replica.ts";
+import type { JobResult } from "./worker_link.ts";
 
 /** Upper bound of a command's size without its outcomes. */
 const COMMAND_OVERHEAD_BYTES = 512;
 /** Delay before the feature level is requested again after a rejection. */
 const UPGRADE_RETRY_MS = 5_000;
 const REASON_BYTES_MAX = 255;
+const STACK_BYTES_MAX = 4 * 1024;
+/** The size of the pending results and stacks at which no more jobs are assigned. */
+const BACKLOG_BYTES_MAX = 4 * 1024 * 1024;
+
+/** An outcome with the details that the ledger stores. */
+export type JobOutcome =
+  & Outcome
+  & Pick<JobResult, "result" | "stack" | "isCanceled">
+  & {
+    /** Set once an atomic write has completed the job with this outcome. */
+    isStored?: true;
+  };
 
 /** The dependencies of an `OutcomeWriter`. */
 export interface OutcomeWriterOptions {
   readonly replica: GroupReplica;
   readonly clock: Clock;
+  /** Stores the ledger entries of a batch, and returns its effective outcomes. */
+  readonly store: (
+    outcomes: readonly JobOutcome[],
+  ) => Promise<readonly JobOutcome[]>;
   /** Commits outcomes that fit into one command. */
   readonly commit: (outcomes: readonly Outcome[]) => Promise<void>;
   /**
@@ -38,7 +55,8 @@ export interface OutcomeWriterOptions {
 /** Batches and commits the outcomes of one queue. */
 export class OutcomeWriter {
   readonly #options: OutcomeWriterOptions;
-  #pendingOutcomes: Outcome[] = [];
+  #pendingOutcomes: JobOutcome[] = [];
+  #pendingBytes = 0;
   /** Settles with the commit of `#pendingOutcomes`. */
   #committed = createHandledDeferred();
   #isWriting = false;
@@ -49,12 +67,20 @@ export class OutcomeWriter {
     this.#options = options;
   }
 
+  /** Whether results arrive faster than they are committed. */
+  get isBacklogged(): boolean {
+    return this.#pendingBytes >= BACKLOG_BYTES_MAX;
+  }
+
   /** Resolves when the outcomes are committed. A rejection need not be handled. */
-  write(outcomes: readonly Outcome[]): Promise<void> {
+  write(outcomes: readonly JobOutcome[]): Promise<void> {
     if (outcomes.length === 0) return Promise.resolve();
     const { promise } = this.#committed;
     if (this.#failure !== undefined) return promise;
-    for (const outcome of outcomes) this.#pendingOutcomes.push(outcome);
+    for (const outcome of outcomes) {
+      this.#pendingOutcomes.push(outcome);
+      this.#pendingBytes += (outcome.result ?? outcome.stack)?.length ?? 0;
+    }
     if (!this.#isWriting) this.#run().catch(this.#options.onFailure);
     return promise;
   }
@@ -74,23 +100,30 @@ export class OutcomeWriter {
     while (this.#pendingOutcomes.length > 0) {
       const [outcomes, committed] = [this.#pendingOutcomes, this.#committed];
       this.#pendingOutcomes = [];
+      this.#pendingBytes = 0;
       this.#committed = createHandledDeferred();
-      await this.#commit(outcomes).then(committed.resolve, committed.reject);
+      const effective = this.#commit(outcomes);
+      await effective.then(() => committed.resolve(), committed.reject);
       // A worker must receive the confirmation of its result before it can get
       // the same job again.
       await committed.promise;
-      this.#options.onCommitted(outcomes);
+      this.#options.onCommitted(await effective);
     }
     this.#isWriting = false;
   }
 
-  async #commit(outcomes: readonly Outcome[]): Promise<void> {
-    const isSupported = !outcomes.some(requiresJobHistory) ||
+  async #commit(batch: readonly JobOutcome[]): Promise<readonly Outcome[]> {
+    const outcomes = batch.some(hasEntry)
+      ? await this.#options.store(batch)
+      : batch;
+    const rest = outcomes.filter(({ isStored }) => !isStored);
+    const isSupported = !rest.some(requiresJobHistory) ||
       await this.#enableHistory();
-    const stored = isSupported ? outcomes : outcomes.map(withoutJobHistory);
+    const stored = isSupported ? rest : rest.map(withoutJobHistory);
     for (const part of splitIntoCommands(mergeDoneOutcomes(stored))) {
       await this.#options.commit(part);
     }
+    return outcomes;
   }
 
   /**
@@ -119,8 +152,23 @@ export class OutcomeWriter {
  * hold.
  */
 export function truncateReason(reason: string): string {
-  const bytes = new Uint8Array(REASON_BYTES_MAX);
-  return reason.slice(0, new TextEncoder().encodeInto(reason, bytes).read);
+  return truncate(reason, REASON_BYTES_MAX);
+}
+
+/** Truncates a stack trace at a character boundary to the size that is stored. */
+export function truncateStack(stack: string | undefined): string | undefined {
+  return stack && truncate(stack, STACK_BYTES_MAX);
+}
+
+function truncate(text: string, bytesMax: number): string {
+  const bytes = new Uint8Array(bytesMax);
+  return text.slice(0, new TextEncoder().encodeInto(text, bytes).read);
+}
+
+/** Reports whether an outcome has a ledger entry. That of a dead job keeps its ID known. */
+export function hasEntry(outcome: JobOutcome): boolean {
+  const { kind, result, isCanceled, stack } = outcome;
+  return result !== undefined || kind === "dead" || !!isCanceled || !!stack;
 }
 
 function createHandledDeferred(): PromiseWithResolvers<void> {

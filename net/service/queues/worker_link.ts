@@ -41,6 +41,12 @@ export interface JobResult extends Omit<HeldJob, "outcome"> {
   readonly outcome: "done" | "retry" | "dead" | "released";
   readonly retryAfterMs?: number | undefined;
   readonly reason?: string | undefined;
+  /** The value to store with a completion. */
+  readonly result?: Uint8Array | undefined;
+  /** The stack trace of a failure. */
+  readonly stack?: string | undefined;
+  /** Whether an operator's "done" is recorded as a cancellation. */
+  readonly isCanceled?: boolean | undefined;
 }
 
 /** One open call of a worker, through which the queue reaches it. */

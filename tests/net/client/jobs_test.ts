@@ -157,7 +157,7 @@ Deno.test("ListJobs limits a page by count and by size, and omits jobs added aft
     assert.equal(jobs.at(-1).record.value.length, 256);
     const complete = await client.queues.job({ ...MAIL, offset: 1_507 });
     assert.equal(complete.record.value.length, 900_000);
-    for (const bad of [{ page: "7" }, { state: JobState.DONE }]) {
+    for (const bad of [{ page: "7" }, { state: JobState.RESOLVED }]) {
       await assert.rejects(call(client, "listJobs", { ...MAIL, ...bad }), {
         code: "invalid_argument",
       });

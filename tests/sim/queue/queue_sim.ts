@@ -273,6 +273,7 @@ export class QueueSim {
     const { sections } = this.#log;
     return new LeaderQueues({
       replica: this.#group(term),
+      ledgers: { has: () => false },
       nodeBudget: new NodeBudget(undefined, {
         jobs: this.random.pick(JOB_MEMORY_BYTES),
       }),

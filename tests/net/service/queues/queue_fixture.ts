@@ -62,6 +62,7 @@ export class Fixture {
     this.queues = new LeaderQueues({
       timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
       replica: group,
+      ledgers: { has: () => false },
       nodeBudget,
       clock: time,
       scheduler: time,

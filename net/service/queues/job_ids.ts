@@ -1,0 +1,149 @@
+/** Serves the requests that select jobs by their IDs. It runs on the leader. */
+import { ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import {
+  type GetJobRequest,
+  JobState,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import { leaderBarrier } from "../barriers.ts";
+import { requireTopic } from "../logs/live_topics.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { cancelledError } from "../records/produce.ts";
+import type { Call } from "../types.ts";
+import {
+  checkJobCount,
+  JobChange,
+  type JobChangeOptions,
+} from "./job_changes.ts";
+import { findLiveJob, type RegisteredJob } from "./job_entries.ts";
+import { type InspectedJob, JobInspector } from "./job_inspector.ts";
+
+/** Maximum time that a request waits for a job. */
+const WAIT_MAX_MS = 60_000;
+
+/** Returns the job that a request selects, once it has finished or the wait is over. */
+export async function waitForJob(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: Plain<GetJobRequest>,
+): Promise<InspectedJob> {
+  const { clock, consumers: { queues } } = raftGroup;
+  const endMs = clock.monotonicMs() + Math.min(request.waitMs, WAIT_MAX_MS);
+  for (;;) {
+    const { inspector, job } = await findJob(raftGroup, call, request);
+    const waitMs = endMs - clock.monotonicMs();
+    // The wait includes the writing of a dead letter, so that the caller can retry it.
+    const isFinal = job.state > JobState.DEAD || job.letter !== undefined;
+    if (isFinal || waitMs <= 0) return job;
+    await queues.open(inspector.currentQueue())
+      .waitForFinish(job.offset, { waitMs, signal: call.signal });
+    if (call.signal.aborted) throw cancelledError();
+    await leaderBarrier(raftGroup, call);
+  }
+}
+
+async function findJob(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: Plain<GetJobRequest>,
+): Promise<{ inspector: JobInspector; job: InspectedJob }> {
+  const { id, offset, isLetter } = request;
+  if (id === "") {
+    const inspector = new JobInspector(raftGroup, request, call);
+    const job = isLetter
+      ? await inspector.getJobByLetter(offset)
+      : await inspector.getJob(offset);
+    return { inspector, job };
+  }
+  if (offset !== 0 || isLetter) throw mixedSelectorsError();
+  const lookUp = openIds(raftGroup, call, request);
+  for (let found = await lookUp(id); found !== undefined;) {
+    const scope = toScope(raftGroup, request, [found]);
+    const inspector = new JobInspector(raftGroup, scope, call);
+    const job = await inspector.getJob(found.offset);
+    // A requeue may have moved the ID since the lookup.
+    if (job.state === JobState.RESOLVED) found = await lookUp(id);
+    if (found?.offset === job.offset) {
+      return { inspector, job: { ...job, log: scope.log } };
+    }
+  }
+  throw new ProglogError(
+    "not_found",
+    `There is no job ${quoteName(id)} in topic "${request.log}"`,
+    { details: { kind: "unknown_job" } },
+  );
+}
+
+/** Retries or discards the jobs with the IDs of a request, one partition at a time. */
+export async function changeJobsById(
+  raftGroup: RaftGroup,
+  options: JobChangeOptions,
+) {
+  const { request, call } = options;
+  if (request.offsets.length > 0 || request.isLetter) {
+    throw mixedSelectorsError();
+  }
+  const ids = new Set(request.ids);
+  checkJobCount(options, ids.size);
+  const lookUp = openIds(raftGroup, call, request);
+  const found: RegisteredJob[] = [];
+  const changed = [];
+  const skipped = [];
+  const otherQueues = new Set<string>();
+  for (const id of ids) {
+    await raftGroup.timeSlicer.yieldIfDue();
+    const job = await lookUp(id);
+    if (job !== undefined) found.push(job);
+    else skipped.push({ id, reason: "there is no job with this ID" });
+  }
+  for (const jobs of Map.groupBy(found, ({ logId }) => logId).values()) {
+    const scope = toScope(raftGroup, request, jobs);
+    const { log, registered } = scope;
+    const response = await new JobChange(raftGroup, {
+      ...options,
+      request: { ...request, ...scope, offsets: [...registered.keys()] },
+    }).run();
+    for (const job of response.changed) {
+      changed.push({ ...job, log, id: registered.get(job.offset)!.id });
+    }
+    for (const job of response.skipped) {
+      skipped.push({ ...job, id: registered.get(job.offset)!.id });
+    }
+    for (const name of response.otherQueues) otherQueues.add(name);
+  }
+  return { changed, skipped, otherQueues: [...otherQueues].sort() };
+}
+
+/** The names of a topic or log, and of its queue. */
+type QueueName = Pick<Plain<GetJobRequest>, "log" | "queue">;
+
+/** Returns the lookup of a topic's job IDs. Throws unless the caller may read the queue. */
+function openIds(
+  raftGroup: RaftGroup,
+  call: Call,
+  name: QueueName,
+): (id: string) => Promise<RegisteredJob | undefined> {
+  const { openedLog } = new JobInspector(raftGroup, name, call);
+  const ownerId = requireTopic(raftGroup, openedLog.name).logIds[0]!;
+  return (id) => findLiveJob(raftGroup, { ownerId, id }, call.signal);
+}
+
+/** Returns the scope of an inspector for jobs of one partition. */
+function toScope(
+  { replica }: RaftGroup,
+  { log, queue }: QueueName,
+  jobs: readonly RegisteredJob[],
+) {
+  const registered = new Map(jobs.map((job) => [job.offset, job]));
+  const name = replica.logs.name(jobs[0]!.logId);
+  if (name !== undefined) return { log: name, queue, registered };
+  throw new ProglogError("not_found", `Topic "${log}" was deleted`);
+}
+
+function mixedSelectorsError(): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    "Cannot select jobs both by ID and by offset",
+  );
+}

@@ -1,0 +1,148 @@
+/**
+ * Stores the results, cancellations and failures of a queue's jobs in the ledger.
+ *
+ * A result or cancellation is written by the atomic write that completes its job. A
+ * failure is written before the command that counts it, so readers must check it
+ * against the state of the queue.
+ */
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { getResultTtlMs } from "../../../core/cluster/queues/queue_limits.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import type { Clock } from "../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  ATOMIC_WRITE_PARTS_MAX,
+  JOB_RESULT_BYTES_MAX,
+  QUEUE_RESULT_TTL_MAX_MS,
+} from "../../../core/limits.ts";
+import type { Ledgers } from "../ledger/ledgers.ts";
+import type { NewEntry } from "../ledger/types.ts";
+import type { GroupReplica } from "../replica.ts";
+import {
+  createFailureEntry,
+  createOutcomeEntry,
+  locateLog,
+} from "./job_entries.ts";
+import { hasEntry, type JobOutcome, truncateReason } from "./outcome_writer.ts";
+
+/** The size of the entries at which a write is full. */
+const WRITE_THRESHOLD_BYTES = 1024 * 1024;
+
+/** The dependencies of a `ResultWriter`. */
+export interface ResultWriterOptions {
+  readonly state: QueueState;
+  readonly replica: GroupReplica;
+  readonly ledgers: Ledgers;
+  readonly clock: Clock;
+}
+
+/** Writes the ledger entries of one queue. */
+export class ResultWriter {
+  readonly #options: ResultWriterOptions;
+
+  constructor(options: ResultWriterOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Stores the entries of a batch, and returns its effective outcomes. A job whose result
+   * cannot be stored becomes dead, because another attempt would end the same way.
+   */
+  async store(batch: readonly JobOutcome[]): Promise<readonly JobOutcome[]> {
+    const { replica, ledgers, state } = this.#options;
+    const { ownerId } = locateLog(replica, state.logId);
+    // A stack alone does not raise the feature level.
+    const needsLedger = batch.some(({ result, stack }) =>
+      result || (stack && replica.features.level >= FEATURES.ledgers.level)
+    );
+    const problem = needsLedger
+      ? await ledgers.create(ownerId).catch((error) => this.#explain(error))
+      : undefined;
+    const outcomes = batch.map((outcome) =>
+      this.#checkResult(outcome, problem || undefined)
+    );
+    let pending = ledgers.has(ownerId) ? outcomes.filter(hasEntry) : [];
+    while (pending.length > 0) pending = await this.#writeFirst(pending);
+    return outcomes;
+  }
+
+  /** Returns why the ledger cannot be created. Throws if the failure is transient. */
+  #explain(error: unknown): string {
+    if (!isProglogError(error)) throw error;
+    const { level } = this.#options.replica.features;
+    const isLasting = level < FEATURES.ledgers.level ||
+      error.code === "too_large";
+    if (isLasting) return error.message;
+    throw error;
+  }
+
+  #checkResult(outcome: JobOutcome, problem: string | undefined): JobOutcome {
+    const { offset, result } = outcome;
+    if (result === undefined) return outcome;
+    const cause = result.length > JOB_RESULT_BYTES_MAX
+      ? `it has ${result.length} bytes, and the limit is ${JOB_RESULT_BYTES_MAX}`
+      : problem;
+    if (cause === undefined) return outcome;
+    const attempts = this.#options.state.failed.get(offset)?.attempts ?? 0;
+    const reason = truncateReason(`Cannot store the result: ${cause}`);
+    return { kind: "dead", offset, attempts: attempts + 1, reason };
+  }
+
+  /** Writes the entries of as many outcomes as fit into one write, and returns the rest. */
+  async #writeFirst(outcomes: readonly JobOutcome[]): Promise<JobOutcome[]> {
+    const { replica, ledgers, state } = this.#options;
+    const { logId, name, epoch } = state;
+    if (replica.queues.get(state) !== state) throw queueChangedError(name);
+    const completions = new Map<number, JobOutcome>();
+    const entries: NewEntry[] = [];
+    let [count, sizeBytes] = [0, 0];
+    for (const outcome of outcomes) {
+      if (count === ATOMIC_WRITE_PARTS_MAX) break;
+      if (sizeBytes >= WRITE_THRESHOLD_BYTES) break;
+      count += 1;
+      const { offset } = outcome;
+      const isClosed = state.finished.has(offset) ||
+        state.deadOffsets.has(offset) || completions.has(offset);
+      if (isClosed) continue;
+      if (outcome.kind === "done") completions.set(offset, outcome);
+      const entry = this.#toEntry(outcome);
+      entries.push(entry);
+      sizeBytes += entry.value.length;
+    }
+    if (entries.length === 0) return outcomes.slice(count);
+    const jobs = [...completions.keys()]
+      .map((offset) => ({ logId, name, epoch, offset }));
+    const result = await ledgers.write({ jobs }, entries);
+    // A transaction has completed one of the jobs. The next write omits it.
+    if (result.kind === "job_lost") return [...outcomes];
+    if (result.kind !== "applied") throw queueChangedError(name);
+    for (const outcome of completions.values()) outcome.isStored = true;
+    return outcomes.slice(count);
+  }
+
+  #toEntry(outcome: JobOutcome): NewEntry {
+    const { replica, state, clock } = this.#options;
+    const { offset, result, stack = "" } = outcome;
+    const job = { queue: state, offset };
+    if ("count" in outcome) {
+      const ttlMs = getResultTtlMs(replica, state);
+      const finishedMs = clock.wallMs();
+      return createOutcomeEntry(replica, job, { result, finishedMs, ttlMs });
+    }
+    const { attempts, reason } = outcome;
+    const isDead = outcome.kind === "dead";
+    const ttlMs = isDead
+      ? QUEUE_RESULT_TTL_MAX_MS
+      : getResultTtlMs(replica, state);
+    const failure = { attempts, reason, stack, isDead, ttlMs };
+    return createFailureEntry(replica, job, failure);
+  }
+}
+
+/** Returns the error for a queue whose replicated state was replaced. */
+export function queueChangedError(name: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `Queue "${name}" has changed: connect again`,
+  );
+}

@@ -12,21 +12,23 @@ import {
 import { deferred } from "../../core/timing/deferred.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isOutage } from "../../core/outcomes.ts";
-import { readOptions } from "../os/options.ts";
+import { readOptions, warnOnce } from "../os/options.ts";
 import {
   type Job as WireJob,
   JobResult_Outcome as Outcome,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
-import { readAppends } from "./job_output.ts";
+import { DONE_CHECKS, readAppends } from "./job_output.ts";
 import type { LogRecord } from "./records.ts";
 import type { TransactionAppend } from "./transact.ts";
-import type { AttemptResult, HeldJob } from "./work_session.ts";
+import type { AttemptResult, HeldJob, JobOutput } from "./work_session.ts";
 
 /**
  * Maximum length of a failure reason. The agent stores only the first 255
  * bytes, so further characters need not be sent.
  */
 const REASON_LENGTH_MAX = 255;
+/** Maximum length of a stack trace. The agent stores only the first 4 KiB. */
+const STACK_LENGTH_MAX = 4_096;
 
 /** The options of {@link Job.done}. */
 export interface JobDoneOptions {
@@ -105,10 +107,9 @@ export interface OpenJobOwner {
   /** Sends the job's result to the leader. */
   readonly sendResult: (job: HeldJob) => void;
   /** Completes the job in a transaction with the given appends. */
-  readonly transact: (
-    job: HeldJob,
-    appends: readonly TransactionAppend[],
-  ) => Promise<void>;
+  readonly transact: (job: HeldJob, output: JobOutput) => Promise<void>;
+  /** Encodes the value to store with a success. Without it, none is stored. */
+  readonly encodeResult: ((value: unknown) => Uint8Array) | undefined;
   /**
    * Called when the job gets a result or the worker loses it. In the second
    * case, the error describes why.
@@ -217,13 +218,60 @@ export class OpenJob implements HeldJob {
     return this.#settled.promise;
   }
 
+  /** Reports success with the argument of `Job.done`. */
+  done(options: unknown): Promise<void> {
+    const { encodeResult } = this.#owner;
+    const { result, appends } = encodeResult === undefined
+      ? { appends: readAppends(options) }
+      : readOptions(options, { ...DONE_CHECKS, result: encodeResult }, {
+        call: "job.done()",
+        isStrict: true,
+      });
+    const stored = result && { result };
+    return appends === undefined
+      ? this.settle({ outcome: Outcome.DONE, ...stored })
+      : this.settleWithAppends({ appends, ...stored });
+  }
+
+  /** Reports success with the return value of the handler, unless the job has a result. */
+  onReturned(value: unknown): void {
+    const { encodeResult } = this.#owner;
+    if (
+      encodeResult && value !== undefined &&
+      this.result?.outcome === Outcome.DONE
+    ) {
+      warnOnce(
+        "a handler's return value is ignored after job.done(); pass it as { result }",
+      );
+    }
+    try {
+      const result = encodeResult?.(value);
+      this.settle({ outcome: Outcome.DONE, ...(result && { result }) });
+    } catch (error) {
+      // A retry would repeat the effects of the job, and then fail in the same way.
+      this.fail({ outcome: Outcome.DEAD, reason: describeError(error) });
+    }
+  }
+
+  /** Reports the error that the handler has thrown. */
+  onThrown(error: unknown): void {
+    const stack = this.#owner.encodeResult && error instanceof Error &&
+      error.stack;
+    this.fail({
+      outcome: Outcome.RETRY,
+      reason: describeError(error),
+      ...(typeof stack === "string" &&
+        { stack: stack.slice(0, STACK_LENGTH_MAX) }),
+    });
+  }
+
   /**
    * Completes the job in a transaction, unless it already has a result. Other results
    * and a loss of the job are deferred until the outcome is known.
    */
-  settleWithAppends(appends: readonly TransactionAppend[]): Promise<void> {
+  settleWithAppends(output: JobOutput): Promise<void> {
     if (this.#transaction !== undefined) {
-      return this.#transaction.then(() => this.settleWithAppends(appends));
+      return this.#transaction.then(() => this.settleWithAppends(output));
     }
     if (this.result !== undefined || this.#state === "lost") {
       return this.#settled.promise.then(() => {
@@ -233,7 +281,7 @@ export class OpenJob implements HeldJob {
         );
       });
     }
-    const transaction = this.#owner.transact(this, appends);
+    const transaction = this.#owner.transact(this, output);
     this.#transaction = transaction.then(() => {
       this.#transaction = undefined;
       this.#isCommitted = true;
@@ -331,6 +379,17 @@ function isClusterFailure(error: unknown): boolean {
     (error instanceof ProglogError && error.code === "fenced");
 }
 
+/** Describes any thrown value, even one that cannot be converted to a string. */
+function describeError(error: unknown): string {
+  try {
+    return error instanceof Error
+      ? `${error.message || error.name}`
+      : String(error);
+  } catch {
+    return "the handler threw an object without a message";
+  }
+}
+
 /** The key under which a `Job` refers to its internal state. */
 const OPEN_JOB = Symbol("job");
 
@@ -366,12 +425,7 @@ function createJobView(
     appendTimeMs: Number(appendTimeMs),
     attempt: job.attempt,
     redelivered,
-    done: (options?: unknown) => {
-      const appends = readAppends(options);
-      return appends === undefined
-        ? job.settle({ outcome: Outcome.DONE })
-        : job.settleWithAppends(appends);
-    },
+    done: (options?: unknown) => job.done(options),
     retry: (options = {}) => {
       const { afterMs, reason = "" } = readOptions(options, RETRY_CHECKS, {
         call: "job.retry()",

@@ -13,7 +13,8 @@ import {
   warnAboutUndefined,
 } from "./transact.ts";
 
-const DONE_CHECKS = {
+/** Validators for the options of `Job.done`. */
+export const DONE_CHECKS = {
   // The transaction validates the appends.
   appends: omittable(listOf((value) => value as TransactionAppend)),
 };
@@ -22,6 +23,7 @@ const DONE_CHECKS = {
 const PART_SHAPES = [
   ["log", "records"],
   ["topic", "records"],
+  ["topic", "newJobs"],
   ["log", "expectNextOffset"],
   ["expectKeys"],
   ["cursor", "nextOffset"],

@@ -9,9 +9,11 @@ import {
   type Checks,
   flag,
   listOf,
+  omittable,
   oneOf,
   optional,
   text,
+  uint32,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
@@ -24,6 +26,7 @@ import {
   type JobInfo as WireJob,
   JobState as WireState,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
+import { type JobId, jobId } from "./new_jobs.ts";
 
 /**
  * The state of a job that is open or dead.
@@ -55,7 +58,7 @@ export interface JobInfo {
   readonly offset: number;
   /** The current state of the job. */
   readonly state: JobState;
-  /** The number of failed attempts. It is not retained once the job is done. */
+  /** The number of failed attempts. A job that is done retains it only with a result. */
   readonly attempts: number;
   /** The reason for the last failure, if one is stored. */
   readonly reason: string | undefined;
@@ -85,6 +88,18 @@ export interface JobInfo {
    * headers, and only the first 256 bytes of the key and of the value.
    */
   readonly record: DecodedRecord | undefined;
+  /** The ID of the job, if it has one. */
+  readonly id?: string;
+  /** The log of the job's partition, if the job was found by its ID. */
+  readonly log?: string;
+  /** The stored result, if any. In a listing it has only the first 256 bytes. */
+  readonly result?: Uint8Array;
+  /** The stack trace of the last failure, if one is stored. */
+  readonly stack?: string;
+  /** The time of its result or cancellation, in milliseconds since the Unix epoch. */
+  readonly finishedMs?: number;
+  /** Whether the job is done because it was canceled. */
+  readonly isCanceled?: true;
 }
 
 /** Selects the jobs that `Queues.jobs` lists. */
@@ -93,8 +108,11 @@ export interface JobFilter {
   readonly log?: string;
   /** The name of the queue. */
   readonly queue: string;
-  /** Lists only jobs in this state. By default all open jobs are listed. */
-  readonly state?: UnfinishedJobState;
+  /**
+   * Lists only jobs in this state; for "done", those with a recent result, newest
+   * first. By default all open jobs are listed.
+   */
+  readonly state?: UnfinishedJobState | "done";
 }
 
 /** Identifies the job that `Queues.job` returns. */
@@ -104,7 +122,11 @@ export interface JobLookup {
   /** The name of the queue. */
   readonly queue: string;
   /** The offset of the job in its log. */
-  readonly offset: WholeNumber;
+  readonly offset?: WholeNumber;
+  /** The ID of the job, instead of `offset`. `log` then names its topic. */
+  readonly id?: JobId;
+  /** Milliseconds to wait for an open job to finish, within the client's timeout. */
+  readonly waitMs?: WholeNumber;
   /**
    * Whether `offset` refers to the dead-letter log instead. Defaults to false.
    */
@@ -118,7 +140,9 @@ export interface JobSelection {
   /** The name of the queue. */
   readonly queue: string;
   /** The offsets of the jobs in their log. */
-  readonly offsets: readonly WholeNumber[];
+  readonly offsets?: readonly WholeNumber[];
+  /** The IDs of the jobs, instead of `offsets`. `log` then names their topic. */
+  readonly ids?: readonly JobId[];
   /**
    * Whether `offsets` refer to the dead-letter log instead. Defaults to false.
    */
@@ -144,13 +168,15 @@ export interface JobDiscard extends JobSelection {
 /** A job that was retried or discarded. */
 export type ChangedJob = Pick<
   JobInfo,
-  "offset" | "state" | "worker" | "letter"
+  "offset" | "state" | "worker" | "letter" | "id" | "log"
 >;
 
 /** A job that a request left unchanged. */
 export interface SkippedJob {
   /** The offset that was given in the request. */
   readonly offset: number;
+  /** The ID that was given in the request, if any. */
+  readonly id?: string;
   /** Why the job was skipped, such as "it is running now". */
   readonly reason: string;
 }
@@ -204,21 +230,25 @@ export const UNFINISHED_JOB_STATES: readonly UnfinishedJobState[] = [
 export const JOB_FILTER_CHECKS = {
   log: optional(text),
   queue: text,
-  state: optional(oneOf(UNFINISHED_JOB_STATES)),
+  state: optional(oneOf([...UNFINISHED_JOB_STATES, "done"])),
 } satisfies Checks<JobFilter>;
 
 /** Validators for the fields of {@link JobLookup}. */
 export const JOB_LOOKUP_CHECKS = {
   log: optional(text),
   queue: text,
-  offset: wholeNumber,
+  offset: omittable(wholeNumber),
+  id: omittable(jobId),
+  waitMs: optional(uint32),
   isLetter: optional(flag),
 } satisfies Checks<JobLookup>;
 
 /** Validators for the fields of {@link JobSelection}. */
 export const JOB_SELECTION_CHECKS = {
   ...JOB_FILTER_CHECKS,
-  offsets: listOf(wholeNumber),
+  state: optional(oneOf(UNFINISHED_JOB_STATES)),
+  offsets: omittable(listOf(wholeNumber)),
+  ids: omittable(listOf(jobId)),
   isLetter: optional(flag),
 } satisfies Checks<JobSelection>;
 
@@ -236,7 +266,7 @@ export function encodeJobState(state: JobState | undefined): WireState {
 
 /** Converts a protobuf job description to a {@link JobInfo}. */
 export function decodeJobInfo(job: WireJob): JobInfo {
-  const { record } = job;
+  const { record, id, log, result, stack, finishedMs, isCanceled } = job;
   const states = Object.keys(WIRE_STATES) as JobState[];
   return {
     offset: Number(job.offset),
@@ -255,5 +285,11 @@ export function decodeJobInfo(job: WireJob): JobInfo {
       ...timeAndFlagProperties(record),
       type: record.type,
     },
+    ...(id && { id }),
+    ...(log && { log }),
+    ...(result && { result }),
+    ...(stack && { stack }),
+    ...(finishedMs > 0n && { finishedMs: Number(finishedMs) }),
+    ...(isCanceled && { isCanceled }),
   };
 }

@@ -154,7 +154,9 @@ export type {
 } from "../../core/cluster/queues/queue_stats.ts";
 export type {
   JobName,
+  JobQueueOptions,
   QueueInfo,
+  QueueLimits,
   QueuePauseResult,
   QueueSettings,
   QueueTarget,
@@ -172,6 +174,15 @@ export type {
   SkippedJob,
   UnfinishedJobState,
 } from "./jobs.ts";
+export { JobQueue } from "./job_queue.ts";
+export type {
+  JobStatus,
+  QueueJob,
+  QueueWorker,
+  QueueWorkOptions,
+} from "./job_queue.ts";
+export type { AddOptions, JobContent, JobId, NewJob } from "./new_jobs.ts";
+export type { Schedule, ScheduleChange, ScheduleInfo } from "./schedules.ts";
 export { Work } from "./work.ts";
 export type { Job, JobDoneOptions, JobRetryOptions } from "./job.ts";
 export type {

@@ -137,13 +137,13 @@ export function waitsAtStartup(
     (pool?.hasReachedCluster === true || failure.code === "overloaded");
 }
 
-/** Settles like `operation`, or resolves when the signal is aborted. */
-export function abandonOnAbort(
-  operation: Promise<void>,
+/** Settles like `operation`, or resolves to undefined when the signal is aborted. */
+export function abandonOnAbort<T>(
+  operation: Promise<T>,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const onAbort = (): void => resolve();
+    const onAbort = (): void => resolve(undefined);
     if (signal.aborted) onAbort();
     signal.addEventListener("abort", onAbort, { once: true });
     operation.then(resolve, reject)

@@ -7,6 +7,9 @@ import {
   type CheckedOptions,
   type Checks,
   flag,
+  invalidArgumentError,
+  listOf,
+  nonEmptyText,
   optional,
   text,
   uint32,
@@ -15,7 +18,7 @@ import {
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import type { QueueStats } from "../../core/cluster/queues/queue_stats.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
   JobResult_Outcome as Outcome,
   type PutQueueRequestSchema,
@@ -43,6 +46,40 @@ import {
 } from "./jobs.ts";
 import { isDryRun, type Mode } from "./plan.ts";
 import { logName, rejectSurplusMode } from "./arguments.ts";
+import { type JobId, jobId } from "./new_jobs.ts";
+import {
+  decodeScheduleInfo,
+  encodeSchedule,
+  type Schedule,
+  type ScheduleChange,
+  type ScheduleInfo,
+} from "./schedules.ts";
+import { olderLeaderError } from "./topics.ts";
+
+/** The name of a topic's queue, unless the application chooses another. */
+export const QUEUE_NAME_DEFAULT = "workers";
+
+/**
+ * The limits of a queue across all workers and partitions. An omitted limit keeps its
+ * current value, and 0 restores the default.
+ */
+export interface QueueLimits {
+  /** Maximum number of attempts that start in `rateWindowMs`. By default there is none. */
+  readonly rateMax?: number | undefined;
+  /** The period of `rateMax` in milliseconds. Defaults to 1,000. */
+  readonly rateWindowMs?: number | undefined;
+  /** Maximum number of running jobs. By default there is none. */
+  readonly runningMax?: number | undefined;
+  /** Milliseconds for which a result is kept, up to 30 days. Defaults to 24 hours. */
+  readonly resultTtlMs?: number | undefined;
+}
+
+/** The options of `ProglogClient.queue`. Omitted settings keep their current value. */
+export interface JobQueueOptions
+  extends Omit<QueueSettings, "log" | "queue">, QueueLimits {
+  /** The name of the queue. Defaults to "workers". */
+  readonly queue?: string;
+}
 
 /** The settings and statistics of a work queue, as reported by the leader. */
 export interface QueueInfo extends QueueStats {
@@ -73,6 +110,10 @@ export interface QueueInfo extends QueueStats {
    * log's age limit; 0 if it is within the limit.
    */
   readonly retentionHeldMs: number;
+  /** The limits, if any differs from the default. */
+  readonly limits?: QueueLimits;
+  /** Whether a limit holds back a job that is due. */
+  readonly isThrottled?: true;
 }
 
 /** Identifies an open job of a queue. */
@@ -143,6 +184,19 @@ const SETTINGS_CHECKS = {
   retryMs: optional(uint32),
   byKey: optional(flag),
 } satisfies Checks<QueueSettings>;
+
+/** Validators for the fields of {@link JobQueueOptions}. */
+export const JOB_QUEUE_CHECKS = {
+  queue: optional(nonEmptyText),
+  attemptsMax: optional(uint32),
+  retryMs: optional(uint32),
+  byKey: optional(flag),
+  rateMax: optional(uint32),
+  rateWindowMs: optional(uint32),
+  runningMax: optional(uint32),
+  resultTtlMs: optional(wholeNumber),
+} satisfies Checks<JobQueueOptions>;
+
 /** Maximum number of jobs that one request lists or changes. */
 const JOBS_PER_REQUEST = 500;
 
@@ -205,12 +259,94 @@ export class Queues {
     );
     await this.import({
       options: {
-        ...{ log, queue },
-        ...(attemptsMax !== undefined && { attemptsMax }),
-        ...(retryMs !== undefined && { retryMs }),
-        ...(byKey !== undefined && { byKey }),
+        log,
+        queue,
+        ...omitUndefined({ attemptsMax, retryMs, byKey }),
       },
     });
+  }
+
+  /**
+   * Creates a topic and its queue in every partition if they are missing, and applies
+   * the given settings and limits. It needs agents of version 0.8.0 or later.
+   */
+  async open(
+    options: JobQueueOptions & { readonly topic: string },
+  ): Promise<{ readonly partitions: number }> {
+    const checks = { topic: nonEmptyText, ...JOB_QUEUE_CHECKS };
+    const {
+      topic,
+      queue = QUEUE_NAME_DEFAULT,
+      attemptsMax,
+      retryMs,
+      byKey,
+      ...rest
+    } = readOptions(options, checks, { call: "queues.open()", isStrict: true });
+    const resultTtlMs = rest.resultTtlMs === undefined
+      ? undefined
+      : BigInt(rest.resultTtlMs);
+    const limits = omitUndefined({ ...rest, resultTtlMs });
+    const { partitions } = await this.#callLeader(
+      QueueService.method.putQueue,
+      {
+        options: {
+          log: topic,
+          queue,
+          ...omitUndefined({ attemptsMax, retryMs, byKey }),
+        },
+        isTopic: true,
+        ...(Object.keys(limits).length > 0 && { limits }),
+      },
+    ).catch((error) => {
+      // An older agent does not create the topic.
+      if (
+        isProglogError(error, "not_found") &&
+        error.details["kind"] === "unknown_log"
+      ) return { partitions: 0 };
+      throw error;
+    });
+    if (partitions > 0) return { partitions };
+    throw olderLeaderError(`open the queue of topic "${topic}"`, "0.8.0");
+  }
+
+  /** Creates or replaces a schedule of a topic. Declaring it again changes nothing. */
+  async putSchedule(
+    topic: string,
+    id: JobId,
+    schedule: Schedule,
+  ): Promise<ScheduleChange> {
+    const { changed, nextMs } = await this.#callLeader(
+      QueueService.method.putSchedule,
+      {
+        topic: nonEmptyText(topic, "topic"),
+        id: jobId(id, "id"),
+        schedule: encodeSchedule(schedule),
+      },
+    );
+    return { changed, nextMs: Number(nextMs) || undefined };
+  }
+
+  /** Deletes a schedule, and reports whether it existed. Its jobs remain. */
+  async deleteSchedule(topic: string, id: JobId): Promise<boolean> {
+    rejectSurplusMode(arguments[2], "queues.deleteSchedule()");
+    const { changed } = await this.#callLeader(
+      QueueService.method.putSchedule,
+      {
+        topic: nonEmptyText(topic, "topic"),
+        id: jobId(id, "id"),
+        delete: true,
+      },
+    );
+    return changed;
+  }
+
+  /** Returns the schedules of a topic, ordered by ID. */
+  async schedules(topic: string): Promise<ScheduleInfo[]> {
+    const { schedules } = await this.#callLeader(
+      QueueService.method.listSchedules,
+      { topic: nonEmptyText(topic, "topic") },
+    );
+    return schedules.map(decodeScheduleInfo);
   }
 
   /**
@@ -295,15 +431,22 @@ export class Queues {
    * @throws {ProglogError} `not_found` if the queue or the job does not exist.
    */
   async job(lookup: JobLookup): Promise<JobInfo> {
-    const { log = "", queue, offset, isLetter = false } = readOptions(
+    const { log = "", offset, ...fields } = readOptions(
       lookup,
       JOB_LOOKUP_CHECKS,
       { call: "queues.job()" },
     );
-    const request = { log, queue, offset: BigInt(offset), isLetter };
-    return decodeJobInfo(
-      await this.#callLeader(QueueService.method.getJob, request),
-    );
+    const { id } = fields;
+    if (id === undefined) wholeNumber(offset, "offset");
+    else if (offset !== undefined) throw offsetAndIdError("offset");
+    const job = await this.#callLeader(QueueService.method.getJob, {
+      log,
+      offset: BigInt(offset ?? 0),
+      ...omitUndefined(fields),
+    });
+    // An older agent ignores the ID, and returns the job at offset 0.
+    if (id === undefined || job.id !== "") return decodeJobInfo(job);
+    throw olderLeaderError("find a job by its ID", "0.8.0");
   }
 
   /**
@@ -405,23 +548,43 @@ export class Queues {
     // Remove duplicates: discarding a job twice would also resolve its new dead
     // letter.
     const offsets = [...new Set(selection.offsets)].map(BigInt);
+    const ids = [...new Set(selection.ids)];
+    if (!selection.ids) listOf(wholeNumber)(selection.offsets, "offsets");
+    else if (selection.offsets) throw offsetAndIdError("offsets");
     const changed: ChangedJob[] = [];
     const skipped: SkippedJob[] = [];
     let otherQueues: readonly string[] = [];
-    for (let start = 0; start < offsets.length; start += JOBS_PER_REQUEST) {
+    for (
+      let start = 0;
+      start < offsets.length + ids.length;
+      start += JOBS_PER_REQUEST
+    ) {
       const response = await (dryRun ? this.#callLeader : this.#callLeaderOnce)(
         method,
         {
           ...request,
           offsets: offsets.slice(start, start + JOBS_PER_REQUEST),
+          ids: ids.slice(start, start + JOBS_PER_REQUEST),
         },
       );
-      for (const job of response.changed) {
-        const { offset, state, worker, letter } = decodeJobInfo(job);
-        changed.push({ offset, state, worker, letter });
+      if (
+        ids.length > 0 &&
+        response.changed.length + response.skipped.length === 0
+      ) {
+        throw olderLeaderError("change jobs by their IDs", "0.8.0");
       }
-      for (const { offset, reason } of response.skipped) {
-        skipped.push({ offset: Number(offset), reason });
+      for (const job of response.changed) {
+        const { offset, state, worker, letter, id, log } = decodeJobInfo(job);
+        changed.push({
+          offset,
+          state,
+          worker,
+          letter,
+          ...omitUndefined({ id, log }),
+        });
+      }
+      for (const { offset, reason, id } of response.skipped) {
+        skipped.push({ offset: Number(offset), reason, ...(id && { id }) });
       }
       otherQueues = response.otherQueues;
     }
@@ -451,8 +614,25 @@ export class Queues {
   }
 }
 
+function offsetAndIdError(name: string): ProglogError {
+  return invalidArgumentError(name, {
+    actual: "both",
+    expected: "offsets or IDs",
+  });
+}
+
+/** Returns a copy of an object without its undefined properties. */
+function omitUndefined<T extends object>(
+  fields: T,
+): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
+  const entries = Object.entries(fields).filter(([, value]) =>
+    value !== undefined
+  );
+  return Object(Object.fromEntries(entries));
+}
+
 function toQueueInfo(queue: Queue): QueueInfo {
-  const { log, name, attemptsMax, retryMs, byKey } = queue;
+  const { log, name, attemptsMax, retryMs, byKey, limits, isThrottled } = queue;
   const { workers, running, failed, oldestOffset } = queue;
   return {
     ...{ log, queue: name, attemptsMax, retryMs, byKey },
@@ -476,6 +656,14 @@ function toQueueInfo(queue: Queue): QueueInfo {
       },
     }),
     retentionHeldMs: Number(queue.retentionHeldMs),
+    ...(limits &&
+      {
+        limits: omitUndefined({
+          ...limits,
+          resultTtlMs: Number(limits.resultTtlMs) || undefined,
+        }),
+      }),
+    ...(isThrottled && { isThrottled }),
     oldest: oldestOffset === undefined ? undefined : {
       offset: Number(oldestOffset),
       attempts: queue.oldestAttempts,

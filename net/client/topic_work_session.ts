@@ -22,9 +22,9 @@ import type { Queues } from "./queues.ts";
 import { SharedCapacity } from "./shared_capacity.ts";
 import { createTopicQueues } from "./topic_queues.ts";
 import type { PartitionInfo, TopicInfo, Topics } from "./topics.ts";
-import type { TransactionAppend } from "./transact.ts";
 import {
   type HeldJob,
+  type JobOutput,
   type JobSource,
   type WorkDependencies,
   WorkSession,
@@ -47,6 +47,8 @@ export interface WorkTopic {
   readonly name: string;
   readonly topics: Pick<Topics, "describe">;
   readonly queues: Pick<Queues, "list" | "import">;
+  /** Creates the topic before the worker starts. */
+  readonly open?: () => Promise<void>;
 }
 
 /** A worker's connections to the queues of all partitions of a topic. */
@@ -92,8 +94,8 @@ export class TopicWorkSession implements JobSource {
     this.#sessions[job.partition!]!.sendResult(job);
   }
 
-  transact(job: HeldJob, appends: readonly TransactionAppend[]): Promise<void> {
-    return this.#sessions[job.partition!]!.transact(job, appends);
+  transact(job: HeldJob, output: JobOutput): Promise<void> {
+    return this.#sessions[job.partition!]!.transact(job, output);
   }
 
   onJobEnded(job: HeldJob): void {
@@ -149,6 +151,7 @@ export class TopicWorkSession implements JobSource {
 
   /** Starts a session for each partition that has none. */
   async #addPartitions(): Promise<void> {
+    if (!this.#hasStarted) await this.#topic.open?.();
     const info = await this.#describe({ partitions: true });
     await createTopicQueues(this.#topic.queues, info, this.#options.queue);
     if (this.#stopped.signal.aborted) return;

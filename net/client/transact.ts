@@ -1,7 +1,7 @@
 /** Validates and sends transactions. Each is one idempotent request. */
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import { selectTransactMethod } from "../../core/cluster/atomic_writes/methods.ts";
-import type { Clock } from "../../core/env.ts";
+import type { Clock, Random } from "../../core/env.ts";
 import {
   type Bytes,
   bytes,
@@ -19,11 +19,20 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
+import { encodeRecords } from "../../core/log/record/record.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
+import type { TransactNewJob } from "../rpc/types.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
+import {
+  ADD_CHECKS,
+  JOB_CONTENT_CHECKS,
+  type NewJob,
+  randomJobId,
+  toJobRecord,
+} from "./new_jobs.ts";
 import {
   createRecordTransform,
   RECORD_OPTION_CHECKS,
@@ -86,6 +95,11 @@ export interface TransactionAppend extends RecordOptions {
   /** The records to append. Defaults to none. */
   readonly records?: BatchInput;
   /**
+   * Jobs for `topic`, instead of `records`; up to 1,000 in a transaction. A job whose ID
+   * is known is skipped, and the rest of the transaction is applied.
+   */
+  readonly newJobs?: readonly NewJob[];
+  /**
    * The offset at which the log must end. Otherwise the error is `conflict`, as it is
    * for the withheld records of a Kafka transaction. See `ProduceSettings`.
    */
@@ -128,6 +142,8 @@ export interface TransactionJob {
   readonly offset: WholeNumber;
   /** The epoch of the queue. It lets any leader accept a job whose lease has expired. */
   readonly epoch?: WholeNumber;
+  /** The result to store for the job, of up to 256 KiB. */
+  readonly result?: Bytes | undefined;
 }
 
 /** The result of a transaction. */
@@ -142,6 +158,10 @@ export interface TransactionResult {
    * changed, and `offsets` is the earlier result. It is present only with such a key.
    */
   readonly duplicate?: boolean;
+  /** The given or random IDs of all `newJobs`, in order. It is present only with such jobs. */
+  readonly jobIds?: readonly string[];
+  /** Those of `jobIds` that were added earlier, possibly by a retry of this call. */
+  readonly existingIds?: readonly string[];
 }
 
 /**
@@ -167,11 +187,21 @@ const KEY_CONDITION_CHECKS = {
   absent: (value, name) => omittable(flag)(value, name) ?? false,
 } satisfies Checks<KeyCondition>;
 
+/**
+ * Validators for the fields of {@link NewJob}.
+ * @internal
+ */
+export const NEW_JOB_CHECKS = {
+  ...JOB_CONTENT_CHECKS,
+  ...ADD_CHECKS,
+} satisfies Checks<NewJob>;
+
 const APPEND_CHECKS = {
   log: optional(text),
   topic: optional(text),
   // `encodeBatch` validates the records.
   records: optional((value) => value as BatchInput),
+  newJobs: omittable(listOf(strictObject(NEW_JOB_CHECKS))),
   expectNextOffset: omittable(wholeNumber),
   expectLogId: omittable(wholeNumber),
   expectKeys: omittable(listOf(strictObject(KEY_CONDITION_CHECKS))),
@@ -192,6 +222,7 @@ const JOB_CHECKS = {
   worker: text,
   offset: wholeNumber,
   epoch: omittable(wholeNumber),
+  result: omittable(bytes),
 } satisfies Checks<TransactionJob>;
 
 /**
@@ -228,7 +259,7 @@ const checkTransaction = strictObject({
  * @internal
  */
 export async function transact(
-  deps: Omit<WriterDependencies, "topic">,
+  deps: Omit<WriterDependencies, "topic"> & { readonly random: Random },
   incompleteReads: IncompleteReads,
   transaction: Transaction,
   retry: Retry = (send) => send(),
@@ -243,7 +274,18 @@ export async function transact(
       `appends[${position}]`,
     );
     const { records } = encodeAppend(append, deps.clock);
-    return { log, topic, records, expectNextOffset, expectLogId, expectKeys };
+    const newJobs = (append.newJobs ?? []).map((job) =>
+      encodeNewJob(job, deps.random)
+    );
+    return {
+      log,
+      topic,
+      records,
+      newJobs,
+      expectNextOffset,
+      expectLogId,
+      expectKeys,
+    };
   });
   const commits = (checked.commits ?? []).map(withDefaults);
   const jobs = (checked.jobs ?? []).map(withDefaults);
@@ -258,10 +300,28 @@ export async function transact(
       TRANSACT_CODEC.encodeRequest({ ...request, ...sequencer }),
     )
   );
-  const { offsets, duplicate = false } = TRANSACT_CODEC.decodeResponse(
-    response,
-  );
-  return idempotencyKey === undefined ? { offsets } : { offsets, duplicate };
+  const { offsets, duplicate = false, existingIds = [] } = TRANSACT_CODEC
+    .decodeResponse(
+      response,
+    );
+  const jobIds = appends.flatMap(({ newJobs }) => newJobs.map(({ id }) => id));
+  return {
+    offsets,
+    ...(idempotencyKey !== undefined && { duplicate }),
+    ...(jobIds.length > 0 && { jobIds, existingIds }),
+  };
+}
+
+/**
+ * Encodes a checked job. It has its ID from now on, so a retry does not add it again.
+ * @internal
+ */
+export function encodeNewJob(
+  job: CheckedOptions<typeof NEW_JOB_CHECKS>,
+  random: Random,
+): TransactNewJob {
+  const { id = randomJobId(random), delayMs = 0 } = job;
+  return { id, delayMs, records: encodeRecords([toJobRecord(job)]) };
 }
 
 /** Checks that `value` is a whole number that the protocol can carry as a partition. */
@@ -329,6 +389,16 @@ export function checkAppend(
   name: string,
 ): CheckedOptions<typeof APPEND_CHECKS> {
   const append = strictObject(APPEND_CHECKS)(value, name);
+  if (append.newJobs !== undefined) {
+    const option = Object.keys(RECORD_OPTION_CHECKS).find((option) =>
+      Object(append)[option] !== undefined
+    );
+    if (option === undefined) return append;
+    throw invalidArgumentError(`${name}.${option}`, {
+      actual: "it beside newJobs",
+      expected: "the option in each job",
+    });
+  }
   if (append.records !== undefined) return append;
   const fields = Object(value);
   if ("records" in fields) {

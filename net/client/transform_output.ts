@@ -5,6 +5,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { ATOMIC_WRITE_BYTES_MAX } from "../../core/limits.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { listOf } from "../../core/text/arguments.ts";
+import type { NewJob } from "./new_jobs.ts";
 import type { EncodedRecords } from "./records.ts";
 import {
   checkAppend,
@@ -18,6 +19,7 @@ interface AppendGroup {
   /** The target and the conditions of the first append. */
   readonly fields: TransactionAppend;
   readonly batches: EncodedRecords[];
+  readonly newJobs: NewJob[];
 }
 
 /**
@@ -44,17 +46,20 @@ export function mergeAppends(
       checked.topic || "",
     ]);
     const fields = selectFields(Object(append));
+    const { newJobs = [] }: TransactionAppend = Object(append);
     const earlier = groupsByTarget.get(target);
     if (earlier !== undefined && !CONDITIONS.some((name) => name in fields)) {
       earlier.batches.push(batch);
+      earlier.newJobs.push(...newJobs);
     } else {
-      const group = { fields, batches: [batch] };
+      const group = { fields, batches: [batch], newJobs: [...newJobs] };
       groups.push(group);
       groupsByTarget.set(target, group);
     }
   }
-  return groups.map(({ fields, batches }) => ({
+  return groups.map(({ fields, batches, newJobs }) => ({
     ...fields,
+    ...(newJobs.length > 0 && { newJobs }),
     records: {
       records: concatBytes(batches.map(({ records }) => records)),
       count: batches.reduce((sum, { count }) => sum + count, 0),

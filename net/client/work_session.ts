@@ -48,6 +48,8 @@ const LEGACY_LEASE_MAX_MS = 300_000;
  * the 64 KiB that an agent accepts by default.
  */
 const RESULTS_PER_REQUEST = 64;
+/** The size of stored results and stack traces at which a request is full. */
+const RESULT_BYTES_PER_REQUEST = 256 * 1024;
 
 /**
  * The dependencies of a worker.
@@ -66,6 +68,15 @@ export interface AttemptResult {
   readonly outcome: Outcome;
   readonly reason?: string;
   readonly retryAfterMs?: bigint;
+  /** The value to store with a success. */
+  readonly result?: Uint8Array;
+  /** The stack trace to store with a failure. */
+  readonly stack?: string;
+}
+
+/** The output of a job, which one transaction stores with its completion. */
+export interface JobOutput extends Pick<AttemptResult, "result"> {
+  readonly appends: readonly TransactionAppend[];
 }
 
 /**
@@ -106,7 +117,7 @@ export interface JobSource {
   /** Sends the result of a job. */
   sendResult(job: HeldJob): void;
   /** Completes a job in a transaction with the given appends. */
-  transact(job: HeldJob, appends: readonly TransactionAppend[]): Promise<void>;
+  transact(job: HeldJob, output: JobOutput): Promise<void>;
   /** Called once for each job, when it has a result or is lost. */
   onJobEnded?(job: HeldJob): void;
   /** Asks the leader to send no further jobs. */
@@ -229,11 +240,18 @@ export class WorkSession implements JobSource {
   /** Completes a job in a transaction. The job counts as running until that succeeds. */
   async transact(
     job: HeldJob,
-    appends: readonly TransactionAppend[],
+    { appends, result }: JobOutput,
   ): Promise<void> {
     const { queue: { log = "", queue = "" }, worker } = this.#options;
     const { offset, epoch } = job;
-    const jobs = [{ ...(log && { log }), queue, worker, offset, epoch }];
+    const jobs = [{
+      ...(log && { log }),
+      queue,
+      worker,
+      offset,
+      epoch,
+      result,
+    }];
     await this.#deps.transact({ appends, jobs });
     const delivery = this.#heldJobs.get(offset);
     if (delivery?.epoch !== epoch) return;
@@ -437,15 +455,17 @@ export class WorkSession implements JobSource {
     );
     this.#jobsWithUnsentResults = [];
     if (!this.#isJoined) return;
-    for (
-      let start = 0;
-      start < unsent.length;
-      start += this.#resultsPerRequest
-    ) {
-      const jobs = unsent.slice(start, start + this.#resultsPerRequest);
-      this.#send({
-        results: jobs.map(toWireResult),
-      });
+    const results: JobResult[] = [];
+    let sizeBytes = 0;
+    for (const [index, job] of unsent.entries()) {
+      const message = toWireResult(job);
+      results.push(message);
+      sizeBytes += (message.result ?? message.stack).length;
+      const isFull = results.length >= this.#resultsPerRequest ||
+        sizeBytes >= RESULT_BYTES_PER_REQUEST;
+      if (!isFull && index < unsent.length - 1) continue;
+      this.#send({ results: results.splice(0) });
+      sizeBytes = 0;
     }
   }
 

@@ -155,7 +155,9 @@ type UncheckedFields = Partial<
 /** Returns the value of a record whose field "value" is absent or null. */
 function findOtherValue(fields: UncheckedFields, prefix: string): Bytes {
   const hasValue = "value" in fields;
-  if ("json" in fields && !hasValue) return toJson(fields.json, prefix);
+  if ("json" in fields && !hasValue) {
+    return toJson(fields.json, `${prefix}json`);
+  }
   if (fields.tombstone === true) return EMPTY_BYTES;
   // A null value alone does not delete a key: jq prints null for a misspelled field.
   if (fields.value === null && fields.key) {
@@ -178,7 +180,8 @@ function toFlags({ flags, tombstone }: UncheckedFields): number {
   return (tombstone ? bits | TOMBSTONE_FLAG : bits & ~TOMBSTONE_FLAG) >>> 0;
 }
 
-function toJson(value: unknown, prefix: string): string {
+/** Serializes the argument `name` as JSON. Throws `invalid_argument`. */
+export function toJson(value: unknown, name: string): string {
   let actual = describeType(value);
   try {
     const json: string | undefined = JSON.stringify(value);
@@ -190,7 +193,7 @@ function toJson(value: unknown, prefix: string): string {
     }
     actual += ` (${error.message.split("\n")[0]})`;
   }
-  throw invalidArgumentError(`${prefix}json`, {
+  throw invalidArgumentError(name, {
     actual,
     expected: "serializable as JSON",
   });

@@ -1,0 +1,383 @@
+/**
+ * `JobQueue`, the API for jobs with IDs, JSON data and results. It is a thin layer over
+ * `Queues`, transactions and `Work`.
+ */
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { JOB_RESULT_BYTES_MAX } from "../../core/limits.ts";
+import { quoteName } from "../../core/names.ts";
+import {
+  abortSignal,
+  callback,
+  listOf,
+  optional,
+} from "../../core/text/arguments.ts";
+import { readOptions } from "../os/options.ts";
+import type { Job, JobDoneOptions } from "./job.ts";
+import { JobBatcher } from "./job_batcher.ts";
+import type { JobInfo, UnfinishedJobState } from "./jobs.ts";
+import {
+  ADD_CHECKS,
+  type AddOptions,
+  encodeJson,
+  type JobId,
+  jobId,
+  type NewJob,
+  readJobId,
+} from "./new_jobs.ts";
+import { abandonOnAbort, retryDuringOutage } from "./outages.ts";
+import {
+  JOB_QUEUE_CHECKS,
+  type JobQueueOptions,
+  QUEUE_NAME_DEFAULT,
+  type QueuePauseResult,
+  type Queues,
+} from "./queues.ts";
+import { decodeJson } from "./records.ts";
+import type { Schedule, ScheduleChange, ScheduleInfo } from "./schedules.ts";
+import type { TopicDependencies } from "./topic.ts";
+import { encodeNewJob, NEW_JOB_CHECKS } from "./transact.ts";
+import {
+  type CloseOptions,
+  Work,
+  WORK_CHECKS,
+  type WorkOptions,
+} from "./work.ts";
+
+/** Maximum time for which one request waits for a job to finish. */
+const WAIT_MAX_MS = 30_000;
+
+/** The state of a job, as `JobQueue.get` returns it. */
+export interface JobStatus<Data = unknown, Result = unknown> {
+  /** The ID of the job. */
+  readonly id: string;
+  /** The state. A dead job that an operator has discarded remains "dead". */
+  readonly state: UnfinishedJobState | "done" | "canceled";
+  /** The number of attempts that have started, including a running one. */
+  readonly attempts: number;
+  /** The message of the last failure, if there was one. */
+  readonly error: string | undefined;
+  /** The stack trace of the last failure, if a handler threw an `Error`. */
+  readonly stack: string | undefined;
+  /** The return value of the handler, once the job is done. */
+  readonly result: Result | undefined;
+  /** The input of the job; undefined if its record was deleted or is not JSON. */
+  readonly data: Data | undefined;
+}
+
+/** The job that the handler of `JobQueue.work` receives. */
+export interface QueueJob<Data = unknown, Result = unknown> extends Job {
+  /** The ID of the job, or "PARTITION:OFFSET" for a record that was produced without one. */
+  readonly id: string;
+  /** The input of the job. */
+  readonly data: Data;
+  /** Like `Job.done`, but also stores `result` in place of the handler's return value. */
+  done(options?: JobDoneOptions & { readonly result?: Result }): Promise<void>;
+}
+
+/** The options of `JobQueue.work`. */
+export type QueueWorkOptions = Pick<
+  WorkOptions,
+  "concurrency" | "worker" | "leaseMs" | "jobTimeoutMs" | "signal" | "onWarning"
+>;
+
+/** A running worker of a `JobQueue`. */
+export interface QueueWorker {
+  /**
+   * Resolves when the worker has stopped. It rejects on the errors of `Work.run`, which
+   * ends the process unless the rejection is handled.
+   */
+  readonly finished: Promise<void>;
+  /** Stops taking jobs, and waits until the running ones have stored their results. */
+  close(options?: CloseOptions): Promise<void>;
+}
+
+/**
+ * The jobs of a topic, each with an ID, JSON data and a JSON result. Create it with
+ * `ProglogClient.queue`. The types are not checked at run time. Every method opens the
+ * queue first, and needs agents of version 0.8.0 or later.
+ */
+export class JobQueue<Data = unknown, Result = unknown> {
+  readonly #deps: TopicDependencies;
+  readonly #options: JobQueueOptions;
+  readonly #queues: Queues;
+  readonly #topic: string;
+  readonly #queue: string;
+  readonly #batcher: JobBatcher;
+  /** The running workers of the client. */
+  readonly #workers: Set<QueueWorker>;
+  #opened: Promise<void> | undefined;
+
+  /**
+   * Use `ProglogClient.queue` instead.
+   * @internal
+   */
+  constructor(
+    deps: TopicDependencies,
+    options: JobQueueOptions,
+    workers: Set<QueueWorker>,
+  ) {
+    const { queue = QUEUE_NAME_DEFAULT } = readOptions(
+      options,
+      JOB_QUEUE_CHECKS,
+      strict("queue()"),
+    );
+    this.#deps = deps;
+    this.#options = { ...options };
+    this.#queues = deps.client.queues;
+    this.#topic = deps.topic;
+    this.#queue = queue;
+    this.#batcher = new JobBatcher(deps);
+    this.#workers = workers;
+  }
+
+  /**
+   * Creates the topic and the queue if they are missing, and applies the options. It does
+   * so once, and again after a failure or after a call has found the queue deleted.
+   */
+  open(): Promise<void> {
+    return this.#opened ??= this.#queues.open({
+      ...this.#options,
+      topic: this.#topic,
+    }).then(() => undefined, (error) => {
+      this.#opened = undefined;
+      throw error;
+    });
+  }
+
+  /**
+   * Adds a job unless its ID is known, and resolves to the ID once the job is committed.
+   * With an `id`, a failed call is safe to repeat. Concurrent calls share requests.
+   */
+  async add(data: Data, options: AddOptions = {}): Promise<string> {
+    const job = encodeNewJob({
+      ...readOptions(options, ADD_CHECKS, strict("queue.add()")),
+      ...{
+        data: encodeJson(data, "data"),
+        value: undefined,
+        headers: undefined,
+      },
+    }, this.#deps.random);
+    await this.#whenOpen(() => this.#batcher.add(job));
+    return job.id;
+  }
+
+  /** Adds any number of jobs in order, and returns their IDs. It is not atomic. */
+  async addBulk(jobs: readonly NewJob<Data>[]): Promise<string[]> {
+    const encoded = listOf((job, name) => {
+      const policy = { ...strict("queue.addBulk()"), name, prefix: `${name}.` };
+      return encodeNewJob(
+        readOptions(job, NEW_JOB_CHECKS, policy),
+        this.#deps.random,
+      );
+    })(jobs, "jobs");
+    await this.#whenOpen(() => this.#batcher.addAll(encoded));
+    return encoded.map(({ id }) => id);
+  }
+
+  /** Returns the state of a job, or undefined if its ID is unknown or has expired. */
+  get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
+    return this.#whenOpen(() => this.#lookUp(id, 0)).catch((error) => {
+      if (!isUnknownJob(error)) throw error;
+      return undefined;
+    });
+  }
+
+  /**
+   * Waits until a job is done, also through outages, and returns its result.
+   *
+   * @throws {ProglogError} `conflict` if the job is dead or canceled, as `details.state`
+   *   reports, or `not_found` if it is unknown. After an abort, the reason of the signal.
+   */
+  async waitFor(
+    id: JobId,
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<Result> {
+    const checks = { signal: optional(abortSignal) };
+    const { signal = new AbortController().signal } = readOptions(
+      options,
+      checks,
+      strict("queue.waitFor()"),
+    );
+    const waitMs = Math.ceil(Math.min(this.#deps.timeoutMs / 2, WAIT_MAX_MS));
+    const policy = { ...this.#deps, signal, onWait: () => undefined };
+    const poll = () =>
+      retryDuringOutage(() => this.#lookUp(id, waitMs), policy);
+    for (;;) {
+      signal.throwIfAborted();
+      const job = await abandonOnAbort(this.#whenOpen(poll), signal);
+      if (job?.state === "done") return job.result as Result;
+      if (job?.state !== "dead" && job?.state !== "canceled") continue;
+      const reason = job.state === "dead" && job.error ? `: ${job.error}` : "";
+      throw new ProglogError(
+        "conflict",
+        `Job ${quoteName(job.id)} is ${job.state}${reason}`,
+        { details: { state: job.state } },
+      );
+    }
+  }
+
+  /**
+   * Cancels a job that has not finished, and reports whether it did. If the job is
+   * running, its signal is aborted and its result is discarded.
+   */
+  async cancel(id: JobId): Promise<boolean> {
+    const selection = { ...this.#select(id), drop: true };
+    const { changed } = await this.#whenOpen(() =>
+      this.#queues.discardJobs(selection)
+    );
+    return changed.length > 0;
+  }
+
+  /** Runs a dead job again with new attempts, and reports whether the job was dead. */
+  async retry(id: JobId): Promise<boolean> {
+    const selection = { ...this.#select(id), state: "dead" } as const;
+    const { changed } = await this.#whenOpen(() =>
+      this.#queues.retryJobs(selection)
+    );
+    return changed.length > 0;
+  }
+
+  /**
+   * Starts a worker on all partitions. The return value of `handler` is the job's result,
+   * of up to 256 KiB of JSON. If it throws, the job is retried. A job is dead at once if
+   * its data is not JSON, or if its result cannot be stored.
+   */
+  work(
+    handler: (
+      job: QueueJob<Data, Result>,
+    ) => Result | void | Promise<Result | void>,
+    options: QueueWorkOptions = {},
+  ): QueueWorker {
+    callback()(handler, "handler");
+    const { concurrency, worker, leaseMs, jobTimeoutMs, signal, onWarning } =
+      WORK_CHECKS;
+    readOptions(options, {
+      concurrency,
+      worker,
+      leaseMs,
+      jobTimeoutMs,
+      signal,
+      onWarning,
+    }, strict("queue.work()"));
+    const { topics, queues } = this.#deps.client;
+    const work = new Work(
+      this.#deps,
+      { ...options, queue: this.#queue, encodeResult },
+      { name: this.#topic, topics, queues, open: () => this.open() },
+    );
+    const running: QueueWorker = {
+      close: (options) => work.close(options),
+      finished: work.run((job) => {
+        const data = tryDecode(job.value);
+        if (data === undefined && job.value.length > 0) {
+          return job.dead("The data of the job is not valid JSON");
+        }
+        const id = readJobId(job) ?? `${job.partition}:${job.offset}`;
+        // A copy would read `signal`, after which an aborted job counts as interrupted.
+        return handler(Object.assign(job, { id, data: data as Data }));
+      }).finally(() => this.#workers.delete(running)),
+    };
+    this.#workers.add(running);
+    return running;
+  }
+
+  /** Creates or replaces a schedule. Any number of processes may declare the same one. */
+  schedule(id: JobId, schedule: Schedule<Data>): Promise<ScheduleChange> {
+    return this.#whenOpen(() =>
+      this.#queues.putSchedule(this.#topic, id, schedule)
+    );
+  }
+
+  /** Deletes a schedule, and reports whether it existed. Its jobs remain. */
+  unschedule(id: JobId): Promise<boolean> {
+    return this.#whenOpen(() => this.#queues.deleteSchedule(this.#topic, id));
+  }
+
+  /** Returns the schedules, ordered by ID. */
+  schedules(): Promise<ScheduleInfo[]> {
+    return this.#whenOpen(() => this.#queues.schedules(this.#topic));
+  }
+
+  /** Stops the assignment of jobs to all workers. Running jobs finish. */
+  pause(): Promise<QueuePauseResult> {
+    return this.#whenOpen(() =>
+      this.#queues.pause({ topic: this.#topic, queue: this.#queue })
+    );
+  }
+
+  /** Ends a pause. */
+  resume(): Promise<QueuePauseResult> {
+    return this.#whenOpen(() =>
+      this.#queues.resume({ topic: this.#topic, queue: this.#queue })
+    );
+  }
+
+  async #whenOpen<T>(call: () => Promise<T>): Promise<T> {
+    await this.open();
+    try {
+      return await call();
+    } catch (error) {
+      if (isProglogError(error, "not_found") && !isUnknownJob(error)) {
+        this.#opened = undefined;
+      }
+      throw error;
+    }
+  }
+
+  #select(id: JobId): { log: string; queue: string; ids: string[] } {
+    return { log: this.#topic, queue: this.#queue, ids: [jobId(id, "id")] };
+  }
+
+  async #lookUp(id: JobId, waitMs: number): Promise<JobStatus<Data, Result>> {
+    const lookup = {
+      log: this.#topic,
+      queue: this.#queue,
+      id: jobId(id, "id"),
+    };
+    const job = await this.#queues.job({ ...lookup, waitMs });
+    const state = toState(job);
+    return {
+      id: lookup.id,
+      state,
+      attempts: job.attempts +
+        (state === "running" || state === "done" ? 1 : 0),
+      error: job.reason,
+      stack: job.stack,
+      result: tryDecode(job.result) as Result | undefined,
+      data: tryDecode(job.record?.value) as Data | undefined,
+    };
+  }
+}
+
+/** Returns the policy under which an unknown option is an error. */
+function strict(call: string): { call: string; isStrict: true } {
+  return { call, isStrict: true };
+}
+
+function isUnknownJob(error: unknown): boolean {
+  return isProglogError(error) && error.details["kind"] === "unknown_job";
+}
+
+function toState({ state, isCanceled }: JobInfo): JobStatus["state"] {
+  if (isCanceled) return "canceled";
+  return state === "resolved" ? "dead" : state;
+}
+
+/** Parses JSON. Returns undefined for anything else, which other clients may store. */
+function tryDecode(value: Uint8Array | undefined): unknown {
+  try {
+    return value?.length ? decodeJson({ value }) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Encodes the return value of a handler. Throws `invalid_argument` or `too_large`. */
+function encodeResult(value: unknown): Uint8Array {
+  const result = encodeJson(value, "result");
+  if (result.length <= JOB_RESULT_BYTES_MAX) return result;
+  throw new ProglogError(
+    "too_large",
+    `Cannot store a result of ${result.length} bytes: the limit is ${JOB_RESULT_BYTES_MAX}`,
+  );
+}

@@ -1,0 +1,119 @@
+/** Validates and encodes the IDs and the data of the jobs that a client adds. */
+import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
+import type { Random } from "../../core/env.ts";
+import { JOB_ID_HEADER } from "../../core/log/record/job_headers.ts";
+import type { NewRecord, RecordHeader } from "../../core/log/record/record.ts";
+import {
+  type HeaderFields,
+  type HeaderMap,
+  toHeaders,
+  toJson,
+} from "../../core/log/record/record_input.ts";
+import {
+  type Bytes,
+  bytes,
+  type CheckedOptions,
+  type Checks,
+  describeType,
+  invalidArgumentError,
+  milliseconds,
+  omittable,
+  optional,
+} from "../../core/text/arguments.ts";
+
+/** The ID of a job: 1 to 255 bytes of text. An integer stands for its digits. */
+export type JobId = string | number | bigint;
+
+/** The options of `JobQueue.add`. */
+export interface AddOptions {
+  /** The ID of the job. A job whose ID is known is not added. Defaults to a random ID. */
+  readonly id?: JobId | undefined;
+  /** Milliseconds until the job is due. Defaults to 0. */
+  readonly delayMs?: number | undefined;
+  /** The record key, which selects the partition and orders the jobs under `byKey`. */
+  readonly key?: Bytes | number | undefined;
+}
+
+/** The record of a job. It has `data` or `value`, or neither. */
+export interface JobContent<Data = unknown> extends Pick<AddOptions, "key"> {
+  /** The input of the job, which is stored as JSON. */
+  readonly data?: Data;
+  /** The input as bytes, for a worker that does not expect JSON. */
+  readonly value?: Bytes | undefined;
+  /** The headers of the record. */
+  readonly headers?: readonly HeaderFields[] | HeaderMap | undefined;
+}
+
+/** A job to add. */
+export interface NewJob<Data = unknown> extends JobContent<Data>, AddOptions {}
+
+/** Validators for the fields of {@link JobContent}. */
+export const JOB_CONTENT_CHECKS = {
+  data: omittable(encodeJson),
+  value: omittable(bytes),
+  key: optional((key, name) =>
+    bytes(Number.isSafeInteger(key) ? `${key}` : key, name)
+  ),
+  headers: optional(toHeaders),
+} satisfies Checks<JobContent>;
+
+/** Validators for the fields of {@link AddOptions}. */
+export const ADD_CHECKS = {
+  id: omittable(jobId),
+  delayMs: optional((value, name) => Math.ceil(milliseconds(value, name))),
+  key: JOB_CONTENT_CHECKS.key,
+} satisfies Checks<AddOptions>;
+
+const utf8Encoder = new TextEncoder();
+const idDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Checks that `value` is a {@link JobId}, and converts it to a string. */
+export function jobId(value: unknown, name: string): string {
+  if (Number.isSafeInteger(value) || typeof value === "bigint") {
+    return `${value}`;
+  }
+  const isText = typeof value === "string";
+  // Unpaired surrogates have no UTF-8 encoding, so that distinct IDs would collide.
+  if (isText && value !== "" && value.isWellFormed()) return value;
+  throw invalidArgumentError(name, {
+    actual: isText ? "an empty or malformed string" : describeType(value),
+    expected: "a string or a safe integer",
+  });
+}
+
+/** Returns a job ID of 128 random bits. */
+export function randomJobId(random: Random): string {
+  const word = (): string => random.nextU32().toString(16).padStart(8, "0");
+  return word() + word() + word() + word();
+}
+
+/** Returns the ID in the record of a job, if it has one. */
+export function readJobId(
+  { headers }: { readonly headers: readonly RecordHeader[] },
+): string | undefined {
+  const header = headers.findLast(({ name }) => name === JOB_ID_HEADER);
+  return header && idDecoder.decode(header.value);
+}
+
+/** Encodes the argument `name` as JSON, or undefined as no bytes. */
+export function encodeJson(value: unknown, name: string): Uint8Array {
+  if (value === undefined) return EMPTY_BYTES;
+  return utf8Encoder.encode(toJson(value, name));
+}
+
+/** Converts checked content to a record. Throws `invalid_argument`. */
+export function toJobRecord(
+  { data, value, key, headers }: CheckedOptions<typeof JOB_CONTENT_CHECKS>,
+): NewRecord {
+  if (data !== undefined && value !== undefined) {
+    throw invalidArgumentError("job", {
+      actual: "both",
+      expected: "data or value",
+    });
+  }
+  return {
+    value: data ?? value ?? EMPTY_BYTES,
+    ...(key && { key }),
+    ...(headers && { headers }),
+  };
+}

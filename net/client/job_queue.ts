@@ -175,11 +175,14 @@ export class JobQueue<Data = unknown, Result = unknown> {
   }
 
   /** Returns the state of a job, or undefined if its ID is unknown or has expired. */
-  get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
-    return this.#whenOpen(() => this.#lookUp(id, 0)).catch((error) => {
-      if (!isUnknownJob(error)) throw error;
-      return undefined;
-    });
+  async get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
+    const checked = jobId(id, "id");
+    return await this.#whenOpen(() => this.#lookUp(checked, 0)).catch(
+      (error) => {
+        if (!isUnknownJob(error)) throw error;
+        return undefined;
+      },
+    );
   }
 
   /**
@@ -192,6 +195,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     id: JobId,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
+    const checked = jobId(id, "id");
     const checks = { signal: optional(abortSignal) };
     const { signal = new AbortController().signal } = readOptions(
       options,
@@ -201,7 +205,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     const waitMs = Math.ceil(Math.min(this.#deps.timeoutMs / 2, WAIT_MAX_MS));
     const policy = { ...this.#deps, signal, onWait: () => undefined };
     const poll = () =>
-      retryDuringOutage(() => this.#lookUp(id, waitMs), policy);
+      retryDuringOutage(() => this.#lookUp(checked, waitMs), policy);
     for (;;) {
       signal.throwIfAborted();
       const job = await abandonOnAbort(this.#whenOpen(poll), signal);
@@ -328,16 +332,12 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return { log: this.#topic, queue: this.#queue, ids: [jobId(id, "id")] };
   }
 
-  async #lookUp(id: JobId, waitMs: number): Promise<JobStatus<Data, Result>> {
-    const lookup = {
-      log: this.#topic,
-      queue: this.#queue,
-      id: jobId(id, "id"),
-    };
-    const job = await this.#queues.job({ ...lookup, waitMs });
+  async #lookUp(id: string, waitMs: number): Promise<JobStatus<Data, Result>> {
+    const lookup = { log: this.#topic, queue: this.#queue, id, waitMs };
+    const job = await this.#queues.job(lookup);
     const state = toState(job);
     return {
-      id: lookup.id,
+      id,
       state,
       attempts: job.attempts +
         (state === "running" || state === "done" ? 1 : 0),

@@ -98,7 +98,13 @@ export function readJobId(
 /** Encodes the argument `name` as JSON, or undefined as no bytes. */
 export function encodeJson(value: unknown, name: string): Uint8Array {
   if (value === undefined) return EMPTY_BYTES;
-  return utf8Encoder.encode(toJson(value, name));
+  if (!(value instanceof Promise)) {
+    return utf8Encoder.encode(toJson(value, name));
+  }
+  throw invalidArgumentError(name, {
+    actual: "a Promise",
+    expected: "its value",
+  });
 }
 
 /** Converts checked content to a record. Throws `invalid_argument`. */

@@ -122,9 +122,7 @@ export interface JobLookup {
   /** The name of the queue. */
   readonly queue: string;
   /** The offset of the job in its log. */
-  readonly offset?: WholeNumber;
-  /** The ID of the job, instead of `offset`. `log` then names its topic. */
-  readonly id?: JobId;
+  readonly offset: WholeNumber;
   /** Milliseconds to wait for an open job to finish, within the client's timeout. */
   readonly waitMs?: WholeNumber;
   /**
@@ -133,6 +131,17 @@ export interface JobLookup {
   readonly isLetter?: boolean;
 }
 
+/** Identifies a job by its ID. `log` names its topic. */
+export interface JobIdLookup extends Omit<JobLookup, "offset" | "isLetter"> {
+  /** The ID of the job. */
+  readonly id: JobId;
+}
+
+/** A selection of jobs by their IDs instead of offsets. `log` names their topic. */
+export type ByIds<Selection> = Omit<Selection, "offsets" | "isLetter"> & {
+  readonly ids: readonly JobId[];
+};
+
 /** Selects jobs to retry or discard. */
 export interface JobSelection {
   /** The name of the log. Defaults to "default". */
@@ -140,9 +149,7 @@ export interface JobSelection {
   /** The name of the queue. */
   readonly queue: string;
   /** The offsets of the jobs in their log. */
-  readonly offsets?: readonly WholeNumber[];
-  /** The IDs of the jobs, instead of `offsets`. `log` then names their topic. */
-  readonly ids?: readonly JobId[];
+  readonly offsets: readonly WholeNumber[];
   /**
    * Whether `offsets` refer to the dead-letter log instead. Defaults to false.
    */
@@ -241,7 +248,7 @@ export const JOB_LOOKUP_CHECKS = {
   id: omittable(jobId),
   waitMs: optional(uint32),
   isLetter: optional(flag),
-} satisfies Checks<JobLookup>;
+} satisfies Checks<JobLookup & JobIdLookup>;
 
 /** Validators for the fields of {@link JobSelection}. */
 export const JOB_SELECTION_CHECKS = {
@@ -250,14 +257,14 @@ export const JOB_SELECTION_CHECKS = {
   offsets: omittable(listOf(wholeNumber)),
   ids: omittable(listOf(jobId)),
   isLetter: optional(flag),
-} satisfies Checks<JobSelection>;
+} satisfies Checks<JobSelection & ByIds<JobSelection>>;
 
 /** Validators for the fields of {@link JobDiscard}. */
 export const JOB_DISCARD_CHECKS = {
   ...JOB_SELECTION_CHECKS,
   reason: optional(text),
   drop: optional(flag),
-} satisfies Checks<JobDiscard>;
+} satisfies Checks<JobDiscard & ByIds<JobDiscard>>;
 
 /** Converts a job state to its protobuf enum value. */
 export function encodeJobState(state: JobState | undefined): WireState {

@@ -162,10 +162,12 @@ export type {
   QueueTarget,
 } from "./queues.ts";
 export type {
+  ByIds,
   ChangedJob,
   JobChanges,
   JobDiscard,
   JobFilter,
+  JobIdLookup,
   JobInfo,
   JobLookup,
   JobSelection,

@@ -47,6 +47,13 @@ export interface JobContent<Data = unknown> extends Pick<AddOptions, "key"> {
 /** A job to add. */
 export interface NewJob<Data = unknown> extends JobContent<Data>, AddOptions {}
 
+/** An encoded job. */
+export interface TransactNewJob {
+  readonly id: string;
+  readonly delayMs: number;
+  readonly records: Uint8Array;
+}
+
 /** Validators for the fields of {@link JobContent}. */
 export const JOB_CONTENT_CHECKS = {
   data: omittable(encodeJson),

@@ -28,6 +28,7 @@ import {
 import type { MessageInitShape } from "../rpc/protobuf.ts";
 import type { LeaderCall } from "./unary.ts";
 import {
+  type ByIds,
   type ChangedJob,
   decodeJobInfo,
   encodeJobState,
@@ -38,6 +39,7 @@ import {
   type JobChanges,
   type JobDiscard,
   type JobFilter,
+  type JobIdLookup,
   type JobInfo,
   type JobLookup,
   type JobSelection,
@@ -430,7 +432,7 @@ export class Queues {
    *
    * @throws {ProglogError} `not_found` if the queue or the job does not exist.
    */
-  async job(lookup: JobLookup): Promise<JobInfo> {
+  async job(lookup: JobLookup | JobIdLookup): Promise<JobInfo> {
     const { log = "", offset, ...fields } = readOptions(
       lookup,
       JOB_LOOKUP_CHECKS,
@@ -456,7 +458,10 @@ export class Queues {
    *
    * @param mode Pass "dry_run" to preview the change without applying it.
    */
-  async retryJobs(selection: JobSelection, mode?: Mode): Promise<JobChanges> {
+  async retryJobs(
+    selection: JobSelection | ByIds<JobSelection>,
+    mode?: Mode,
+  ): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_SELECTION_CHECKS, {
       call: "queues.retryJobs()",
       keepsData: true,
@@ -474,7 +479,10 @@ export class Queues {
    *
    * @param mode Pass "dry_run" to preview the change without applying it.
    */
-  async discardJobs(selection: JobDiscard, mode?: Mode): Promise<JobChanges> {
+  async discardJobs(
+    selection: JobDiscard | ByIds<JobDiscard>,
+    mode?: Mode,
+  ): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_DISCARD_CHECKS, {
       call: "queues.discardJobs()",
       critical: ["state", "isLetter"],

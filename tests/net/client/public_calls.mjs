@@ -133,6 +133,31 @@ export function listCalls(archive = "file:///archive") {
     "Queues.retryJobs": { args: [{ ...queue, offsets: [1] }, "do"], changes },
     "Queues.discardJobs": { args: [{ ...queue, offsets: [1] }, "do"], deletes },
     "Queues.requeue": { args: [log], changes },
+    "Queues.open": { args: [{ topic: "mail" }] },
+    "Queues.putSchedule": { args: ["mail", "s", { cron: "0 3 * * *" }] },
+    "Queues.schedules": { args: ["mail"] },
+    "Queues.deleteSchedule": { args: ["mail", "s"], changes },
+
+    "ProglogClient.queue": { args: ["mail", {}] },
+    "JobQueue.open": {},
+    "JobQueue.add": { args: [1, { id: "a" }], unchecked: "any value is data" },
+    "JobQueue.addBulk": { args: [[{ id: "b" }]] },
+    "JobQueue.get": { args: ["a"] },
+    "JobQueue.cancel": { args: ["a"] },
+    "JobQueue.retry": { args: ["a"] },
+    "JobQueue.waitFor": { args: ["a", {}], fails: "conflict" },
+    "JobQueue.work": { args: [() => {}, {}] },
+    "JobQueue.schedule": {
+      args: ["s", { everyMs: 60_000 }],
+      unchecked: "Queues.putSchedule checks them",
+    },
+    "JobQueue.schedules": {},
+    "JobQueue.unschedule": {
+      args: ["s"],
+      unchecked: "Queues.deleteSchedule checks it",
+    },
+    "JobQueue.pause": {},
+    "JobQueue.resume": {},
 
     "Groups.reset": {
       args: ["g", { topics: ["events"], start: "earliest" }, "do"],
@@ -243,12 +268,16 @@ export async function invoke({ api, client, withJob }, name, args = []) {
     TopicClient: () => topic,
     TopicProducer: () => topic.producer(),
     TopicSubscription: () => topic.subscribe({ cursor: method }),
+    JobQueue: () => client.queue("mail"),
     Work: () => client.work({ log, queue: method }),
   }[type]?.() ?? client[type.toLowerCase()];
   if (name === "Work.run" && typeof args[0] === "function") {
     return await receiver.run(() => receiver.close());
   }
   const result = await receiver[method](...args);
+  if (name === "JobQueue.work") {
+    await Promise.all([result.close(), result.finished]);
+  }
   if (result?.[Symbol.asyncIterator]) {
     for await (const item of result) {
       item.ack?.();

@@ -21,7 +21,7 @@ const UNCHECKED_OPTIONS = { trace: "it is internal" };
 function createJob(client?: api.ProglogClient) {
   return new OpenJob({ offset: 0n }, {
     sendResult: (job) => job.onConfirmed(),
-    transact: (_, appends) => client.transact({ appends }),
+    transact: (_, { appends }) => client.transact({ appends }),
     onEnd: () => {},
   }).view;
 }

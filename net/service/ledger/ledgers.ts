@@ -40,7 +40,7 @@ import {
   type ScannedRecord,
   type ScanRange,
   scanRecords,
-} from "../queues/record_scan.ts";
+} from "../record_scan.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findLatestWithRepair } from "../records/key_search.ts";
 import { waitForPublication } from "../records/publication.ts";

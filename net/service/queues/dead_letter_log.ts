@@ -41,7 +41,7 @@ import {
   type ScanContext,
   type ScanRange,
   scanRecords,
-} from "./record_scan.ts";
+} from "../record_scan.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 /** A dead letter and its position. */

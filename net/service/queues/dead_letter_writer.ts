@@ -25,7 +25,7 @@ import {
 } from "../replica.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { admitAppend } from "../records/admit_append.ts";
-import { readRecord } from "./record_scan.ts";
+import { readRecord } from "../record_scan.ts";
 import { LOGS, QUEUES } from "../../../core/cluster/section_tags.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */

@@ -41,7 +41,7 @@ import {
   type ScanContext,
   type ScannedRecord,
   scanRecords,
-} from "./record_scan.ts";
+} from "../record_scan.ts";
 import { checkCursorNotDenied } from "../cursors/cursor_access.ts";
 
 /** Maximum number of bytes read for one page, even if the page is not full. */

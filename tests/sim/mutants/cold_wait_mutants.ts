@@ -27,7 +27,7 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     find: "    context.recheck?.();\n",
     replace: "",
   }),
-  mutant("end_a_scan_at_a_cold_read", "queues/record_scan.ts", {
+  mutant("end_a_scan_at_a_cold_read", "record_scan.ts", {
     find: "      await waitForRead(batch, signal, deadlineMs);\n",
     replace: "      if (isCold(batch)) return;\n",
   }),

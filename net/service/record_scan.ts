@@ -1,18 +1,18 @@
 /**
  * Reads the records of a log for inspection, without blocking the event loop.
  */
-import type { OffsetRuns } from "../../../core/cluster/queues/offset_runs.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { offset as toOffset } from "../../../core/ids.ts";
+import type { OffsetRuns } from "../../core/cluster/queues/offset_runs.ts";
+import { type Cold, isCold } from "../../core/cold_read.ts";
+import { offset as toOffset } from "../../core/ids.ts";
 import {
   type DecodedRecord,
   decodeRecord,
   RecordCursor,
-} from "../../../core/log/record/record_walk.ts";
-import { readUnlessLost } from "../../../core/pack/lost_records.ts";
-import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
-import { type ReadContext, waitForRead } from "../cold_reads.ts";
-import { readSingleRecord, type ServedLog } from "../replica.ts";
+} from "../../core/log/record/record_walk.ts";
+import { readUnlessLost } from "../../core/pack/lost_records.ts";
+import type { TimeSlicer } from "../../core/timing/time_slicer.ts";
+import { type ReadContext, waitForRead } from "./cold_reads.ts";
+import { readSingleRecord, type ServedLog } from "./replica.ts";
 
 /** The size of one read. A larger record is read alone. */
 const READ_BYTES = 64 * 1024;

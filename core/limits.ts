@@ -239,6 +239,10 @@ export const SETTINGS_ROW_BYTES_MAX = 1_024;
 export const QUEUE_REASONS_MAX = 10_000;
 /** Minimum time for which a job ID is known after its job was added. */
 export const JOB_ID_TTL_MS = 24 * HOUR_MS;
+/** Maximum size of a job ID in UTF-8. */
+export const JOB_ID_BYTES_MAX = 255;
+/** Maximum delay of a job that is added with an ID: 100 years. */
+export const JOB_DELAY_MAX_MS = 36_525 * 24 * HOUR_MS;
 /** Maximum size of a job's result. */
 export const JOB_RESULT_BYTES_MAX = 256 * 1024;
 /** Maximum number of schedules of a topic. */

@@ -16,7 +16,7 @@ import { WireCodec } from "./wire_codec.ts";
 
 /** Maximum number of fields other than records, which bounds the time to decode them. */
 const FIELDS_MAX = 8 *
-  (ATOMIC_WRITE_APPENDS_MAX + KEY_CONDITIONS_MAX + 2 * ATOMIC_WRITE_PARTS_MAX);
+  (ATOMIC_WRITE_APPENDS_MAX + KEY_CONDITIONS_MAX + 3 * ATOMIC_WRITE_PARTS_MAX);
 
 const REQUEST = new WireCodec<TransactRequest>(TransactRequestSchema, {
   countMax: FIELDS_MAX,
@@ -28,17 +28,21 @@ const REQUEST = new WireCodec<TransactRequest>(TransactRequestSchema, {
 });
 const RESPONSE = new WireCodec<TransactResponse>(TransactResponseSchema);
 
-/** The codec of Transactions.Transact and Transactions.TransactIf. */
+/** The codec of Transactions.Transact, TransactIf and TransactJobs. */
 export const TRANSACT_CODEC: Codec<TransactRequest, TransactResponse> = {
   decodeRequest: (bytes) => withSource(REQUEST.decode(bytes), bytes),
   encodeRequest: (request) =>
     getSourceMessage(request) ?? REQUEST.encode(request),
   decodeResponse: (bytes) => {
-    const { offsets, duplicate } = decodeResponse(
+    const { offsets, duplicate, existingIds } = decodeResponse(
       TransactResponseSchema,
       bytes,
     );
-    return { offsets: offsets.map(Number), ...(duplicate && { duplicate }) };
+    return {
+      offsets: offsets.map(Number),
+      ...(duplicate && { duplicate }),
+      ...(existingIds.length > 0 && { existingIds }),
+    };
   },
   encodeResponse: (response) => RESPONSE.encode(response),
 };

@@ -222,6 +222,15 @@ export interface TransactAppend {
   readonly expectLogId: number;
   /** The records in their stored encoding (core/log/record/record.ts), not yet validated. */
   readonly records: Uint8Array;
+  readonly newJobs?: readonly TransactNewJob[] | undefined;
+}
+
+/** A job that a transaction adds. */
+export interface TransactNewJob {
+  readonly id: string;
+  readonly delayMs: number;
+  /** The job's record in its stored encoding, not yet validated. */
+  readonly records: Uint8Array;
 }
 
 /** A cursor commit of a transaction. */
@@ -240,10 +249,12 @@ export interface TransactJob {
   readonly worker: string;
   readonly offset: number;
   readonly epoch: number;
+  readonly result?: Uint8Array | undefined;
 }
 
 /** The result of a transaction. See TransactResponse in transactions.proto. */
 export interface TransactResponse {
   readonly offsets: readonly number[];
   readonly duplicate?: boolean;
+  readonly existingIds?: readonly string[];
 }

@@ -204,7 +204,7 @@ export interface GroupReplica {
   readonly consumerGroups: ConsumerGroups;
   readonly transactions: Transactions;
   readonly atomicWrites: AtomicWrites;
-  readonly idempotencyKeys: Pick<IdempotencyKeys, "usage" | "findResult">;
+  readonly idempotencyKeys: Pick<IdempotencyKeys, "usage" | "find">;
   readonly producers: Pick<ProducerTable, "find" | "getClockMsAt">;
   /** The admission control of the tables that all subjects share. */
   readonly tables: TableGate;

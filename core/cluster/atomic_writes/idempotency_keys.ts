@@ -1,7 +1,8 @@
 /**
  * The section of the replicated state that stores the idempotency keys of applied
- * atomic writes. A key is never evicted before it expires, because its write could
- * then be applied twice. A full table rejects new keys instead.
+ * atomic writes below feature level 14. From that level, new keys go to ledgers. A key
+ * is never evicted before it expires, because its write could then be applied twice.
+ * A full table rejects new keys instead.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { readList, writeList } from "../../bytes/byte_steps.ts";
@@ -28,6 +29,16 @@ const STORED_KEY = struct({
 
 type StoredKey = ValueOf<typeof STORED_KEY>;
 
+/** The targets and the result of the write that has used a key. */
+export type KeyUse = Pick<StoredKey, "targets" | "offsets">;
+
+/** Returns the result of a request whose key was used before. */
+export function toRepeatResult(use: KeyUse, key: IdempotencyKey): AtomicResult {
+  return use.targets === key.targets
+    ? { kind: "duplicate", offsets: use.offsets }
+    : { kind: "key_reused" };
+}
+
 /** The unexpired idempotency keys of a Raft group. */
 export class IdempotencyKeys implements TableSection {
   readonly #getClockMs: () => number;
@@ -48,13 +59,19 @@ export class IdempotencyKeys implements TableSection {
     return this.#usage;
   }
 
-  /** Returns the result of a request with a known key, or undefined if the key is new. */
-  findResult({ digest, targets }: IdempotencyKey): AtomicResult | undefined {
+  /** Returns the first use of a key, unless it has expired at a time of the table's clock. */
+  find(
+    digest: string,
+    clockMs: number = this.#getClockMs(),
+  ): KeyUse | undefined {
     const stored = this.#keys.get(digest);
-    if (stored === undefined) return undefined;
-    return stored.targets === targets
-      ? { kind: "duplicate", offsets: stored.offsets }
-      : { kind: "key_reused" };
+    return stored && stored.expiresAtMs >= clockMs ? stored : undefined;
+  }
+
+  /** Returns the result of a request with a known key, or undefined if the key is new. */
+  findResult(key: IdempotencyKey): AtomicResult | undefined {
+    const use = this.find(key.digest);
+    return use && toRepeatResult(use, key);
   }
 
   /** Reports whether the key of a write with `appendCount` appends fits in the table. */

@@ -1,13 +1,26 @@
 /** The rule by which clients and agents select the API method of a transaction. */
 
+/** The name of a method that runs a transaction. */
+export type TransactMethod = "transact" | "transactIf" | "transactJobs";
+
 /**
- * Returns the name of the method for a transaction. Older agents have only Transact,
- * and would ignore key conditions and an idempotency key.
+ * Returns the name of the method for a transaction. An older agent lacks the later
+ * methods, and would ignore their fields in the earlier ones.
  */
-export function selectTransactMethod({ appends, idempotencyKey }: {
-  readonly appends: readonly { readonly expectKeys: readonly unknown[] }[];
+export function selectTransactMethod({ appends, jobs = [], idempotencyKey }: {
+  readonly appends: readonly {
+    readonly expectKeys: readonly unknown[];
+    readonly newJobs?: readonly unknown[] | undefined;
+  }[];
+  readonly jobs?: readonly {
+    readonly offset: number;
+    readonly result?: unknown;
+  }[];
   readonly idempotencyKey?: string | undefined;
-}): "transact" | "transactIf" {
+}): TransactMethod {
+  const hasJobData = appends.some(({ newJobs = [] }) => newJobs.length > 0) ||
+    jobs.some(({ result }) => result !== undefined);
+  if (hasJobData) return "transactJobs";
   const hasKeys = idempotencyKey !== undefined ||
     appends.some(({ expectKeys }) => expectKeys.length > 0);
   return hasKeys ? "transactIf" : "transact";

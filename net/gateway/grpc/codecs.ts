@@ -71,6 +71,7 @@ const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
   [TopicRecords.method.produce, TOPIC_PRODUCE_CODEC],
   [Transactions.method.transact, TRANSACT_CODEC],
   [Transactions.method.transactIf, TRANSACT_CODEC],
+  [Transactions.method.transactJobs, TRANSACT_CODEC],
   [Consumers.method.subscribe, SUBSCRIBE_CODEC],
   [Queues.method.work, WORK_CODEC],
   [Queues.method.takeJobs, TAKE_JOBS_CODEC],

@@ -170,7 +170,7 @@ function accessMethods(service: Service): MethodEntry[] {
 /** Returns the handlers of the service Transactions. */
 function transactionMethods(binder: Binder, service: Service): MethodEntry[] {
   const { listTransactions, abortTransaction } = Transactions.method;
-  const bindWrite = (name: "transact" | "transactIf"): MethodEntry => {
+  const bindWrite = (name: keyof Service["atomicWrites"]): MethodEntry => {
     const method = Transactions.method[name];
     const handle = unaryHandler(service, service.atomicWrites[name], {
       method,
@@ -181,6 +181,7 @@ function transactionMethods(binder: Binder, service: Service): MethodEntry[] {
   return [
     bindWrite("transact"),
     bindWrite("transactIf"),
+    bindWrite("transactJobs"),
     binder.unary(listTransactions, service.transactionAdmin.list),
     binder.unary(abortTransaction, service.transactionAdmin.abort),
     binder.unary(Transactions.method.relayProducer, service.transactions.relay),

@@ -5,10 +5,12 @@
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "../../../core/bytes/crc32.ts";
+import { decode, encode, u32 } from "../../../core/bytes/layout.ts";
 import type {
   IdempotencyKey,
   RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import type { KeyUse } from "../../../core/cluster/atomic_writes/idempotency_keys.ts";
 import type { Logs } from "../../../core/cluster/logs/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
@@ -17,7 +19,11 @@ import {
 } from "../../../core/limits.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { parseLogName } from "../access/guard.ts";
+import { ENTRY_KINDS, type LedgerKey, type NewEntry } from "../ledger/types.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
 import { invalidTransactionError } from "./errors.ts";
+import { hasContent } from "./new_jobs.ts";
 
 /** Maximum size of an idempotency key in UTF-8. */
 const KEY_BYTES_MAX = 255;
@@ -42,7 +48,7 @@ export function validateIdempotencyKey(request: TransactRequest): void {
       `the TTL of an idempotency key must be from 1 ms to 30 days, not ${ttlMs} ms`,
     );
   }
-  if (appends.every(({ records }) => records.length === 0)) {
+  if (!appends.some(hasContent)) {
     throw invalidTransactionError(
       "an idempotency key requires an append with records",
     );
@@ -63,7 +69,7 @@ export function toIdempotencyKey(
   if (key === undefined) return undefined;
   const findId = (part: { log: string; topic?: string }): LogId | undefined =>
     logs.findId(parseLogName(part.topic || part.log));
-  const logId = findId(appends.find(({ records }) => records.length > 0)!);
+  const logId = findId(appends.find(hasContent)!);
   if (logId === undefined) return undefined;
   // Records and conditions are omitted: a restarted program may compute other ones.
   const targets = JSON.stringify([
@@ -79,6 +85,32 @@ export function toIdempotencyKey(
     owner: crc32(subject),
     ttlMs: request.idempotencyTtlMs ?? IDEMPOTENCY_TTL_DEFAULT_MS,
   };
+}
+
+/** Returns the ledger key of an idempotency key. */
+export function toLedgerKey({ logId, digest }: IdempotencyKey): LedgerKey {
+  return { ownerId: logId, key: ENTRY_KINDS.idempotencyKey + digest };
+}
+
+/** Returns the entry that stores an idempotency key with the result of its write. */
+export function toKeyEntry(key: IdempotencyKey): NewEntry {
+  const value = encode(u32, key.targets);
+  return { ...toLedgerKey(key), value, ttlMs: key.ttlMs, stamp: "result" };
+}
+
+/** Returns the unexpired use of a locked key, from the replicated table or the ledger. */
+export async function findKeyUse(
+  { replica, ledgers, clock }: RaftGroup,
+  call: Call,
+  key: IdempotencyKey,
+): Promise<KeyUse | undefined> {
+  const clockMs = replica.producers.getClockMsAt(clock.wallMs());
+  const use = replica.idempotencyKeys.find(key.digest, clockMs);
+  if (use !== undefined) return use;
+  const entry = await ledgers.get(toLedgerKey(key), call.signal);
+  if (entry === undefined || entry.isExpired) return undefined;
+  const targets = decode(u32, entry.value, "an idempotency key");
+  return { targets, offsets: entry.offsets };
 }
 
 /** Returns the key under which the result of a producer's request is stored. */
@@ -98,11 +130,16 @@ export function toRequestKey(
       ...append.expectKeys.map((
         { key, offset, partition },
       ) => [crc32(key), offset, partition]),
+      ...(append.newJobs ?? []).map((
+        { id, delayMs, records },
+      ) => [id, delayMs, crc32(records)]),
     ]),
     commits.map((
       { log, cursor, from, nextOffset },
     ) => [log, cursor, from, nextOffset]),
-    jobs.map(({ log, queue, offset }) => [log, queue, offset]),
+    jobs.map((
+      { log, queue, offset, result },
+    ) => [log, queue, offset, ...(result ? [crc32(result)] : [])]),
     ...(request.idempotencyKey === undefined ? [] : [request.idempotencyKey]),
   ]);
   // Two subjects that choose the same ID must not get each other's results.

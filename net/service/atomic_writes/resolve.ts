@@ -9,6 +9,7 @@ import type {
   AtomicWrite,
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import { checkConditionReadable } from "../../../core/cluster/logs/log_ends.ts";
+import { getResultTtlMs } from "../../../core/cluster/queues/queue_limits.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -34,11 +35,13 @@ import {
   type LogAccess,
   wrongLogIdError,
 } from "../logs/log_lookup.ts";
+import type { NewEntry } from "../ledger/types.ts";
+import { createIdEntry, createOutcomeEntry } from "../queues/job_entries.ts";
 import { findQueue } from "../queues/open_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend } from "../records/admit_append.ts";
 import { toProposal, type ValidatedRecords } from "../records/produce.ts";
-import { distribute } from "../topic_records/distribute.ts";
+import { distribute, type Distribution } from "../topic_records/distribute.ts";
 import { findTombstoneCopies } from "../topic_records/tombstones.ts";
 import type { Call, Caller } from "../types.ts";
 import {
@@ -48,15 +51,22 @@ import {
   mapParts,
 } from "./errors.ts";
 import type { KeyEvaluation } from "./key_conditions.ts";
+import { encodeJobs, hasContent } from "./new_jobs.ts";
 import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 /** The parts of an atomic write. */
-export type WriteParts = Pick<AtomicWrite, "appends" | "commits" | "jobs">;
+export interface WriteParts
+  extends Pick<AtomicWrite, "appends" | "commits" | "jobs"> {
+  /** The ledger entries of job IDs and results. */
+  readonly entries: readonly NewEntry[];
+}
 
 /** The records of an append to a topic, by partition. */
 interface TopicBatches {
   readonly topic: Topic;
   readonly batches: Map<number, Uint8Array>;
+  /** The position of each record in the batches. */
+  readonly offsets: Distribution["offsets"];
   readonly placements: KeyEvaluation["placements"] | undefined;
 }
 
@@ -66,11 +76,11 @@ interface TopicBatches {
  */
 export function getAppendAccess(
   guard: Guard,
-  { log, topic, records }: TransactAppend,
+  append: TransactAppend,
   caller: Caller,
 ): LogAccess {
-  const name = parseLogName(topic || log);
-  const isRead = records.length === 0 && isVisible(guard, name, caller);
+  const name = parseLogName(append.topic || append.log);
+  const isRead = !hasContent(append) && isVisible(guard, name, caller);
   return { name, action: isRead ? "consume" : "produce" };
 }
 
@@ -85,6 +95,7 @@ export class Resolver {
   #evaluations: ReadonlyMap<number, KeyEvaluation> = new Map();
   /** The logs, cursors and jobs that have been resolved. */
   readonly #targets = new Set<LogId | string>();
+  readonly #entries: NewEntry[] = [];
 
   constructor(raftGroup: RaftGroup, call: Call, request: TransactRequest) {
     this.#raftGroup = raftGroup;
@@ -131,29 +142,54 @@ export class Resolver {
       count: appends.length,
       limit: ATOMIC_WRITE_PARTS_MAX,
     });
+    this.#addIdEntries(appends);
     checkLimit("bytes of records", {
-      count: countRecordBytes(appends),
+      count: countContentBytes({ appends, jobs: request.jobs }),
       limit: ATOMIC_WRITE_BYTES_MAX,
     });
-    return { appends, commits, jobs };
+    return { appends, commits, jobs, entries: this.#entries };
+  }
+
+  /** Adds an entry for the ID of each new job, which refers to its record in `appends`. */
+  #addIdEntries(appends: readonly AtomicAppend[]): void {
+    const indexes = new Map(appends.map(({ logId }, index) => [logId, index]));
+    for (
+      const [position, { newJobs = [] }] of this.#request.appends.entries()
+    ) {
+      for (const [index, { id }] of newJobs.entries()) {
+        const { topic, offsets } = this.#topicBatches[position]!;
+        const { partition, offset } = offsets[index]!;
+        const logId = topic.logIds[partition]!;
+        const stamp = { append: indexes.get(logId)!, record: offset };
+        this.#entries.push(
+          createIdEntry(this.#raftGroup.replica, { id, logId, stamp }),
+        );
+      }
+    }
   }
 
   #distribute(
     append: TransactAppend,
     evaluation: KeyEvaluation | undefined,
   ): TopicBatches | undefined {
-    if (append.topic === "" || append.records.length === 0) return undefined;
+    if (append.topic === "" || !hasContent(append)) return undefined;
     const topic = findLiveTopic(this.#raftGroup, append.topic);
     if (topic === undefined) throw noSuchTopicError(append.topic);
-    const { records } = this.#admit(topic.logIds[0]!, append.records);
+    const nowMs = Math.floor(this.#raftGroup.clock.wallMs());
+    const { records } = this.#admit(
+      topic.logIds[0]!,
+      append.newJobs?.length
+        ? encodeJobs(append.newJobs, nowMs)
+        : append.records,
+    );
     const placements = evaluation?.placements;
-    const { batches } = distribute(records, {
+    const { batches, offsets } = distribute(records, {
       placements,
       partition: undefined,
       partitionCount: topic.logIds.length,
-      keylessSeed: Math.floor(this.#raftGroup.clock.wallMs()),
+      keylessSeed: nowMs,
     });
-    return { topic, batches: new Map(batches), placements };
+    return { topic, batches: new Map(batches), offsets, placements };
   }
 
   /** Adds each tombstone to the other partitions that hold its key. */
@@ -286,6 +322,13 @@ export class Resolver {
     }
     const { logId, name, epoch } = state;
     this.#claim(`${logId} ${name} ${job.offset}`, "job");
+    if (job.result !== undefined) {
+      const { replica, clock } = raftGroup;
+      const ttlMs = getResultTtlMs(replica, state);
+      const outcome = { result: job.result, finishedMs: clock.wallMs(), ttlMs };
+      const queued = { queue: state, offset: job.offset };
+      this.#entries.push(createOutcomeEntry(replica, queued, outcome));
+    }
     return { logId, name, epoch, offset: job.offset };
   }
 
@@ -297,11 +340,18 @@ export class Resolver {
   }
 }
 
-/** Returns the total size of the records of some appends. */
-export function countRecordBytes(
-  appends: readonly { readonly records: Uint8Array }[],
-): number {
-  return appends.reduce((sum, { records }) => sum + records.length, 0);
+/** Returns the total size of the records, new jobs and results of a transaction. */
+export function countContentBytes({ appends, jobs }: {
+  readonly appends: readonly Pick<TransactAppend, "records" | "newJobs">[];
+  readonly jobs: readonly TransactJob[];
+}): number {
+  let bytes = 0;
+  for (const { records, newJobs = [] } of appends) {
+    bytes += records.length;
+    for (const job of newJobs) bytes += job.records.length;
+  }
+  for (const { result } of jobs) bytes += result?.length ?? 0;
+  return bytes;
 }
 
 /** Returns the keys of the tombstones or of the other records, in base64. */

@@ -5,22 +5,32 @@
  */
 import {
   type AtomicCommand,
+  type AtomicResult,
   decodeAtomicResult,
+  encodeAtomicResult,
   type IdempotencyKey,
   type RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import {
+  type KeyUse,
+  toRepeatResult,
+} from "../../../core/cluster/atomic_writes/idempotency_keys.ts";
 import { selectTransactMethod } from "../../../core/cluster/atomic_writes/methods.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import {
+  type Feature,
+  FEATURES,
+} from "../../../core/cluster/features/feature_levels.ts";
 import {
   isProglogError,
   type ProglogError,
   withOutcome,
 } from "../../../core/errors.ts";
-import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
+import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import {
   ATOMIC_WRITE_APPENDS_MAX,
   ATOMIC_WRITE_BYTES_MAX,
   ATOMIC_WRITE_PARTS_MAX,
+  JOB_RESULT_BYTES_MAX,
   KEY_CONDITIONS_MAX,
 } from "../../../core/limits.ts";
 import { toCallerError } from "../../../core/outcomes.ts";
@@ -34,6 +44,11 @@ import { leaderBarrier } from "../barriers.ts";
 import { authorizeRead } from "../cursors/open_cursor.ts";
 import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
 import { type Guard, parseLogName } from "../access/guard.ts";
+import {
+  type LedgerKey,
+  ledgerMissingError,
+  type NewEntry,
+} from "../ledger/types.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { cancelledError } from "../records/produce.ts";
@@ -46,13 +61,23 @@ import {
   toError,
 } from "./errors.ts";
 import {
+  findKeyUse,
   toIdempotencyKey,
+  toKeyEntry,
+  toLedgerKey,
   toRequestKey,
   validateIdempotencyKey,
 } from "./idempotency.ts";
 import { KeyConditions, validateKeyConditions } from "./key_conditions.ts";
+import {
+  hasContent,
+  listJobKeys,
+  listNewJobs,
+  removeKnownJobs,
+  validateNewJobs,
+} from "./new_jobs.ts";
 import { waitForPublication } from "../records/publication.ts";
-import { countRecordBytes, getAppendAccess, Resolver } from "./resolve.ts";
+import { countContentBytes, getAppendAccess, Resolver } from "./resolve.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
 
 /** The codes of the errors that are stored as the result of an idempotent request. */
@@ -74,6 +99,16 @@ export interface AtomicWriteOperations {
   readonly transact: UnaryOperation<TransactRequest, TransactResponse>;
   /** Like `transact`, for a request with key conditions or an idempotency key. */
   readonly transactIf: UnaryOperation<TransactRequest, TransactResponse>;
+  /** Like `transactIf`, for a request with new jobs or results. */
+  readonly transactJobs: UnaryOperation<TransactRequest, TransactResponse>;
+}
+
+/** The command for a request, and the ledger entries that are written with it. */
+interface Plan {
+  readonly command: AtomicCommand;
+  readonly entries: readonly NewEntry[];
+  readonly key: IdempotencyKey | undefined;
+  readonly existingIds: readonly string[];
 }
 
 /** Returns the operations on atomic writes. */
@@ -84,7 +119,7 @@ export function atomicWriteOperations(
     dispatcher.unary<TransactRequest, TransactResponse>({
       method,
       servesRecords: true,
-      requestBytes: ({ appends }) => countRecordBytes(appends),
+      requestBytes: countContentBytes,
     }, (call, request) => {
       checkMethod(method, request);
       return transact(dispatcher.node, call, request);
@@ -92,6 +127,7 @@ export function atomicWriteOperations(
   return {
     transact: bind(Transactions.method.transact),
     transactIf: bind(Transactions.method.transactIf),
+    transactJobs: bind(Transactions.method.transactJobs),
   };
 }
 
@@ -102,11 +138,29 @@ export function atomicWriteOperations(
 function checkMethod(method: ApiMethod, request: TransactRequest): void {
   const name = selectTransactMethod(request);
   if (method === Transactions.method[name]) return;
+  if (name === "transactJobs") {
+    throw invalidTransactionError(
+      "new_jobs and a job's result require the method TransactJobs",
+    );
+  }
+  if (method === Transactions.method.transactJobs) {
+    throw invalidTransactionError(
+      "TransactJobs requires new_jobs or a job's result",
+    );
+  }
   throw invalidTransactionError(
     name === "transactIf"
       ? "expect_keys and idempotency_key require the method TransactIf"
       : "TransactIf requires expect_keys or idempotency_key",
   );
+}
+
+/** Reports whether a request only adds jobs, so that their IDs make it idempotent. */
+function onlyAddsJobs({ appends, commits, jobs }: TransactRequest): boolean {
+  return commits.length + jobs.length === 0 &&
+    appends.every(({ newJobs = [], expectKeys }) =>
+      newJobs.length > 0 && expectKeys.length === 0
+    );
 }
 
 function transact(
@@ -117,7 +171,9 @@ function transact(
   validate(request);
   const log = authorize(node.guard, call, request);
   const { raftGroup } = node;
-  const isRepeatable = request.producerId === 0n ? "no" : "yes";
+  const isRepeatable = request.producerId !== 0n || onlyAddsJobs(request)
+    ? "yes"
+    : "no";
   const method = Transactions.method[selectTransactMethod(request)];
   return raftGroup.forwarder.unary(method, call, {
     log,
@@ -156,8 +212,12 @@ function validate(request: TransactRequest): void {
     limit: KEY_CONDITIONS_MAX,
   });
   checkLimit("jobs", { count: jobs.length, limit: ATOMIC_WRITE_PARTS_MAX });
+  checkLimit("new jobs", {
+    count: listNewJobs(request).length,
+    limit: ATOMIC_WRITE_PARTS_MAX,
+  });
   checkLimit("bytes of records", {
-    count: countRecordBytes(appends),
+    count: countContentBytes(request),
     limit: ATOMIC_WRITE_BYTES_MAX,
   });
   mapParts(
@@ -172,6 +232,16 @@ function validate(request: TransactRequest): void {
     },
   );
   mapParts(request, "appends", validateKeyConditions);
+  mapParts(request, "appends", validateNewJobs);
+  mapParts(
+    request,
+    "jobs",
+    ({ result }) =>
+      checkLimit("bytes in one result", {
+        count: result?.length ?? 0,
+        limit: JOB_RESULT_BYTES_MAX,
+      }),
+  );
   validateIdempotencyKey(request);
   mapParts(request, "commits", ({ from = 0, nextOffset }) => {
     if (from <= nextOffset) return;
@@ -219,14 +289,15 @@ class Attempt {
    * conditions are evaluated again, because that write may yet fail.
    */
   async run(): Promise<TransactResponse> {
-    for (let count = 1;; count++) {
+    for (let count = 1; count <= EVALUATIONS_MAX; count++) {
       const conditions = new KeyConditions(
         this.#raftGroup,
         this.#call,
         this.#request,
       );
       try {
-        return await this.#runOnce(conditions);
+        const response = await this.#runLocked(conditions);
+        if (response !== undefined) return response;
       } catch (error) {
         const isContended = conditions.watch?.isInvalidated &&
           isProglogError(error, "overloaded");
@@ -235,30 +306,65 @@ class Attempt {
         conditions.watch?.close();
       }
     }
+    throw ledgerMissingError();
   }
 
-  async #runOnce(conditions: KeyConditions): Promise<TransactResponse> {
-    const { replica, leaderTerm, consumers } = this.#raftGroup;
+  /**
+   * Runs the request while its ledger keys are locked. Returns undefined if those were
+   * the wrong keys, because a log has been created or replaced in the meantime.
+   */
+  async #runLocked(
+    conditions: KeyConditions,
+  ): Promise<TransactResponse | undefined> {
+    const { replica, leaderTerm, ledgers } = this.#raftGroup;
     const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
     const original = replica.atomicWrites.findResult(this.#key);
-    if (original !== undefined) return await this.#respond(original);
-    const command = await this.#prepare(conditions);
-    term.throwIfAborted();
-    if (this.#call.isClosed) throw cancelledError();
+    if (original !== undefined) {
+      // The original request has left every job in existence.
+      const ids = new Set(listNewJobs(this.#request).map(({ id }) => id));
+      return await this.#respond(
+        decodeAtomicResult(original),
+        [...ids],
+        "earlier_request",
+      );
+    }
+    const key = this.#findIdempotencyKey();
+    const locks = this.#listLocks(key);
+    const run = async (): Promise<TransactResponse | undefined> => {
+      const plan = await this.#prepare(conditions, { key, locks });
+      if (plan === undefined) return undefined;
+      term.throwIfAborted();
+      if (this.#call.isClosed) throw cancelledError();
+      const result = await this.#execute(plan, conditions);
+      const author = plan.command.kind === "write"
+        ? "this_request"
+        : "earlier_request";
+      return await this.#respond(result, plan.existingIds, author);
+    };
+    return await (locks.length === 0 ? run() : ledgers.withLocks(locks, run));
+  }
+
+  /**
+   * Returns the ledger keys of the request. An idempotency key is locked at every feature
+   * level, so that its writes to the replicated table and to a ledger cannot overlap.
+   */
+  #listLocks(key: IdempotencyKey | undefined): LedgerKey[] {
+    const jobKeys = listJobKeys(this.#raftGroup, this.#request);
+    return key === undefined ? jobKeys : [toLedgerKey(key), ...jobKeys];
+  }
+
+  async #execute(
+    { command, entries }: Plan,
+    { watch }: KeyConditions,
+  ): Promise<AtomicResult> {
+    const { replica, ledgers, consumers } = this.#raftGroup;
     if (command.kind !== "write") {
-      return await this.#respond(await replica.atomicWriter.execute(command));
+      return decodeAtomicResult(await replica.atomicWriter.execute(command));
     }
     // The conditions must see the commits that were acknowledged before they were durable.
     if (command.commits.length > 0) consumers.commits.flush();
     try {
-      const result = await replica.atomicWriter.execute(
-        command,
-        conditions.watch,
-      );
-      return await this.#respond(
-        result,
-        command.appends.map(({ logId }) => logId),
-      );
+      return await ledgers.write(command, entries, watch);
     } finally {
       for (const [position, job] of command.jobs.entries()) {
         const { worker } = this.#request.jobs[position]!;
@@ -267,46 +373,93 @@ class Attempt {
     }
   }
 
-  /** Returns the command. It raises the feature level last, so that a denied request does not. */
-  async #prepare(conditions: KeyConditions): Promise<AtomicCommand> {
+  /**
+   * Returns the plan, or undefined if it needs other locks. It raises the feature level
+   * last, so that a denied request does not.
+   */
+  async #prepare(
+    conditions: KeyConditions,
+    locked: { key: IdempotencyKey | undefined; locks: readonly LedgerKey[] },
+  ): Promise<Plan | undefined> {
+    const [raftGroup, call] = [this.#raftGroup, this.#call];
     try {
       this.#admitProducer();
-      const command = await this.#createCommand(conditions);
+      const use = locked.key && await findKeyUse(raftGroup, call, locked.key);
+      const plan = await this.#createPlan(conditions);
+      if (!hasSameOwners(locked.locks, this.#listLocks(plan.key))) {
+        return undefined;
+      }
       await raiseForRequest(
-        { replica: this.#raftGroup.replica, call: this.#call },
-        this.#request.idempotencyKey === undefined
-          ? FEATURES.atomicWrites
-          : FEATURES.idempotencyKeys,
+        { replica: raftGroup.replica, call },
+        selectFeature(this.#request),
       );
-      return command;
+      const keyed = this.#applyKey(plan, use);
+      const ownerIds = new Set(keyed.entries.map(({ ownerId }) => ownerId));
+      for (const id of ownerIds) await raftGroup.ledgers.create(id, call);
+      return keyed;
     } catch (error) {
       throw isProglogError(error) ? withOutcome(error, "not_done") : error;
     }
   }
 
-  async #createCommand(conditions: KeyConditions): Promise<AtomicCommand> {
-    const resolver = new Resolver(this.#raftGroup, this.#call, this.#request);
+  /**
+   * Adds the idempotency key to a plan. Below the level of ledgers, every replica checks
+   * the key. From that level, the leader's lookup decides.
+   */
+  #applyKey(plan: Plan, use: KeyUse | undefined): Plan {
+    const { command, key } = plan;
+    if (key === undefined) return plan;
+    const usesLedger =
+      this.#raftGroup.replica.features.level >= FEATURES.ledgers.level;
+    if (usesLedger && use !== undefined) {
+      const result = encodeAtomicResult(toRepeatResult(use, key));
+      return {
+        ...plan,
+        command: { kind: "known_key", ...this.#key, result },
+        entries: [],
+      };
+    }
+    if (command.kind !== "write") return plan;
+    return usesLedger
+      ? { ...plan, entries: [...plan.entries, toKeyEntry(key)] }
+      : { ...plan, command: { ...command, idempotencyKey: key } };
+  }
+
+  async #createPlan(conditions: KeyConditions): Promise<Plan> {
+    const [raftGroup, call] = [this.#raftGroup, this.#call];
     try {
       await this.#prepareTargets();
+      const { request, existingIds } = await removeKnownJobs(
+        raftGroup,
+        call,
+        this.#request,
+      );
+      const resolver = new Resolver(raftGroup, call, request);
       await resolver.partition(await conditions.evaluate());
       // The policy may have changed during a wait.
-      authorize(this.#raftGroup.guard, this.#call, this.#request);
-      const parts = resolver.resolve();
-      const idempotencyKey = this.#findIdempotencyKey();
-      return { kind: "write", ...this.#key, ...parts, idempotencyKey };
+      authorize(raftGroup.guard, call, this.#request);
+      const { entries, ...parts } = resolver.resolve();
+      const command = { kind: "write", ...this.#key, ...parts } as const;
+      return { command, entries, existingIds, key: this.#findIdempotencyKey() };
     } catch (error) {
       if (!isProglogError(error) || !REJECTION_CODES.has(error.code)) {
         throw error;
       }
       const rejection = { ...this.#key, error: encodeError(error) };
-      const idempotencyKey = this.#findIdempotencyKey();
-      if (idempotencyKey !== undefined) {
+      const key = this.#findIdempotencyKey();
+      const plan = { key, entries: [], existingIds: [] };
+      if (key !== undefined) {
         // A permission on a partition was provisional until its log existed.
-        authorize(this.#raftGroup.guard, this.#call, this.#request);
-        return { kind: "reject_if_new", ...rejection, idempotencyKey };
+        authorize(raftGroup.guard, call, this.#request);
+        return {
+          ...plan,
+          command: { kind: "reject_if_new", ...rejection, idempotencyKey: key },
+        };
       }
-      if (this.#key.sequence > 0) return { kind: "reject", ...rejection };
-      await leaderBarrier(this.#raftGroup, this.#call);
+      if (this.#key.sequence > 0) {
+        return { ...plan, command: { kind: "reject", ...rejection } };
+      }
+      await leaderBarrier(raftGroup, call);
       throw error;
     }
   }
@@ -331,9 +484,7 @@ class Attempt {
   /** Creates missing logs, and waits for paused logs and for leases that are ending. */
   async #prepareTargets(): Promise<void> {
     const { autoCreator, producePauses, consumers, replica } = this.#raftGroup;
-    const appends = this.#request.appends.filter(({ records }) =>
-      records.length > 0
-    );
+    const appends = this.#request.appends.filter(hasContent);
     await Promise.all(appends.map((append) => {
       const name = parseLogName(append.topic || append.log);
       const mayBeNew = !append.expectLogId && !append.expectNextOffset &&
@@ -350,22 +501,43 @@ class Attempt {
   }
 
   /**
-   * Converts a result to the response, once the records are in `logIds`. A retry waits
-   * for all logs, because its names may no longer resolve as they did.
+   * Converts a result to the response. If an earlier request has written the records,
+   * it waits for all logs, because the names may no longer resolve as they did.
    */
   async #respond(
-    encoded: Uint8Array,
-    logIds: readonly LogId[] = this.#raftGroup.replica.atomicWrites.listLogs(),
+    result: AtomicResult,
+    existingIds: readonly string[],
+    author: "earlier_request" | "this_request",
   ): Promise<TransactResponse> {
-    const result = decodeAtomicResult(encoded);
-    if (result.kind === "duplicate") {
-      // The original records may be in other partitions.
-      const allLogIds = this.#raftGroup.replica.atomicWrites.listLogs();
-      await waitForPublication(this.#raftGroup, allLogIds, this.#call);
-      return { offsets: result.offsets, duplicate: true };
+    if (result.kind !== "applied" && result.kind !== "duplicate") {
+      throw toError(result, this.#request);
     }
-    if (result.kind !== "applied") throw toError(result, this.#request);
-    await waitForPublication(this.#raftGroup, logIds, this.#call);
-    return { offsets: result.offsets };
+    const duplicate = result.kind === "duplicate";
+    if (duplicate || author === "earlier_request") {
+      const logIds = this.#raftGroup.replica.atomicWrites.listLogs();
+      await waitForPublication(this.#raftGroup, logIds, this.#call);
+    }
+    return {
+      offsets: result.offsets,
+      ...(duplicate && { duplicate }),
+      ...(existingIds.length > 0 && { existingIds }),
+    };
   }
+}
+
+/** Returns the feature that a request needs. A key alone does not need ledgers. */
+function selectFeature(request: TransactRequest): Feature {
+  if (selectTransactMethod(request) === "transactJobs") return FEATURES.ledgers;
+  return request.idempotencyKey === undefined
+    ? FEATURES.atomicWrites
+    : FEATURES.idempotencyKeys;
+}
+
+/** Reports whether two lists of one request's ledger keys belong to the same logs. */
+function hasSameOwners(
+  a: readonly LedgerKey[],
+  b: readonly LedgerKey[],
+): boolean {
+  return a.length === b.length &&
+    a.every(({ ownerId }, index) => ownerId === b[index]!.ownerId);
 }

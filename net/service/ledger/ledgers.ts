@@ -254,7 +254,7 @@ export class Ledgers {
       const result = decodeAtomicResult(encoded);
       if (result.kind !== "applied") return result;
       const logIds = listTargetLogs(command);
-      await waitForPublication(this.#raftGroup, logIds, { signal: term });
+      await waitForPublication(this.#raftGroup, logIds);
       return result;
     } catch (error) {
       // Invariant 2. After any other error, the command was not proposed.
@@ -289,9 +289,7 @@ export class Ledgers {
   async #publishAll(term: AbortSignal): Promise<void> {
     const { atomicWriter, atomicWrites } = this.#raftGroup.replica;
     if (this.#doubtfulTerms.has(term)) await atomicWriter.execute(EMPTY_WRITE);
-    await waitForPublication(this.#raftGroup, atomicWrites.listLogs(), {
-      signal: term,
-    });
+    await waitForPublication(this.#raftGroup, atomicWrites.listLogs());
   }
 
   #toEntry(

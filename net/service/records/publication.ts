@@ -17,7 +17,7 @@ const WAIT_MAX_MS = 10_000;
 export async function waitForPublication(
   { replica, scheduler }: Pick<RaftGroup, "replica" | "scheduler">,
   logIds: readonly LogId[],
-  call: Pick<Call, "signal">,
+  call?: Pick<Call, "signal">,
 ): Promise<void> {
   const { atomicWrites, logs } = replica;
   if (atomicWrites.partCount === 0) return;
@@ -34,9 +34,9 @@ export async function waitForPublication(
   const unwatch = replica.watchCommits(pending, () => {
     if (findUnpublished() === undefined) stop();
   });
-  call.signal.addEventListener("abort", stop);
-  if (!call.signal.aborted) await promise;
-  call.signal.removeEventListener("abort", stop);
+  call?.signal.addEventListener("abort", stop);
+  if (!call?.signal.aborted) await promise;
+  call?.signal.removeEventListener("abort", stop);
   unwatch();
   cancelTimer();
   if (findUnpublished() === undefined) return;

@@ -158,6 +158,14 @@ function transactOperations(): Operation[] {
       "leader",
       { variant: "with an idempotency key" },
     ),
+    row(
+      rpc(Transactions.method.transactJobs, {
+        appends: [{ topic, newJobs: [{ id: "a", record }] }],
+      }),
+      has("produce", topic),
+      "leader",
+      { setup: withTopic },
+    ),
     transact(
       "with a log and a topic",
       { appends: [{ log, records }, { topic, records }] },

@@ -39,6 +39,13 @@ export async function sendJson(
   const response = await cluster.follower.grpcClient(subject)
     .unary(methodPath(method), request)
     .catch((error) => Promise.reject(asProglogError(error)));
-  const { offsets, duplicate } = fromBinary(method.output, response);
-  return { offsets: offsets.map(Number), duplicate };
+  const { offsets, duplicate, existingIds } = fromBinary(
+    method.output,
+    response,
+  );
+  return {
+    offsets: offsets.map(Number),
+    duplicate,
+    ...(existingIds.length > 0 && { existingIds }),
+  };
 }

@@ -37,7 +37,8 @@ export type TransactRequest = Message<"proglog.v1.TransactRequest"> & {
   idempotencyKey?: string | undefined;
   /**
    * The minimum time for which the key is stored, up to 30 days. Not set: 24 hours.
-   * Keys are never evicted: at 100,000 keys, a new one fails with reason OVERLOADED.
+   * Keys are never evicted, and only the disk limits their number. Below feature level 14,
+   * a new one fails with reason OVERLOADED at 100,000 keys.
    */
   idempotencyTtlMs?: bigint | undefined;
 };
@@ -71,7 +72,7 @@ export const TransactRequest_KeyConditionSchema: GenMessage<TransactRequest_KeyC
 export type TransactRequest_NewJob = Message<"proglog.v1.TransactRequest.NewJob"> & {
   /** An ID of 1 to 255 bytes. It is stored in the record's header "proglog-job-id". */
   id: string;
-  /** The time before the job is due, on the leader's clock. */
+  /** The time before the job is due, on the leader's clock; at most 100 years. */
   delayMs: bigint;
   record?: Record | undefined;
 };
@@ -152,7 +153,7 @@ export const TransactRequest_JobSchema: GenMessage<TransactRequest_Job> = /*@__P
 export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
   /**
    * For each append, the offset of its first record in that record's log or partition.
-   * For an append without records, the offset at which the log ended.
+   * For an append without records, or whose jobs all exist, the offset at which the log ended.
    */
   offsets: bigint[];
   /**
@@ -160,7 +161,10 @@ export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
    * `offsets` is the result of that request.
    */
   duplicate: boolean;
-  /** The IDs of `new_jobs` that were added earlier, possibly by another attempt of this request. */
+  /**
+   * The IDs of `new_jobs` that were added earlier, possibly by another attempt of this request.
+   * A producer's retry gets all its IDs. Of equal IDs in one request, only the first counts.
+   */
   existingIds: string[];
 };
 
@@ -317,6 +321,7 @@ export const Transactions: GenService<{
   /**
    * Like TransactIf, but requires `new_jobs` or a job's `result`, which the other two
    * reject. A request that only adds jobs is safe to repeat without a producer.
+   * The records of new jobs and the results count toward the 4 MiB.
    */
   transactJobs: {
     methodKind: "unary";

@@ -1,0 +1,109 @@
+import assert from "node:assert/strict";
+import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
+import { findLiveJob } from "../../../../net/service/queues/job_entries.ts";
+import { TOPIC } from "../topic_records/topic_fixture.ts";
+import { read, sendJson, text, withClient } from "./fixture.ts";
+
+const method = Transactions.method.transactJobs;
+const { signal } = new AbortController();
+
+function job(id, fields = {}) {
+  return { id, record: { value: btoa(id), ...fields } };
+}
+
+function add(fixture, newJobs, { topic = "jobs", ...fields } = {}) {
+  const request = { appends: [{ topic, newJobs }], ...fields };
+  return sendJson(fixture, request, { method });
+}
+
+Deno.test("TransactJobs adds each ID once, across requests, leaders and a rename", () =>
+  withClient(async (client, fixture) => {
+    const first = await add(fixture, [job("a"), job("b"), job("a")]);
+    assert.deepEqual(first, { offsets: [0], duplicate: false });
+    const results = await Promise.all(
+      [["c", "d"], ["d", "c"], ["c", "a"]].map((ids) =>
+        add(fixture, ids.map((id) => job(id)))
+      ),
+    );
+    assert.equal(results.flatMap((r) => r.existingIds ?? []).length, 4);
+    await fixture.changeLeader();
+    await client.logs.rename("jobs", "renamed");
+    const again = await add(fixture, [job("b")], { topic: "renamed" });
+    assert.deepEqual([again.offsets, again.existingIds], [[4], ["b"]]);
+    assert.deepEqual((await read(client, "renamed")).sort(), [..."abcd"]);
+    await client.logs.delete("renamed");
+    const fresh = await add(fixture, [job("b")], { topic: "renamed" });
+    assert.deepEqual(fresh, first);
+  }));
+
+Deno.test("TransactJobs stores the position of each job, and sets its headers", () =>
+  withClient(async (client, fixture) => {
+    const forged = [{ name: "proglog-job-id", value: btoa("other") }];
+    const ids = [..."abcdefgh"];
+    const jobs = ids.map((id) => ({
+      ...job(id, { key: btoa(id), headers: forged }),
+      delayMs: 60_000,
+    }));
+    await add(fixture, jobs.slice(2, 4), { topic: TOPIC });
+    await add(fixture, jobs, { topic: TOPIC });
+    const { group } = fixture.cluster.leader;
+    const ownerId = group.replica.logs.findId(TOPIC);
+    const logIds = new Set();
+    for (const id of ids) {
+      const { logId, offset } = await findLiveJob(
+        group,
+        { ownerId, id },
+        signal,
+      );
+      logIds.add(logId);
+      const log = group.replica.logs.name(logId);
+      const records = client.records({ log, consistency: "linearizable" });
+      const record = (await Array.fromAsync(records))[offset];
+      const [idHeader, delayHeader, ...others] = record.headers;
+      assert.deepEqual([text(record), text(idHeader), others], [id, id, []]);
+      const delayMs = Number(text(delayHeader)) - group.clock.wallMs();
+      assert.ok(delayMs > 50_000 && delayMs <= 60_000);
+    }
+    assert.equal(logIds.size, 3);
+  }));
+
+Deno.test("TransactJobs registers no ID if its transaction fails, and applies the rest if an ID exists", () =>
+  withClient(async (client, fixture) => {
+    const send = (expectNextOffset, fields = {}) =>
+      sendJson(fixture, {
+        appends: [
+          { log: "default", expectNextOffset, records: [{ value: btoa("x") }] },
+          { topic: "jobs", newJobs: [job("a")] },
+        ],
+        ...fields,
+      }, { method });
+    await assert.rejects(send(5), { code: "conflict" });
+    assert.equal((await send(0)).existingIds, undefined);
+    const producer = { producerId: 1, sequence: 1 };
+    assert.deepEqual((await send(1, producer)).existingIds, ["a"]);
+    assert.deepEqual((await send(1, producer)).offsets, [1, 1]);
+    assert.deepEqual(await read(client, "default"), ["x", "x"]);
+    assert.deepEqual(await read(client, "jobs"), ["a"]);
+  }));
+
+Deno.test("TransactJobs rejects malformed jobs before it raises the feature level", () =>
+  withClient(async (_client, fixture) => {
+    const many = Array.from({ length: 1_001 }, (_, index) => job(`${index}`));
+    for (
+      const [newJobs, pattern, fields] of [
+        [[job("")], /new job 0 must have an ID of 1 to 255 bytes, not 0/],
+        [[job("a"), job("é".repeat(128))], /new job 1 .* not 256/],
+        [[{ id: "a" }], /has no record/],
+        [[{ ...job("a"), delayMs: 2 ** 50 }], /at most 100 years/],
+        [many, /1001 new jobs: the limit is 1000/],
+        [[job("a")], /require a topic/, { topic: "" }],
+        [[job("a")], /no topic "orders\/1"/, { topic: "orders/1" }],
+        [[], /TransactJobs requires new_jobs/],
+      ]
+    ) await assert.rejects(add(fixture, newJobs, fields), pattern);
+    await assert.rejects(
+      sendJson(fixture, { appends: [{ topic: "jobs", newJobs: [job("a")] }] }),
+      /require the method TransactJobs/,
+    );
+    assert.ok(fixture.cluster.leader.replica.sections.features.level < 14);
+  }));

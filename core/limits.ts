@@ -225,6 +225,11 @@ export const QUEUE_LEASE_MAX_MS = 12 * HOUR_MS;
  */
 export const QUEUE_WAITING_JOBS_MAX = 250_000;
 /**
+ * Maximum number of delayed jobs that the leader leaves in the log, per queue. Those
+ * that are adjacent in the log count as one toward `QUEUE_WAITING_JOBS_MAX`.
+ */
+export const QUEUE_DEFERRED_JOBS_MAX = 10_000_000;
+/**
  * Maximum size of the expired records that a log retains because their jobs are
  * unfinished.
  */

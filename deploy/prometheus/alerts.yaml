@@ -293,16 +293,21 @@ groups:
           description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog doctor` reports damaged records and slow disks."
           runbook: docs/runbook.md#lagging-readers
 
+      # A throttled queue is behind by design, as long as its backlog shrinks.
       - alert: ProglogQueueBehind
         expr: |
           max by (job, log, queue) (proglog_queue_oldest_job_seconds) > 900
             unless on (job, log, queue) proglog_queue_paused == 1
+            unless on (job, log, queue) (
+              max_over_time(proglog_queue_throttled[5m]) == 1
+                and deriv(proglog_queue_open_jobs[15m]) < 0
+            )
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has a job that has waited for {{ $value | humanizeDuration }}"
-          description: "`proglog queues` names the job, its failures and its worker. Add workers, or fix the cause of the failures."
+          description: "`proglog queues` names the job, its failures and its worker. Add workers, raise the limits of a throttled queue, or fix the cause of the failures."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogDeadLetters

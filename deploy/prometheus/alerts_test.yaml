@@ -311,7 +311,7 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of log jobs has a job that has waited for 20m 0s"
-              description: "`proglog queues` names the job, its failures and its worker. Add workers, or fix the cause of the failures."
+              description: "`proglog queues` names the job, its failures and its worker. Add workers, raise the limits of a throttled queue, or fix the cause of the failures."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogDeadLetters
         eval_time: 20m
@@ -825,6 +825,36 @@ tests:
               runbook: docs/runbook.md#open-transactions
       - alertname: ProglogTransactionOpen
         eval_time: 8m
+
+  - name: a throttled queue is behind only if its backlog does not shrink
+    interval: 1m
+    input_series:
+      - series: 'proglog_queue_throttled{job="proglog", log="jobs", queue="draining"}'
+        values: "1x40"
+      - series: 'proglog_queue_oldest_job_seconds{job="proglog", log="jobs", queue="draining"}'
+        values: "1200x40"
+      - series: 'proglog_queue_open_jobs{job="proglog", log="jobs", queue="draining"}'
+        values: "1000-5x40"
+      - series: 'proglog_queue_throttled{job="proglog", log="jobs", queue="growing"}'
+        values: "1x40"
+      - series: 'proglog_queue_oldest_job_seconds{job="proglog", log="jobs", queue="growing"}'
+        values: "1200x40"
+      - series: 'proglog_queue_open_jobs{job="proglog", log="jobs", queue="growing"}'
+        values: "1000+5x40"
+      - series: 'proglog_queue_throttled{job="proglog", log="jobs", queue="stuck"}'
+        values: "1x40"
+      - series: 'proglog_queue_oldest_job_seconds{job="proglog", log="jobs", queue="stuck"}'
+        values: "1200x40"
+      - series: 'proglog_queue_open_jobs{job="proglog", log="jobs", queue="stuck"}'
+        values: "1000x40"
+    promql_expr_test:
+      - expr: count by (queue) (ALERTS{alertname="ProglogQueueBehind", alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - labels: '{queue="growing"}'
+            value: 1
+          - labels: '{queue="stuck"}'
+            value: 1
 
   - name: a paused queue alerts only when it holds back retention
     interval: 1m

@@ -45,7 +45,7 @@ import {
   type BackupLog,
   readBackupRecords,
 } from "./read_backup.ts";
-import { restoreQueues } from "./restore_queues.ts";
+import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import { canPauseRetention } from "./retention_report.ts";
 
 /** A log in the backup, and the name to restore it under. */
@@ -195,6 +195,11 @@ export async function restoreLogs(
       range,
       sections: contents.sections,
     });
+  }
+  for (const selection of selections) {
+    if (selection.omitsQueues) continue;
+    const { sections } = contents;
+    await restoreQueueLimits(client, { ...selection, sections });
   }
   return await completeLogs(options);
 }

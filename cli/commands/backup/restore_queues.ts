@@ -1,4 +1,5 @@
 /** Recreates the work queues of one restored log, with their settings and progress. */
+import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
@@ -47,6 +48,31 @@ export async function restoreQueues(
     if (sections.queues.pauses.has(queue)) {
       await client.queues.pause({ log: name, queue: queue.name });
     }
+  }
+}
+
+/**
+ * Restores the limits of the queues of a topic, given its first log. Call it after the
+ * queues of all partitions are restored, because it creates those that are missing.
+ */
+export async function restoreQueueLimits(
+  client: ProglogClient,
+  { log, name, sections }: {
+    readonly log: BackupLog;
+    readonly name: string;
+    readonly sections: Sections;
+  },
+): Promise<void> {
+  const logIds = sections.topics.find(log.name)?.logIds ?? [];
+  const queues = logIds.flatMap((id) => sections.queues.listByLog(id));
+  for (const queue of new Set(queues.map(({ name }) => name))) {
+    const limits = findQueueLimits(sections, { logId: log.id, name: queue });
+    if (limits === undefined) continue;
+    await client.queues.import({
+      options: { log: name, queue },
+      isTopic: true,
+      limits: { ...limits, resultTtlMs: BigInt(limits.resultTtlMs ?? 0) },
+    });
   }
 }
 

@@ -37,6 +37,8 @@ export interface QueueStats {
    * waiting for a retry, or waiting for an earlier job with the same key.
    */
   readonly isAtLimit: boolean;
+  /** Set if the rate limit or the limit on running jobs holds back a job that is due. */
+  readonly isThrottled?: true;
   /**
    * The number of dead jobs whose dead letters cannot be written, and the reason.
    * The jobs stay open, and the leader keeps trying. It is absent if there are none.

@@ -162,6 +162,13 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     read: ({ isPaused }) => Number(isPaused),
   },
   {
+    name: "proglog_queue_throttled",
+    help:
+      "1 if the rate limit or the limit on running jobs is holding back a due job.",
+    type: "gauge",
+    read: ({ isThrottled }) => isThrottled ? 1 : 0,
+  },
+  {
     name: "proglog_queue_workers",
     help: "Workers that are connected or hold a lease.",
     type: "gauge",

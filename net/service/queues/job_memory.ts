@@ -6,7 +6,10 @@
  */
 import type { JobDispatcher } from "../../../core/cluster/queues/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
+import {
+  QUEUE_COUNT_MAX,
+  QUEUE_WAITING_JOBS_MAX,
+} from "../../../core/limits.ts";
 
 /** The approximate heap size of a tracked job, without and with its key. */
 export const JOB_BYTES = 224;
@@ -15,7 +18,7 @@ const KEYED_JOB_BYTES = 352;
 const RESERVED_FRACTION = 1 / 4;
 /** The shared memory that a queue leaves free, as a fraction of what it holds. */
 const HEADROOM_FRACTION = 1 / 8;
-/** The usage of the memory below which delayed jobs are kept in it. */
+/** The usage of the memory, and of the limit on waiting jobs, below which delayed jobs are kept in it. */
 const DELAYED_FRACTIONS = { soon: 1 / 2, later: 1 / 4 };
 /** The usage up to which claims are honored. Beyond it, a claimed job runs again. */
 const CLAIMED_FRACTION = 1.5;
@@ -76,7 +79,9 @@ export class JobShare {
   fitsDelayedJob(due: keyof typeof DELAYED_FRACTIONS): boolean {
     this.update();
     const { usedBytes, bytesMax } = this.#options.memory;
-    return usedBytes < bytesMax * DELAYED_FRACTIONS[due];
+    const fraction = DELAYED_FRACTIONS[due];
+    return usedBytes < bytesMax * fraction &&
+      this.#options.dispatcher.delayedCount < QUEUE_WAITING_JOBS_MAX * fraction;
   }
 
   /** Reports whether there is memory for a job that a worker is already running. */

@@ -17,7 +17,10 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
-import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
+import {
+  QUEUE_DEFERRED_JOBS_MAX,
+  QUEUE_WAITING_JOBS_MAX,
+} from "../../../core/limits.ts";
 import { findLostRange } from "../../../core/pack/lost_records.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import { sleep } from "../../../core/timing/time.ts";
@@ -30,6 +33,7 @@ import type { WorkerLeases } from "./worker_leases.ts";
 import type { AssignedJob } from "./worker_link.ts";
 import type { DeferredJobs } from "./deferred_jobs.ts";
 import { type JobMemory, JobShare } from "./job_memory.ts";
+import type { QueueThrottle, ThrottledPartition } from "./queue_throttle.ts";
 
 /**
  * Limits on the work of one turn. A job that exceeds the byte limit is sent
@@ -64,11 +68,13 @@ export interface JobPumpOptions {
   readonly assignmentDelayMs: () => number;
   /** Reports whether an operator has paused the queue. */
   readonly isPaused: () => boolean;
+  /** Returns the limiter of the queue, if it has a limit. */
+  readonly findThrottle: () => QueueThrottle | undefined;
   readonly onFailure: (cause: unknown) => void;
 }
 
 /** The scheduling loop of one queue. */
-export class JobPump {
+export class JobPump implements ThrottledPartition {
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
   readonly #share: JobShare;
@@ -78,6 +84,8 @@ export class JobPump {
    */
   readonly #takeoverEndOffset: number;
   #cancelTimer: () => void = () => undefined;
+  /** The limiter as of the current or last turn. */
+  #throttle: QueueThrottle | undefined;
   #isWaitingForRecords = false;
   /** Whether the last scan stopped at a damaged or missing record. */
   #hasUnreadableRecord = false;
@@ -108,7 +116,37 @@ export class JobPump {
     this.#takeoverEndOffset = options.state.workers.size > 0
       ? options.log.stableOffset
       : 0;
-    options.signal.addEventListener("abort", () => this.#cancelTimer());
+    options.signal.addEventListener("abort", () => {
+      this.#cancelTimer();
+      this.#throttle?.remove(this);
+    });
+  }
+
+  get runningCount(): number {
+    return this.#options.dispatcher.runningCount;
+  }
+
+  get recoveryDelayMs(): number {
+    return this.#options.assignmentDelayMs();
+  }
+
+  get isReading(): boolean {
+    return this.#coldRead !== undefined;
+  }
+
+  /** Whether the rate limit or the limit on running jobs holds back a job that is due. */
+  get isThrottled(): boolean {
+    const { dispatcher, isPaused, findThrottle, signal } = this.#options;
+    const throttle = signal.aborted ? undefined : findThrottle();
+    return throttle !== undefined && dispatcher.firstReady !== undefined &&
+      !isPaused() && throttle.holdsBack(this);
+  }
+
+  /** Reports whether the limit on running jobs lets a worker keep a job that it claims. */
+  admitsClaim(offset: number): boolean {
+    const { dispatcher, findThrottle } = this.#options;
+    return dispatcher.get(offset)?.state === "running" ||
+      !findThrottle()?.isFull();
   }
 
   /** Whether a limit on waiting jobs prevents later ones from being read. */
@@ -192,6 +230,9 @@ export class JobPump {
   run(): void {
     const { dispatcher, clock, signal, assignmentDelayMs } = this.#options;
     if (signal.aborted) return;
+    const throttle = this.#options.findThrottle();
+    if (throttle !== this.#throttle) this.#throttle?.remove(this);
+    this.#throttle = throttle;
     const nowMs = clock.wallMs();
     const waitMs = assignmentDelayMs();
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
@@ -218,6 +259,20 @@ export class JobPump {
     hasMoreWork ||= this.#needsScan(nowMs) && !this.#hasUnreadableRecord &&
       this.#coldRead === undefined;
     this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
+    if (signal.aborted) return;
+    throttle?.update(this, {
+      isWaiting: waitMs === 0 && !this.#options.isPaused() &&
+        dispatcher.peek() !== undefined,
+    });
+  }
+
+  /** Like `run`, but ends the queue instead of throwing. */
+  runOrFail(): void {
+    try {
+      this.run();
+    } catch (error) {
+      this.#options.onFailure(error);
+    }
   }
 
   #needsScan(nowMs: number): boolean {
@@ -237,10 +292,12 @@ export class JobPump {
    * limit, and there is memory for another.
    */
   #isBelowWaitingLimit(factor: number): boolean {
-    const { unfinishedCount, runningCount } = this.#options.dispatcher;
-    const waitingCount = unfinishedCount - runningCount +
-      this.#options.deferred.count;
+    const { dispatcher, deferred, state } = this.#options;
+    // Deferred jobs take memory only as gaps between the runs of finished jobs.
+    const waitingCount = dispatcher.unfinishedCount - dispatcher.runningCount +
+      Math.min(deferred.count, state.finished.runs.length);
     return waitingCount < factor * QUEUE_WAITING_JOBS_MAX &&
+      deferred.count < factor * QUEUE_DEFERRED_JOBS_MAX &&
       this.#share.countFree() > 0;
   }
 
@@ -249,10 +306,11 @@ export class JobPump {
     if (this.#options.isPaused()) return true;
     const { dispatcher } = this.#options;
     const assigned = new Map<string, AssignedJob[]>();
-    let [count, bytes] = [0, 0];
+    const allowedCount = this.#throttle?.countAllowed(this) ?? Infinity;
+    let [count, bytes, startedCount] = [0, 0, 0];
     for (; count < ASSIGNED_JOBS_MAX && bytes < ASSIGNED_BYTES_MAX; count++) {
       const candidate = dispatcher.peek();
-      if (candidate === undefined) break;
+      if (candidate === undefined || startedCount === allowedCount) break;
       const batch = this.#read(candidate.offset);
       if (isCold(batch)) {
         this.#runWhenWarm(batch);
@@ -271,10 +329,12 @@ export class JobPump {
       const { worker } = next;
       const job = this.#toAssignedJob(next, batch);
       bytes += job.record.length;
+      startedCount += 1;
       const jobs = assigned.get(worker);
       if (jobs === undefined) assigned.set(worker, [job]);
       else jobs.push(job);
     }
+    this.#throttle?.recordStarts(this, startedCount);
     let allDelivered = true;
     for (const [name, jobs] of assigned) {
       allDelivered = this.#deliver(name, jobs) && allDelivered;
@@ -453,16 +513,10 @@ export class JobPump {
   }
 
   #runAfter(delayMs: number): void {
-    const { scheduler, signal, onFailure } = this.#options;
+    const { scheduler, signal } = this.#options;
     this.#cancelTimer();
     if (signal.aborted) return;
-    this.#cancelTimer = scheduler.after(delayMs, () => {
-      try {
-        this.run();
-      } catch (error) {
-        onFailure(error);
-      }
-    });
+    this.#cancelTimer = scheduler.after(delayMs, () => this.runOrFail());
   }
 
   /** Pauses between two steps of a scan. Rejects with `unavailable` if the last one failed. */

@@ -34,7 +34,7 @@ import {
   DeadLetterWriter,
   type LetterErrorListener,
 } from "./dead_letter_writer.ts";
-import { JobPump } from "./job_pump.ts";
+import { JobPump, type JobPumpOptions } from "./job_pump.ts";
 import { JobWaiters } from "./job_waiters.ts";
 import {
   type JobOutcome,
@@ -63,6 +63,7 @@ export interface LeaderQueueOptions {
   readonly replica: GroupReplica;
   readonly ledgers: Ledgers;
   readonly memory: JobMemory;
+  readonly findThrottle: JobPumpOptions["findThrottle"];
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /**
@@ -192,6 +193,11 @@ export class LeaderQueue {
   /** The replicated state of the queue. */
   get state(): QueueState {
     return this.#state;
+  }
+
+  /** The scheduling loop, through which the limits of the queue are enforced. */
+  get pump(): JobPump {
+    return this.#pump;
   }
 
   /** The number of registered workers. */
@@ -579,6 +585,9 @@ export class LeaderQueue {
       return isRunning(job) ? "lost" : "settled";
     }
     if (this.#isFailureCommitted(job)) return "settled";
+    // The worker's lease has expired, and another job may have taken its place.
+    const isLate = this.#isRecovered && isRunning(job);
+    if (isLate && !this.#pump.admitsClaim(offset)) return "lost";
     return this.#dispatcher.claim(name, job) ? "granted" : "lost";
   }
 

@@ -4,6 +4,11 @@
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import {
+  findQueueLimits,
+  type QueueLimits,
+  toLimitsRow,
+} from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -15,6 +20,7 @@ import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letter_writer.ts";
 import type { JobMemory } from "./job_memory.ts";
+import { isThrottling, QueueThrottle } from "./queue_throttle.ts";
 
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
@@ -36,6 +42,8 @@ export interface LeaderQueuesOptions {
 export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
+  /** The limiters, by the row of their limits. They outlast the restart of a queue. */
+  readonly #throttles = new Map<string, QueueThrottle>();
   readonly #memory: JobMemory;
   /**
    * Aborted when this node loses leadership. Undefined while it is not the
@@ -47,6 +55,7 @@ export class LeaderQueues {
    * hold jobs.
    */
   #takeoverMs = 0;
+  #leaderSinceMs = 0;
 
   constructor(options: LeaderQueuesOptions) {
     this.#options = options;
@@ -65,7 +74,8 @@ export class LeaderQueues {
     }
     if (this.#leadership !== undefined) return;
     this.#leadership = new AbortController();
-    this.#takeoverMs = clock.monotonicMs();
+    this.#throttles.clear();
+    this.#takeoverMs = this.#leaderSinceMs = clock.monotonicMs();
     for (const state of replica.queues.values()) {
       if (state.dead.length > 0) this.open(state);
     }
@@ -90,6 +100,7 @@ export class LeaderQueues {
       ...{ state, replica, log, findLog, logName, clock, scheduler },
       ledgers: this.#options.ledgers,
       memory: this.#memory,
+      findThrottle: () => this.#findThrottle(state),
       recordBytesMax: this.#options.recordBytesMax,
       onLetterError: this.#options.onLetterError,
       takeoverMs: this.#leadership ? this.#takeoverMs : clock.monotonicMs(),
@@ -170,6 +181,40 @@ export class LeaderQueues {
       if (exists) queue.logChanged();
       else queue.end(logDeletedError(queue.state));
     }
+  }
+
+  /** Must be called after the limits of a queue were changed from `previous`. */
+  limitsChanged(ref: CursorRef, previous: QueueLimits): void {
+    for (const [key, throttle] of this.#throttles) {
+      if (!throttle.hasLimit) this.#throttles.delete(key);
+    }
+    if (previous.rateMax === undefined) {
+      this.#findThrottle(ref)?.ignoreEarlierLeader();
+    }
+    for (const queue of this.#listPartitions(ref)) queue.pump.wake();
+  }
+
+  /** Returns the limiter of a queue, if it has a rate limit or a limit on running jobs. */
+  #findThrottle(ref: CursorRef): QueueThrottle | undefined {
+    const { replica, clock, scheduler } = this.#options;
+    if (!isThrottling(findQueueLimits(replica, ref))) return undefined;
+    const row = toLimitsRow(replica, ref);
+    const throttle = this.#throttles.get(toKey(row)) ?? new QueueThrottle({
+      ...{ clock, scheduler, leaderSinceMs: this.#leaderSinceMs },
+      getLimits: () => findQueueLimits(replica, row) ?? {},
+      listPartitions: () => this.#listPartitions(row).map(({ pump }) => pump),
+    });
+    this.#throttles.set(toKey(row), throttle);
+    return throttle;
+  }
+
+  /** Returns the queues of a topic that have workers, and opens them if necessary. */
+  #listPartitions({ logId, name }: CursorRef): LeaderQueue[] {
+    const { topics, queues } = this.#options.replica;
+    return (topics.findByLog(logId)?.topic.logIds ?? []).flatMap((logId) => {
+      const state = queues.get({ logId, name });
+      return state?.workers.size ? [this.open(state)] : [];
+    });
   }
 
   /** Ends all queues. */

@@ -62,6 +62,7 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
     ...(open > 0 && !queue?.isScanned && { isDelayedPartial: true }),
     dead: state.deadLetterCount,
     deleted: state.deletedCount + trimmedCount - recoverableCount,
+    ...(queue?.pump.isThrottled && { isThrottled: true }),
     isAtLimit: queue?.isAtLimit ?? false,
     ...(queue?.letterError !== undefined && {
       unwrittenLetters: { count: state.dead.length, reason: queue.letterError },

@@ -144,4 +144,5 @@ async function changeLimits(
   }
   const command = encodeSettingsChange({ ...row, settings });
   await executeChange({ replica, call }, command);
+  raftGroup.consumers.queues.limitsChanged(row, previous);
 }

@@ -9,7 +9,49 @@ const WORKERS: TestKiller = {
   file: "tests/sim/queue/queue_sim_test.ts",
 };
 
+const THROTTLE = "net/service/queues/queue_throttle.ts";
+
+const LIMITS: TestKiller = {
+  kind: "test",
+  file: "tests/sim/queue/limits_sim_test.ts",
+};
+
 export const QUEUE_MUTANTS: readonly Mutant[] = [{
+  name: "start_a_burst_of_jobs_after_an_election",
+  edits: [{
+    file: THROTTLE,
+    find: "this.#inheritedStartMs = options.leaderSinceMs;",
+    replace: "this.#inheritedStartMs = -Infinity;",
+  }],
+  killers: [LIMITS],
+}, {
+  name: "start_a_burst_of_jobs_after_idleness",
+  edits: [{
+    file: THROTTLE,
+    find: "clock.monotonicMs() - intervalMs - toleranceMs",
+    replace: "clock.monotonicMs() - rateWindowMs",
+  }],
+  killers: [LIMITS],
+}, {
+  name: "start_jobs_before_the_workers_of_other_partitions_reconnect",
+  edits: [{
+    file: THROTTLE,
+    find: "if (delayMs > 0) return { count: 0, delayMs };",
+    replace: "",
+  }],
+  killers: [LIMITS],
+}, {
+  name: "grant_a_late_claim_beyond_the_limit_on_running_jobs",
+  edits: [{
+    file: LEADER,
+    find: "isLate && !this.#pump.admitsClaim(offset)",
+    replace: "false",
+  }],
+  killers: [{
+    kind: "test",
+    file: "tests/net/service/queues/queue_throttle_test.ts",
+  }],
+}, {
   name: "assign_jobs_of_a_paused_queue",
   edits: [{
     file: "net/service/queues/job_pump.ts",

@@ -406,17 +406,42 @@ for (
 }
 
 testQueue(
-  "a queue reports when waiting jobs reach its limit, and continues when they are due",
+  "a queue reports when waiting jobs reach its limit, and continues with those that it has",
   async (fixture) => {
-    await fixture.add(QUEUE_WAITING_JOBS_MAX + 5_000, { delayMs: 60_000 });
+    await fixture.add(QUEUE_WAITING_JOBS_MAX + 5_000, { key: "k" });
     const worker = await fixture.join("w");
     await fixture.time.settled(fixture.queue.waitForScan());
     assert.equal(fixture.stats.isAtLimit, true);
+    await fixture.settle("w", worker.jobs, "done");
+    assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
+  },
+  { isByKey: true },
+);
+
+testQueue(
+  "a due job runs behind more adjacent delayed jobs than the limit on waiting jobs",
+  async (fixture) => {
+    const count = QUEUE_WAITING_JOBS_MAX + 5_000;
+    await fixture.add(count, { delayMs: 60_000 });
+    await fixture.add(1);
+    const worker = await fixture.join("w", { capacity: 2 });
+    await fixture.time.until(() => worker.jobs.length > 0);
+    assert.equal(fixture.stats.isAtLimit, false);
     await fixture.time.run(61_000);
-    assert.deepEqual([formatJobs(worker), fixture.stats.isAtLimit], [
-      ["0/1"],
-      false,
-    ]);
+    assert.deepEqual(formatJobs(worker), [`${count}/1`, "0/1"]);
+  },
+);
+
+testQueue(
+  "delayed jobs between finished ones count toward the limit on waiting jobs",
+  async (fixture) => {
+    const count = 2 * (QUEUE_WAITING_JOBS_MAX + 5_000);
+    await fixture.add(count, { delayMs: DAY_MS });
+    for (let start = 1; start < count; start += 2) {
+      fixture.state.finished.add({ start, end: start + 1 });
+    }
+    await fixture.time.settled(fixture.queue.waitForScan());
+    assert.equal(fixture.stats.isAtLimit, true);
   },
 );
 

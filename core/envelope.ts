@@ -6,10 +6,7 @@
 import { ByteReader, ByteWriter } from "./bytes/byte_codec.ts";
 import { byteWindow } from "./bytes/bytes.ts";
 import { crc32 } from "./bytes/crc32.ts";
-import {
-  detectOtherVersion,
-  unsupportedVersionError,
-} from "./bytes/format_version.ts";
+import { checkVersion } from "./bytes/format_version.ts";
 
 const HEADER_BYTES = 8;
 
@@ -40,10 +37,7 @@ export function openEnvelope(
   if (fields.length === 0 || view.getUint32(4) !== crc32(fields)) {
     return undefined;
   }
-  const version = detectOtherVersion(bytes, magic);
-  if (version !== undefined) {
-    throw unsupportedVersionError(source, { version, magic });
-  }
+  checkVersion(bytes, magic, source);
   return view.getUint32(0) === magic
     ? new ByteReader(fields, source)
     : undefined;

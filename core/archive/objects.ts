@@ -24,10 +24,7 @@ import {
   encodeStateParts,
 } from "../cluster/applied_state.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
-import {
-  detectOtherVersion,
-  unsupportedVersionError,
-} from "../bytes/format_version.ts";
+import { checkVersion } from "../bytes/format_version.ts";
 import {
   checkEntry,
   decodeEntries,
@@ -197,10 +194,7 @@ export function decodeRestorePoint(
   bytes: Uint8Array,
 ): RestorePointContents {
   const { view } = byteWindow(bytes);
-  const version = detectOtherVersion(bytes, MAGIC);
-  if (version !== undefined) {
-    throw unsupportedVersionError(key, { version, magic: MAGIC });
-  }
+  checkVersion(bytes, MAGIC, key);
   if (bytes.length < HEADER_BYTES || view.getUint32(0) !== MAGIC) {
     throw damagedObjectError(key, "it is not a restore point");
   }

@@ -34,6 +34,27 @@ export function detectOtherVersion(
   return isOtherVersion ? version : undefined;
 }
 
+/** Throws if `bytes` start with the letters of `magic`, but another version. */
+export function checkVersion(
+  bytes: Uint8Array,
+  magic: number,
+  path: string,
+): void {
+  const version = detectOtherVersion(bytes, magic);
+  if (version !== undefined) {
+    throw unsupportedVersionError(path, { version, magic });
+  }
+}
+
+/** Returns the error for a file whose checksum does not match. */
+export function checksumError(path: string): ProglogError {
+  return new ProglogError(
+    "corrupt",
+    `Cannot read ${path}: its checksum does not match`,
+    { details: { file: path, position: 0 } },
+  );
+}
+
 /**
  * Returns the error for a file in an unsupported format version. Its code is
  * `corrupt`, because callers treat such a file like a damaged one; the message

@@ -28,11 +28,7 @@ import {
   writeU64,
 } from "../bytes/bytes.ts";
 import { crc32 } from "../bytes/crc32.ts";
-import { ProglogError } from "../errors.ts";
-import {
-  detectOtherVersion,
-  unsupportedVersionError,
-} from "../bytes/format_version.ts";
+import { checksumError, checkVersion } from "../bytes/format_version.ts";
 import { LOG_START, logIndex, type LogPoint, term } from "../ids.ts";
 import type { ConfigurationEntry } from "../raft/configuration.ts";
 import {
@@ -120,22 +116,12 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
   const { bytes, view } = byteWindow(file);
   const isIntact = bytes.length >= HEADER_BYTES &&
     view.getUint32(4) === crc32(bytes.subarray(8));
-  const otherVersion = isIntact ? detectOtherVersion(bytes, MAGIC) : undefined;
-  if (otherVersion !== undefined) {
-    throw unsupportedVersionError(path, {
-      version: otherVersion,
-      magic: MAGIC,
-    });
-  }
+  if (isIntact) checkVersion(bytes, MAGIC, path);
   const reason = isIntact && view.getUint32(0) === MAGIC
     ? SNAPSHOT_REASONS[view.getUint8(8)]
     : undefined;
   if (reason === undefined) {
-    throw new ProglogError(
-      "corrupt",
-      `Cannot read ${path}: its checksum does not match`,
-      { details: { file: path, position: 0 } },
-    );
+    throw checksumError(path);
   }
   const configurations: ConfigurationEntry[] = [];
   let position = HEADER_BYTES;

@@ -21,10 +21,7 @@ import {
 import type { Disk, Random } from "../env.ts";
 import { ProglogError } from "../errors.ts";
 import { findSegments } from "../log/segment/segment_files.ts";
-import {
-  detectOtherVersion,
-  unsupportedVersionError,
-} from "../bytes/format_version.ts";
+import { checkVersion } from "../bytes/format_version.ts";
 
 /** The name of the identity file. */
 export const NODE_FILE_NAME = "node";
@@ -182,10 +179,7 @@ export function readIdentity(
     );
   }
   const content = readContent(disk, path);
-  const version = detectOtherVersion(content.bytes, IDENTITY_MAGIC);
-  if (version !== undefined) {
-    throw unsupportedVersionError(path, { version, magic: IDENTITY_MAGIC });
-  }
+  checkVersion(content.bytes, IDENTITY_MAGIC, path);
   const decoded = decodeNodeIdentity(content);
   if (decoded.ok) return decoded.identity;
   throw identityError(path, `Cannot read ${path}: ${decoded.reason}`);

@@ -34,7 +34,7 @@ import {
 import { Log } from "../log/log.ts";
 import { verifyLogFiles } from "../log/recovery/verify.ts";
 import { formatMiB } from "../text/units.ts";
-import { GROUP_ZERO } from "./group_set.ts";
+import { groupZeroDirectory } from "./inspect.ts";
 import {
   FORMAT_1_LOG_DIRECTORY,
   NODE_FILE_NAME,
@@ -181,17 +181,13 @@ async function removeMarker(disk: Disk, to: string): Promise<void> {
 }
 
 function removeNewFiles(disk: Disk, to: string): void {
-  const group = groupDirectory(to);
+  const group = groupZeroDirectory(to);
   for (const directory of [`${group}/log`, group]) {
     const entries = disk.exists(directory) ? disk.list(directory) : [];
     for (const { name, kind } of entries) {
       if (kind === "file") disk.remove(`${directory}/${name}`);
     }
   }
-}
-
-function groupDirectory(directory: string): string {
-  return `${directory}/groups/${GROUP_ZERO}`;
 }
 
 function readOldRaftState(disk: Disk, oldDirectory: string): StoredState {
@@ -213,7 +209,7 @@ async function writeGroup(
   },
 ): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
   const { disk, random, to } = options;
-  const group = groupDirectory(to);
+  const group = groupZeroDirectory(to);
   const basePath = `${oldDirectory}/${BASE_FILE_NAME}`;
   const base = disk.exists(basePath)
     ? decodeStateV1(readFile(disk, basePath), basePath)

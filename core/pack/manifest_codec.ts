@@ -26,8 +26,8 @@
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { byteWindow } from "../bytes/bytes.ts";
 import { crc32 } from "../bytes/crc32.ts";
-import { ProglogError } from "../errors.ts";
 import {
+  checksumError,
   detectOtherVersion,
   unsupportedVersionError,
 } from "../bytes/format_version.ts";
@@ -252,11 +252,7 @@ async function startDecoding(
     throw unsupportedVersionError(source, { version, magic: MAGIC_ROOT });
   }
   if (!isIntact || view.getUint32(0) !== magic) {
-    throw new ProglogError(
-      "corrupt",
-      `Cannot read ${source}: its checksum does not match`,
-      { details: { file: source, position: 0 } },
-    );
+    throw checksumError(source);
   }
   const reader = new ByteReader(bytes.subarray(HEADER_BYTES), source);
   const header = {

@@ -21,7 +21,7 @@
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { crc32 } from "../bytes/crc32.ts";
-import { ProglogError } from "../errors.ts";
+import { checksumError } from "../bytes/format_version.ts";
 import { type LogId, logIndex } from "../ids.ts";
 import {
   type CompactionProgress,
@@ -140,11 +140,7 @@ export function checkPart(
   source: string,
 ): void {
   if (bytes.length === sizeBytes && crc32(bytes) === checksum) return;
-  throw new ProglogError(
-    "corrupt",
-    `Cannot read ${source}: its checksum does not match`,
-    { details: { file: source, position: 0 } },
-  );
+  throw checksumError(source);
 }
 
 /** Returns all rows of a part, including the removed ones. */

@@ -23,10 +23,7 @@ import { crc32 } from "../../bytes/crc32.ts";
 import { readWholeFile } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
-import {
-  detectOtherVersion,
-  unsupportedVersionError,
-} from "../../bytes/format_version.ts";
+import { checkVersion } from "../../bytes/format_version.ts";
 import type { LogPoint } from "../../ids.ts";
 import { checkEntry, type Entry, toEntry } from "../../log/entry.ts";
 import type { WithheldBatch } from "./discarded_outcomes.ts";
@@ -118,10 +115,7 @@ export function* readDiscardedFile(
 ): Generator<DiscardedEntry> {
   const window = byteWindow(readWholeFile(disk, path) ?? new Uint8Array(0));
   const { bytes, view } = window;
-  const version = detectOtherVersion(bytes, MAGIC);
-  if (version !== undefined) {
-    throw unsupportedVersionError(path, { version, magic: MAGIC });
-  }
+  checkVersion(bytes, MAGIC, path);
   if (bytes.length < DISCARDED_HEADER_BYTES || view.getUint32(0) !== MAGIC) {
     throw damagedFileError(path, 0);
   }

@@ -17,6 +17,7 @@
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { crc32 } from "../bytes/crc32.ts";
 import { allocateReleasable } from "../bytes/releasable_bytes.ts";
+import { binarySearch } from "../collections/binary_search.ts";
 import { ProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import type { ByteRange } from "../object_store.ts";
@@ -118,17 +119,12 @@ export function findBlock(
   logId: LogId,
   offset: number,
 ): number {
-  let [low, high] = [0, index.length - 1];
-  while (low < high) {
-    const middle = (low + high + 1) >>> 1;
-    const block = index[middle]!;
-    const isAtOrBefore = block.logId === logId
-      ? block.baseOffset <= offset
-      : block.logId < logId;
-    if (isAtOrBefore) low = middle;
-    else high = middle - 1;
-  }
-  return low;
+  const next = binarySearch(
+    index,
+    (block) =>
+      block.logId === logId ? block.baseOffset > offset : block.logId > logId,
+  );
+  return Math.max(0, next - 1);
 }
 
 /**

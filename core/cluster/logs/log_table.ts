@@ -516,13 +516,8 @@ const NO_ENTRIES = { firstIndex: 0, lastIndex: 0 };
  * 0 if there is none.
  */
 function findExtent(extents: readonly Extent[], offset: number): number {
-  let [low, high] = [0, extents.length - 1];
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2);
-    if ((extents[middle]?.offset ?? 0) <= offset) low = middle;
-    else high = middle - 1;
-  }
-  return low;
+  const next = binarySearch(extents, (extent) => extent.offset > offset);
+  return Math.max(0, next - 1);
 }
 
 function isEmpty(table: LogTable, row: number): boolean {

@@ -10,6 +10,7 @@
 import type { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { readList, writeBytes } from "../../bytes/byte_steps.ts";
 import { optionalVarint, struct, varint } from "../../bytes/layout.ts";
+import { binarySearch } from "../../collections/binary_search.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import {
@@ -152,14 +153,11 @@ export class CompactIds {
 
   /** Returns the index of the block to which an ID belongs, or 0 if there are none. */
   #findBlock(id: string): number {
-    let [low, high] = [0, this.#blocks.length - 1];
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1;
-      if (compareIds(this.#blocks[middle]!.header.firstId, id) <= 0) {
-        low = middle;
-      } else high = middle - 1;
-    }
-    return low;
+    const next = binarySearch(
+      this.#blocks,
+      ({ header }) => compareIds(header.firstId, id) > 0,
+    );
+    return Math.max(0, next - 1);
   }
 
   /** Returns the index of the next block that has an ID to evict, or -1. */

@@ -3,6 +3,7 @@
  * Transactions interleave and abort in any order, so the ranges are divided into
  * blocks, and an insertion moves the contents of only one block.
  */
+import { binarySearch } from "../../collections/binary_search.ts";
 import type { Range } from "./types.ts";
 
 /** The number of ranges above which a block is split. */
@@ -116,31 +117,16 @@ export class RangeSet {
 
   /** Returns the position of the first block that ends after an offset. */
   #findBlock(offset: number): number {
-    return search(this.#blocks, ({ ranges }) => ranges.at(-1)!.end > offset);
+    return binarySearch(
+      this.#blocks,
+      ({ ranges }) => ranges.at(-1)!.end > offset,
+    );
   }
 }
 
 /** Returns the position of the first of the sorted ranges that ends after an offset. */
 function findRange(ranges: readonly Range[], offset: number): number {
-  return search(ranges, ({ end }) => end > offset);
-}
-
-/**
- * Returns the position of the first item that matches, or the number of items if
- * none does. All items after a matching one must match too.
- */
-function search<Item>(
-  items: readonly Item[],
-  matches: (item: Item) => boolean,
-): number {
-  let low = 0;
-  let high = items.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (matches(items[middle]!)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return binarySearch(ranges, ({ end }) => end > offset);
 }
 
 function sumOverlap(ranges: readonly Range[], within: Range): number {

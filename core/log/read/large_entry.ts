@@ -5,6 +5,7 @@
  */
 import type { BufferSource } from "../../bytes/buffer_pool.ts";
 import { crc32 } from "../../bytes/crc32.ts";
+import { binarySearch } from "../../collections/binary_search.ts";
 import type { DiskFile } from "../../env.ts";
 import type { LogIndex, Offset } from "../../ids.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader } from "../entry.ts";
@@ -205,14 +206,11 @@ export class LargeEntry {
 
   /** Returns the chunk in which a record starts. */
   #findChunk(recordNumber: number): number {
-    let low = 0;
-    let high = this.#firstRecordNumbers.length - 1;
-    while (low < high) {
-      const middle = Math.ceil((low + high) / 2);
-      if (this.#firstRecordNumbers[middle]! <= recordNumber) low = middle;
-      else high = middle - 1;
-    }
-    return low;
+    const next = binarySearch(
+      this.#firstRecordNumbers,
+      (first) => first > recordNumber,
+    );
+    return Math.max(0, next - 1);
   }
 
   #indexRecords(entry: Uint8Array): void {

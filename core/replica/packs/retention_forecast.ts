@@ -11,6 +11,7 @@ import type { LogSummary } from "../../cluster/logs/logs.ts";
 import { effectiveLimits } from "../../cluster/retention/retention.ts";
 import { isRetentionPaused } from "../../cluster/logs/retention_pause.ts";
 import type { Sections } from "../../cluster/sections.ts";
+import { binarySearch } from "../../collections/binary_search.ts";
 import type { Log, SegmentStats } from "../../log/log.ts";
 import type { PackLimits } from "../../pack/limits.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
@@ -102,12 +103,10 @@ export class RetentionForecast {
     const extent = current.findExtent(id, logs.startOffset(id)!);
     if (extent !== undefined) return extent.timeMinMs;
     const segments = this.#segments;
-    let [low, high] = [0, segments.length - 1];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (segments[middle]!.lastIndex < firstIndex) low = middle + 1;
-      else high = middle;
-    }
-    return segments[low]!.timeMaxMs;
+    const first = binarySearch(
+      segments,
+      ({ lastIndex }) => lastIndex >= firstIndex,
+    );
+    return (segments[first] ?? segments.at(-1)!).timeMaxMs;
   }
 }

@@ -123,6 +123,16 @@ export function withOutcome(
   return new ProglogError(code, message, { details, outcome, cause: error });
 }
 
+/** Rethrows an error, with the outcome "not_done" if it is a `ProglogError`. */
+export function throwNotDone(error: unknown): never {
+  throw isProglogError(error) ? withOutcome(error, "not_done") : error;
+}
+
+/** Returns the message of an error, or any other thrown value as a string. */
+export function getErrorMessage(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
 /**
  * Returns an `unavailable` error with the outcome "unknown". Use it for
  * idempotent writes, which are safe to retry.

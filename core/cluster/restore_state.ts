@@ -21,9 +21,10 @@ import {
   varint,
 } from "../bytes/layout.ts";
 import { isProglogError } from "../errors.ts";
+import type { Steps } from "../timing/steps.ts";
 import type { LogIndex } from "../ids.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
-import type { Steps } from "../timing/steps.ts";
+import { createRejection, type Rejection } from "./logs/log_changes.ts";
 import type {
   Command,
   CommandResult,
@@ -285,8 +286,6 @@ export function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
   return COMMAND.read(new ByteReader(bytes, "a restore command"));
 }
 
-type Rejection = Extract<CommandResult, { ok: false }>;
-
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 const CLUSTER_NOT_EMPTY = createRejection(
   "already_exists",
@@ -300,13 +299,6 @@ const TOO_LARGE = createRejection(
   "too_large",
   `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes of log, cursor and producer metadata`,
 );
-
-function createRejection(
-  reason: Rejection["reason"],
-  message: string,
-): Rejection {
-  return { ok: false, reason, message };
-}
 
 function restoreInProgressRejection(backup: string): Rejection {
   return createRejection(

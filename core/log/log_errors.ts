@@ -1,5 +1,5 @@
 /** Constructors for the errors of the log engine. */
-import { ProglogError } from "../errors.ts";
+import { getErrorMessage, ProglogError } from "../errors.ts";
 import type { DamagedRange } from "./damage.ts";
 import type { EntryFault } from "./entry.ts";
 import type { ScanStep } from "./segment/entry_scanner.ts";
@@ -56,7 +56,7 @@ export function damagedRangeError(range: DamagedRange): ProglogError {
  * writes after an earlier disk failure.
  */
 export function poisonedError(action: string, cause: unknown): ProglogError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = getErrorMessage(cause);
   return new ProglogError(
     "disk_failed",
     `Cannot ${action}: the log must be reopened after an earlier failure: ${reason}`,

@@ -200,7 +200,8 @@ function conversionRemedy(
     `write its text to another file with \`${convertCommand(file)}\``;
 }
 
-function isUtf8(bytes: Uint8Array): boolean {
+/** Reports whether bytes are valid UTF-8. */
+export function isUtf8(bytes: Uint8Array): boolean {
   try {
     strictUtf8.decode(bytes);
     return true;

@@ -4,7 +4,7 @@
  * so that probes can see the agent starting and stopping.
  */
 import { formatEndpoint } from "../../core/address.ts";
-import { isProglogError } from "../../core/errors.ts";
+import { getErrorMessage, isProglogError } from "../../core/errors.ts";
 import {
   CONTENT_TYPES,
   formatMetrics,
@@ -106,7 +106,7 @@ export class HttpPart implements Part {
       if (!isProglogError(error)) this.#options.host.fail(error);
       return textResponse(
         500,
-        `${error instanceof Error ? error.message : error}\n`,
+        `${getErrorMessage(error)}\n`,
       );
     }
   }

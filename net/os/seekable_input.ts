@@ -9,7 +9,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  getErrorMessage,
+  isProglogError,
+  ProglogError,
+} from "../../core/errors.ts";
 import type { ErrorKind } from "../../core/error_kinds.ts";
 import { getSystemCode } from "./system_error.ts";
 import { standardInput } from "./terminal.ts";
@@ -224,8 +228,4 @@ function classifyError(
     default:
       return ["disk_failed", "input_file", getErrorMessage(cause)];
   }
-}
-
-function getErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -10,7 +10,7 @@
  * 4. It inherits the environment of proglog's caller.
  */
 import { concatBytes } from "../../core/bytes/bytes.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { getErrorMessage, ProglogError } from "../../core/errors.ts";
 import { restoreCallerVariables } from "./process.ts";
 import { StderrRelay } from "./stderr_relay.ts";
 import {
@@ -183,7 +183,7 @@ function spawnShell(
       detached: isDetached,
     }).spawn();
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = getErrorMessage(cause);
     throw new ProglogError(
       "unavailable",
       `Cannot start a shell for the command: ${reason}`,

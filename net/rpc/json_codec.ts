@@ -19,7 +19,7 @@ import {
 } from "@bufbuild/protobuf";
 import { anyUnpack } from "@bufbuild/protobuf/wkt";
 import { toBase64 } from "../../core/bytes/base64.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { getErrorMessage, ProglogError } from "../../core/errors.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
 import { listProtoFiles } from "./descriptors.ts";
 import { checkElementCount, findImpreciseInteger } from "./json_scanner.ts";
@@ -76,7 +76,7 @@ export class JsonCodec {
       this.#checkBase64Fields(input, value, "");
       return toBinary(input, fromJson(input, value, { registry }));
     } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : String(cause);
+      const reason = getErrorMessage(cause);
       if (SECRET_METHOD.test(path)) throw redactedError(reason);
       throw new ProglogError(
         "invalid_argument",

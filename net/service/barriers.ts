@@ -8,7 +8,7 @@
 import {
   isProglogError,
   ProglogError,
-  withOutcome,
+  throwNotDone,
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import type { Call, Consistency } from "./types.ts";
@@ -66,8 +66,4 @@ export async function logNameBarrier(
   await readBarrier(defaultLog, "linearizable", { forwarder, signal }).catch(
     throwNotDone,
   );
-}
-
-function throwNotDone(error: unknown): never {
-  throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }

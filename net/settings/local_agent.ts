@@ -13,6 +13,7 @@ import {
 } from "../../core/address.ts";
 import { crc32 } from "../../core/bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { parseObject } from "../../core/text/json.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { configDirectory } from "../auth/security_files.ts";
@@ -217,15 +218,6 @@ function parseRecord(text: string): LocalAgent | undefined {
       ),
       writtenMs: Number(written_ms) || 0,
     };
-}
-
-function parseObject(text: string): Record<string, unknown> {
-  try {
-    return JSON.parse(text) ?? {};
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    return {};
-  }
 }
 
 /**

@@ -6,6 +6,7 @@
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { STATE_HEADER } from "../../../core/cluster/streams/state_headers.ts";
 import type { RecordHeader } from "../../../core/log/record/record.ts";
+import { parseObject } from "../../../core/text/json.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -53,17 +54,4 @@ export function shiftStreamEnd(
   const end = Math.max(closed + shift, 0);
   const text = JSON.stringify({ ...state, closed: end });
   return { header: { name, value: new TextEncoder().encode(text) }, end };
-}
-
-/**
- * Parses a JSON object. Returns an empty object for invalid JSON, since any
- * producer can write the header.
- */
-function parseObject(text: string): Record<string, unknown> {
-  try {
-    return Object(JSON.parse(text));
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    return {};
-  }
 }

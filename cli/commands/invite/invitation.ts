@@ -14,6 +14,7 @@ import { isIP } from "node:net";
 import { formatBlock } from "../../../certs/pem.ts";
 import { parseEndpoint } from "../../../core/address.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { parseObject } from "../../../core/text/json.ts";
 import { BUNDLE_FILES } from "../../../net/auth/security_files.ts";
 import { readBytes } from "../../../net/os/files.ts";
 
@@ -126,15 +127,6 @@ export function decodeInvitation(
 
 function checksum(bytes: Uint8Array): Buffer {
   return createHash("sha256").update(bytes).digest();
-}
-
-function parseObject(json: string): Record<string, unknown> {
-  try {
-    return JSON.parse(json) ?? {};
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    return {};
-  }
 }
 
 function isInvitation(value: object): value is Invitation {

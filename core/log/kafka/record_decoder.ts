@@ -5,6 +5,7 @@
  * permanent, and a record that was once valid must stay valid.
  */
 import { byteWindow } from "../../bytes/bytes.ts";
+import { isUtf8 } from "../../text/text_format.ts";
 import {
   EMPTY_KEY_FLAG,
   FLAGS_TAG,
@@ -80,8 +81,6 @@ const EXPANSION_MAX = 3;
 const SMALL_FIELD_BYTES = 2;
 /** The maximum sizes of Kafka's varints of 32 and 64 bits. */
 const VARINT_BYTES_MAX = { int: 5, long: 10 };
-
-const utf8Decoder = new TextDecoder("utf-8", { fatal: true });
 
 /** Validates records without transcoding them. Throws a `BatchError`. */
 export function summarizeRecords(
@@ -395,14 +394,4 @@ function endsWithUtf8({ input, readAt }: Workspace, length: number): boolean {
     if ((input[at] ?? 0) >= 0x80) return isUtf8(input.subarray(at, readAt));
   }
   return true;
-}
-
-function isUtf8(bytes: Uint8Array): boolean {
-  try {
-    utf8Decoder.decode(bytes);
-    return true;
-  } catch (error) {
-    if (error instanceof TypeError) return false;
-    throw error;
-  }
 }

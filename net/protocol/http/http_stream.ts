@@ -34,7 +34,7 @@ import type {
   HttpRoute,
   HttpRouter,
 } from "./types.ts";
-import { isProglogError } from "../../../core/errors.ts";
+import { getErrorMessage, isProglogError } from "../../../core/errors.ts";
 
 /**
  * Buffers a request body up to a size limit and detects clients that send it
@@ -248,7 +248,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
       if (this.isClosed) return;
       return this.#reject(
         isProglogError(error, "unavailable") ? 503 : 401,
-        error instanceof Error ? error.message : String(error),
+        getErrorMessage(error),
       );
     }
     if (this.isClosed) return;

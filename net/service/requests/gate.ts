@@ -12,7 +12,7 @@ import type { Clock } from "../../../core/env.ts";
 import {
   isProglogError,
   ProglogError,
-  withOutcome,
+  throwNotDone,
 } from "../../../core/errors.ts";
 import type { Authenticator, RequiredRules } from "../access/authenticator.ts";
 import { type Credential, parseCredential } from "../access/credentials.ts";
@@ -241,10 +241,6 @@ function hasSubject(
 
 function hasCredential(call: ClientRequest): boolean {
   return hasSubject(call.peer) || call.header("authorization") !== undefined;
-}
-
-function throwNotDone(error: unknown): never {
-  throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }
 
 function decodeSubject(text: string): string {

@@ -18,7 +18,7 @@ import type { RecordReader } from "../../../core/cluster/streams/state_headers.t
 import {
   isProglogError,
   ProglogError,
-  withOutcome,
+  throwNotDone,
 } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
@@ -370,10 +370,6 @@ function localReader(
     slicer.charge("stream_search", records.length);
     return { baseOffset: batch.baseOffset, count: batch.count, records };
   };
-}
-
-function throwNotDone(error: unknown): never {
-  throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }
 
 function overloadedError(name: string, reason: string): ProglogError {

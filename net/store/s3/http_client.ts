@@ -6,7 +6,11 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  getErrorMessage,
+  isProglogError,
+  ProglogError,
+} from "../../../core/errors.ts";
 import { getSystemCode } from "../../os/system_error.ts";
 import { type Deadline, withDeadline } from "../deadline.ts";
 import type { StoreContext } from "../types.ts";
@@ -231,7 +235,7 @@ function readBody(
 
 function describeConnectionError(error: unknown): string {
   const code = getSystemCode(error);
-  const message = (error instanceof Error ? error.message : `${error}`).trim();
+  const message = (getErrorMessage(error)).trim();
   if (
     /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)|UnknownIssuer/.test(
       code + message,

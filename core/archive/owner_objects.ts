@@ -14,6 +14,7 @@
  * a name or "none". The other numbers of a head are varints, and its name has a one-byte length.
  */
 import { EMPTY_BYTES } from "../bytes/bytes.ts";
+import { struct, text, u32, varint } from "../bytes/layout.ts";
 import type { Random } from "../env.ts";
 import { openEnvelope, sealEnvelope } from "../envelope.ts";
 import { isProglogError } from "../errors.ts";
@@ -48,6 +49,13 @@ export interface Head {
   /** The name of the last published manifest, or "". */
   readonly manifestName: string;
 }
+
+const HEAD = struct({
+  entry: struct({ index: varint, term: varint, checksum: u32 }),
+  floorIndex: varint,
+  timeMs: varint,
+  manifestName: text,
+});
 
 /** The head of a new prefix, which every history matches. */
 const EMPTY_HEAD: Head = {
@@ -237,33 +245,15 @@ function parseHold(
   };
 }
 
-function encodeHead(
-  { entry, floorIndex, timeMs, manifestName }: Head,
-): Uint8Array {
-  return sealEnvelope(MAGIC, (writer) => {
-    writer.varint(entry.index);
-    writer.varint(entry.term);
-    writer.u32(entry.checksum);
-    writer.varint(floorIndex);
-    writer.varint(timeMs);
-    writer.text(manifestName);
-  });
+function encodeHead(head: Head): Uint8Array {
+  return sealEnvelope(MAGIC, (writer) => HEAD.write(writer, head));
 }
 
 /** Returns undefined for a damaged head, and throws for one of another version. */
 function decodeHead(key: string, bytes: Uint8Array): Head | undefined {
   const reader = openEnvelope(bytes, { magic: MAGIC, source: key });
   if (reader === undefined) return undefined;
-  const head: Head = {
-    entry: {
-      index: reader.varint(),
-      term: reader.varint(),
-      checksum: reader.u32(),
-    },
-    floorIndex: reader.varint(),
-    timeMs: reader.varint(),
-    manifestName: reader.text(),
-  };
+  const head = HEAD.read(reader);
   reader.end();
   return head;
 }

@@ -27,6 +27,7 @@
 import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { allocateWindow, byteWindow } from "../../bytes/bytes.ts";
 import { crc32 } from "../../bytes/crc32.ts";
+import { decode, encode, struct, text, varint } from "../../bytes/layout.ts";
 import type { LogId } from "../../ids.ts";
 
 /** Size of a block header. */
@@ -144,29 +145,29 @@ export function isBlockIntact(block: Uint8Array): boolean {
   return byteWindow(block).view.getUint32(4) === crc32(block.subarray(8));
 }
 
+const HEAD = struct({
+  backupId: text,
+  clusterId: text,
+  index: varint,
+  createdMs: varint,
+  version: text,
+});
+const END = struct({
+  logCount: varint,
+  recordCount: varint,
+  recordBytes: varint,
+});
+
 /** Encodes the content of a "head" block. */
 export function encodeHead(head: BackupHead): Uint8Array {
-  const writer = new ByteWriter();
-  writer.text(head.backupId);
-  writer.text(head.clusterId);
-  writer.varint(head.index);
-  writer.varint(head.createdMs);
-  writer.text(head.version);
-  return writer.finish();
+  return encode(HEAD, head);
 }
 
 /**
  * Decodes the content of a "head" block. Throws `corrupt` if it is malformed.
  */
 export function decodeHead(content: Uint8Array): BackupHead {
-  const reader = new ByteReader(content, "the head of a backup");
-  const backupId = reader.text();
-  const clusterId = reader.text();
-  const index = reader.varint();
-  const createdMs = reader.varint();
-  const version = reader.text();
-  reader.end();
-  return { backupId, clusterId, index, createdMs, version };
+  return decode(HEAD, content, "the head of a backup");
 }
 
 /** Appends a batch to the content of a "records" block. */
@@ -218,21 +219,12 @@ export function decodeBatches(content: Uint8Array): BackupBatch[] {
 
 /** Encodes the content of an "end" block. */
 export function encodeEnd(end: BackupEnd): Uint8Array {
-  const writer = new ByteWriter();
-  writer.varint(end.logCount);
-  writer.varint(end.recordCount);
-  writer.varint(end.recordBytes);
-  return writer.finish();
+  return encode(END, end);
 }
 
 /**
  * Decodes the content of an "end" block. Throws `corrupt` if it is malformed.
  */
 export function decodeEnd(content: Uint8Array): BackupEnd {
-  const reader = new ByteReader(content, "the end of a backup");
-  const logCount = reader.varint();
-  const recordCount = reader.varint();
-  const recordBytes = reader.varint();
-  reader.end();
-  return { logCount, recordCount, recordBytes };
+  return decode(END, content, "the end of a backup");
 }

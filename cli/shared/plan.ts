@@ -90,6 +90,27 @@ export async function confirmPlan(
   );
 }
 
+/**
+ * Prompts like `confirmPlan`, makes a change unless --dry-run is set, and prints its
+ * plan. `isDestructive` selects plans that need a prompt although they delete no records.
+ */
+export async function runPlan<P extends Plan>(
+  command: PlanCommand,
+  change: (client: ProglogClient, mode: Mode) => Promise<P>,
+  isDestructive: (plan: P) => boolean = () => false,
+): Promise<void> {
+  const options = readClientOptions(command);
+  await confirmPlan(command, async (client) => {
+    const plan = await change(client, "dry_run");
+    return { ...plan, isDestructive: isDestructive(plan) };
+  });
+  const mode = readMode(command);
+  printPlan(
+    await withClient(options, (client) => change(client, mode)),
+    options,
+  );
+}
+
 /** Prompts like `confirmPlan`, once for several plans. */
 export async function confirmPlans(
   command: PlanCommand,

@@ -3,18 +3,8 @@
  * voters that may have the only copy of some records, and end the report of that.
  */
 import type { AnyCommand } from "../../options/commander.ts";
-import {
-  addClientOptions,
-  defineCommand,
-  readClientOptions,
-} from "../../options/options.ts";
-import { withClient } from "../../shared/connection.ts";
-import {
-  addPlanOptions,
-  confirmPlan,
-  printPlan,
-  readMode,
-} from "../../shared/plan.ts";
+import { addClientOptions, defineCommand } from "../../options/options.ts";
+import { addPlanOptions, runPlan } from "../../shared/plan.ts";
 
 /** Creates the `proglog repair force-election` command. */
 export function forceElectionCommand(): AnyCommand {
@@ -26,18 +16,9 @@ export function forceElectionCommand(): AnyCommand {
       "proglog repair force-election",
     ],
   });
-  return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
-    const options = readClientOptions(cmd);
-    await confirmPlan(cmd, async (client) => ({
-      ...await client.forceElection("dry_run"),
-      isDestructive: true,
-    }));
-    const plan = await withClient(
-      options,
-      (client) => client.forceElection(readMode(cmd)),
-    );
-    printPlan(plan, options);
-  });
+  return addPlanOptions(addClientOptions(command)).action((_, cmd) =>
+    runPlan(cmd, (client, mode) => client.forceElection(mode), () => true)
+  );
 }
 
 /** Creates the `proglog repair dismiss-loss` command. */
@@ -49,16 +30,11 @@ export function dismissLossCommand(): AnyCommand {
       "proglog repair dismiss-loss",
     ],
   });
-  return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
-    const options = readClientOptions(cmd);
-    await confirmPlan(cmd, async (client) => {
-      const plan = await client.dismissLoss("dry_run");
-      return { ...plan, isDestructive: plan.remarks.length > 0 };
-    });
-    const plan = await withClient(
-      options,
-      (client) => client.dismissLoss(readMode(cmd)),
-    );
-    printPlan(plan, options);
-  });
+  return addPlanOptions(addClientOptions(command)).action((_, cmd) =>
+    runPlan(
+      cmd,
+      (client, mode) => client.dismissLoss(mode),
+      (plan) => plan.remarks.length > 0,
+    )
+  );
 }

@@ -3,18 +3,8 @@
  * the voters before and after the change.
  */
 import type { AnyCommand } from "../../options/commander.ts";
-import { withClient } from "../../shared/connection.ts";
-import {
-  addClientOptions,
-  defineCommand,
-  readClientOptions,
-} from "../../options/options.ts";
-import {
-  addPlanOptions,
-  confirmPlan,
-  printPlan,
-  readMode,
-} from "../../shared/plan.ts";
+import { addClientOptions, defineCommand } from "../../options/options.ts";
+import { addPlanOptions, runPlan } from "../../shared/plan.ts";
 
 /** Creates the `proglog cluster remove` command. */
 export function removeCommand(): AnyCommand {
@@ -28,17 +18,10 @@ export function removeCommand(): AnyCommand {
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)
     .action(async (node: string, _, cmd) => {
-      const options = readClientOptions(cmd);
-      const mode = readMode(cmd);
       const living = cmd.opts().force ? "removed" : "refused";
-      await confirmPlan(
+      await runPlan(
         cmd,
-        (client) => client.removeNode({ node, mode: "dry_run", living }),
+        (client, mode) => client.removeNode({ node, mode, living }),
       );
-      const plan = await withClient(
-        options,
-        (client) => client.removeNode({ node, mode, living }),
-      );
-      printPlan(plan, options);
     });
 }

@@ -51,6 +51,7 @@ import {
   type PlanCommand,
   printPlan,
   readMode,
+  runPlan,
 } from "../../shared/plan.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatAge, formatLocalSeconds } from "../../text/times.ts";
@@ -301,13 +302,7 @@ function deleteCommand(): AnyCommand {
   return addPlanOptions(addClientOptions(command))
     .action(async (log: string, { topic }, cmd) => {
       const method = topic ? "deleteTopic" : "delete";
-      const options = readClientOptions(cmd);
-      await confirmPlan(cmd, ({ logs }) => logs[method](log, "dry_run"));
-      const plan = await withClient(
-        options,
-        (client) => client.logs[method](log, readMode(cmd)),
-      );
-      printPlan(plan, options);
+      await runPlan(cmd, ({ logs }, mode) => logs[method](log, mode));
     });
 }
 

@@ -13,17 +13,9 @@ import {
   addClientOptions,
   commandLineOnly,
   defineCommand,
-  readClientOptions,
 } from "../../options/options.ts";
 import { prefixOption } from "../../shared/topic_option.ts";
-import { withClient } from "../../shared/connection.ts";
-import {
-  addPlanOptions,
-  confirmPlan,
-  localPlan,
-  printPlan,
-  readMode,
-} from "../../shared/plan.ts";
+import { addPlanOptions, localPlan, runPlan } from "../../shared/plan.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
 /** Maximum number of requests in flight. */
@@ -52,17 +44,10 @@ export function releaseCommand(): AnyCommand {
       ) {
         cmd.error("specify either the names of topics, --prefix or --all");
       }
-      const options = readClientOptions(cmd);
-      await confirmPlan(cmd, async ({ logs }) => {
-        const plan = await release(logs, { names, prefix }, "dry_run");
-        return { ...plan, isDestructive: plan.logs.length > 0 };
-      });
-      printPlan(
-        await withClient(
-          options,
-          ({ logs }) => release(logs, { names, prefix }, readMode(cmd)),
-        ),
-        options,
+      await runPlan(
+        cmd,
+        ({ logs }, mode) => release(logs, { names, prefix }, mode),
+        (plan) => plan.logs.length > 0,
       );
     },
   );

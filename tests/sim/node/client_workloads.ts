@@ -28,6 +28,7 @@ import { GroupOperator } from "./workloads/group_operator.ts";
 import { Guest } from "./workloads/guest.ts";
 import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
 import { Importer } from "./workloads/importer.ts";
+import { JobApplication } from "./workloads/job_application.ts";
 import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
 import { KafkaHeartbeatMember } from "./workloads/kafka_heartbeat_member.ts";
 import { CachingKafkaProducer } from "./workloads/kafka_caching.ts";
@@ -153,6 +154,7 @@ export class ClientWorkloads {
         ),
       native: () => this.#startOne(NativeClient),
       queue: () => this.#startPair(QueueWorker, completedJobs),
+      jobs: () => this.#startPair(JobApplication, new Map()),
       kafka_plain: () => {
         this.#startOne(PlainKafkaProducer);
         this.#startOne(CachingKafkaProducer);

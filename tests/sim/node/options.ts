@@ -57,6 +57,7 @@ export const TRANSACTION_WORKLOADS = {
 /** The name of a workload. */
 export type WorkloadName =
   | typeof WORKLOADS[number]
+  | "jobs"
   | "access"
   | "importer"
   | "key_conditions"
@@ -74,6 +75,8 @@ const IMPORT_SEED_MIN = 1_001;
 
 /** The probability that a seed selects a workload. */
 const WORKLOAD_CHANCE = 0.45;
+/** The seed from which a quarter of the runs have jobs with IDs. Lower seeds kill other mutants. */
+const JOB_SEED_MIN = 1_001;
 /** Only one in this many seeds selects "topic_settings", which prolongs a run. */
 const TOPIC_SETTINGS_PERIOD = 6;
 
@@ -217,6 +220,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
           : random.chance(WORKLOAD_CHANCE)
       ),
     ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : [])
+      .concat(seed >= JOB_SEED_MIN && seed % 4 === 2 ? ["jobs"] : [])
       .concat(seed >= IMPORT_SEED_MIN && seed % 4 === 1 ? ["importer"] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     hasSmallBudgets: new SeededRandom(seed ^ 0xb0d6e7).chance(0.3),

@@ -105,7 +105,7 @@ export class RaftGroup {
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly schedules: ScheduleIndex = new Map();
   readonly leaderTerm: LeaderTerm;
-  readonly ledgers: Ledgers = new Ledgers(this);
+  readonly ledgers: Ledgers;
   readonly coordinator: Coordinator;
   readonly patternMatches: PatternMatches = new PatternMatches(this);
   readonly offsetWriter: OffsetWriter;
@@ -136,6 +136,7 @@ export class RaftGroup {
     this.autoCreator = options.createsLogs
       ? new AutoCreator({ ...options, guard: this.guard })
       : undefined;
+    this.ledgers = new Ledgers(this);
     this.consumers = new ConsumerState({ ...options, ledgers: this.ledgers });
     this.accessWatcher = new AccessWatcher(this.guard, options.scheduler);
     this.forwarder = new Forwarder({

@@ -71,6 +71,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: "native transactions under cloud conditions",
   },
   {
+    name: "keys",
+    file: "keys.ts",
+    summary: "transactions among ten million idempotency keys",
+  },
+  {
     name: "page",
     file: "page.ts",
     summary: "the figures of the documentation, which it updates",

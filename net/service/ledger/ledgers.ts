@@ -48,6 +48,7 @@ import { batchRecords } from "../records/record_batch.ts";
 import { executeCommand } from "../replica.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
+import { KeyFilters, type KeyScanner } from "./key_filters.ts";
 import type { LedgerEntry, LedgerKey, NewEntry } from "./types.ts";
 
 /** The settings of a ledger. Only the sweeper may delete its records. */
@@ -73,6 +74,17 @@ const RECENT_WINDOW_ENTRIES = 64;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
+/** The leader's state for one term. */
+interface TermState {
+  readonly term: AbortSignal;
+  readonly resetIndex: number;
+  readonly filters: KeyFilters;
+  /** Whether a write has had an unknown outcome. */
+  hasDoubtfulWrite: boolean;
+  /** The wait that precedes lookups. A write with an unknown outcome discards it. */
+  settling?: Promise<void> | undefined;
+}
+
 /** The ledgers of a Raft group. Lookups and writes reject unless this node leads. */
 export class Ledgers {
   readonly #raftGroup: RaftGroup;
@@ -80,13 +92,14 @@ export class Ledgers {
   readonly #lockQueues = new Map<string, Promise<void>>();
   /** The term in which each held lock was acquired. */
   readonly #lockTerms = new Map<string, AbortSignal>();
-  /** The wait that precedes the lookups of a term. A failed write discards it. */
-  #settling: { term: AbortSignal; done: Promise<void> } | undefined;
-  /** The terms in which a write has had an unknown outcome. */
-  readonly #doubtfulTerms = new WeakSet<AbortSignal>();
+  #state: TermState | undefined;
 
   constructor(raftGroup: RaftGroup) {
     this.#raftGroup = raftGroup;
+    raftGroup.nodeBudget.track(
+      "key_filters",
+      () => this.#state?.filters.usedBytes ?? 0,
+    );
   }
 
   /** Returns the ID of the ledger of a log, if it has one. */
@@ -133,12 +146,12 @@ export class Ledgers {
     { ownerId, key }: LedgerKey,
     signal: AbortSignal,
   ): Promise<LedgerEntry | undefined> {
-    await this.#settle();
+    const { filters } = await this.#settle();
     const id = this.findId(ownerId);
-    if (id === undefined) return undefined;
+    const keyBytes = encoder.encode(key);
+    if (id === undefined || !filters.mayContain(id, keyBytes)) return undefined;
     await waitForPublication(this.#raftGroup, [id], { signal });
     const log = this.#raftGroup.replica.logById(id);
-    const keyBytes = encoder.encode(key);
     const batch = await findLatestWithRepair(log, keyBytes, {
       signal,
       deadlineMs: undefined,
@@ -212,7 +225,7 @@ export class Ledgers {
     }
     try {
       await Promise.all(predecessors);
-      const term = await this.#settle();
+      const { term } = await this.#settle();
       for (const name of names) this.#lockTerms.set(name, term);
       return await action();
     } finally {
@@ -235,7 +248,9 @@ export class Ledgers {
     watch?: KeyWatch,
   ): Promise<AtomicResult> {
     const { replica, leaderTerm } = this.#raftGroup;
-    const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
+    const state = this.#enter(
+      leaderTerm.confirmed ?? await leaderTerm.confirm(),
+    );
     const ledgers = [];
     for (const [ownerId, group] of Map.groupBy(entries, (e) => e.ownerId)) {
       const logId = this.findId(ownerId);
@@ -249,47 +264,77 @@ export class Ledgers {
     const command: AtomicCommand = ledgers.length === 0
       ? { ...EMPTY_WRITE, ...parts }
       : { ...EMPTY_WRITE, ...parts, kind: "ledger_write", ledgers };
-    try {
-      const encoded = await replica.atomicWriter.execute(command, watch);
-      const result = decodeAtomicResult(encoded);
-      if (result.kind !== "applied") return result;
-      const logIds = listTargetLogs(command);
-      await waitForPublication(this.#raftGroup, logIds);
-      return result;
-    } catch (error) {
-      // Invariant 2. After any other error, the command was not proposed.
-      if (!isProglogError(error) || error.code === "unavailable") {
-        this.#doubtfulTerms.add(term);
-        this.#settling = undefined;
+    return await state.filters.track(ledgers, async () => {
+      try {
+        const encoded = await replica.atomicWriter.execute(command, watch);
+        const result = decodeAtomicResult(encoded);
+        if (result.kind !== "applied") return result;
+        await waitForPublication(this.#raftGroup, listTargetLogs(command));
+        return result;
+      } catch (error) {
+        // Invariant 2. After any other error, the command was not proposed.
+        if (!isProglogError(error) || error.code === "unavailable") {
+          state.hasDoubtfulWrite = true;
+          state.settling = undefined;
+        }
+        throw error;
       }
-      throw error;
+    });
+  }
+
+  /** Returns the state of a term that has not ended. */
+  #enter(term: AbortSignal): TermState {
+    term.throwIfAborted();
+    // A restored backup reuses log IDs.
+    const { resetIndex } = this.#raftGroup.replica;
+    if (this.#state?.term === term && this.#state.resetIndex === resetIndex) {
+      return this.#state;
     }
+    const scan: KeyScanner = (id, visit) => this.#scanKeys(id, visit, term);
+    const filters = new KeyFilters(this.#raftGroup, scan);
+    term.addEventListener("abort", () => this.#state = undefined);
+    return this.#state = { term, resetIndex, filters, hasDoubtfulWrite: false };
   }
 
   /** Resolves to the current term when the entries of all ended writes are readable. */
-  async #settle(): Promise<AbortSignal> {
+  async #settle(): Promise<TermState> {
     const { leaderTerm, replica } = this.#raftGroup;
-    const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
+    const state = this.#enter(
+      leaderTerm.confirmed ?? await leaderTerm.confirm(),
+    );
     if (replica.isSkippingCommands || replica.restored.isInProgress) {
       throw incompleteError();
     }
-    if (this.#settling?.term !== term) {
-      this.#settling = { term, done: this.#publishAll(term) };
-    }
-    const settling = this.#settling;
+    const settling = state.settling ??= this.#publishAll(state);
     try {
-      await settling.done;
+      await settling;
     } catch (error) {
-      if (this.#settling === settling) this.#settling = undefined;
+      if (state.settling === settling) state.settling = undefined;
       throw isProglogError(error) ? withOutcome(error, "not_done") : error;
     }
-    return term;
+    return state;
   }
 
-  async #publishAll(term: AbortSignal): Promise<void> {
+  async #publishAll({ hasDoubtfulWrite }: TermState): Promise<void> {
     const { atomicWriter, atomicWrites } = this.#raftGroup.replica;
-    if (this.#doubtfulTerms.has(term)) await atomicWriter.execute(EMPTY_WRITE);
+    if (hasDoubtfulWrite) await atomicWriter.execute(EMPTY_WRITE);
     await waitForPublication(this.#raftGroup, atomicWrites.listLogs());
+  }
+
+  async #scanKeys(
+    id: LogId,
+    visit: (key: Uint8Array) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    await this.#settle();
+    const { replica, timeSlicer } = this.#raftGroup;
+    const log = replica.logById(id);
+    const range = { from: 0, end: log.endOffset };
+    for await (
+      const { record } of scanRecords(log, range, { signal, timeSlicer })
+    ) {
+      visit(record.key);
+    }
   }
 
   #toEntry(

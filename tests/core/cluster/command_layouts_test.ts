@@ -443,6 +443,36 @@ testLayout(encodeAtomicCommand, decodeAtomicCommand, [
     ...requestKey,
     error: Uint8Array.of(9),
   }],
+  [
+    "040000000000000001020000000300000001ac0204" +
+    "016b01090000016b01090601016b010900020708016b01090003",
+    {
+      kind: "ledger_write",
+      ...requestKey,
+      appends: [],
+      commits: [],
+      jobs: [],
+      ledgers: [{
+        logId: id,
+        entries: [
+          [undefined, { kind: "none" }],
+          [5, { kind: "result" }],
+          [undefined, { kind: "record", append: 7, record: 8 }],
+          [undefined, { kind: "copy" }],
+        ].map(([ttlMs, stamp]) => ({
+          key: Uint8Array.of(0x6b),
+          value: Uint8Array.of(9),
+          ttlMs,
+          stamp,
+        })),
+      }],
+    },
+  ],
+  ["05000000000000000102000000030c", {
+    kind: "known_key",
+    ...requestKey,
+    result: Uint8Array.of(12),
+  }],
 ]);
 
 testLayout(encodeAtomicResult, decodeAtomicResult, [
@@ -459,6 +489,7 @@ testLayout(encodeAtomicResult, decodeAtomicResult, [
   ["0b0103", { kind: "duplicate", offsets: [3] }],
   ["0c", { kind: "key_reused" }],
   ["0d", { kind: "key_table_full" }],
+  ["0e", { kind: "ledger_missing" }],
 ]);
 
 /** Declares a test that each value has the bytes in its row, in both directions. */

@@ -6,6 +6,8 @@ const WRITER = "core/replica/proposals/atomic_writer.ts";
 const PROPOSALS = "core/replica/proposals/proposals.ts";
 const WRITER_TEST = "tests/core/replica/proposals/atomic_writer_test.ts";
 const SERVICE_TEST = "tests/net/service/atomic_writes/transact_test.ts";
+const LEDGERS = "net/service/ledger/ledgers.ts";
+const LEDGERS_TEST = "tests/net/service/ledger/ledgers_test.ts";
 const CLIENT_TEST = "tests/net/client/transform_test.ts";
 
 export const ATOMIC_WRITE_MUTANTS: readonly Mutant[] = [
@@ -50,6 +52,21 @@ export const ATOMIC_WRITE_MUTANTS: readonly Mutant[] = [
     file: "net/service/records/fetch.ts",
     find: "await waitForPublication(raftGroup, [logId], call);",
     replace: ";",
+  }),
+  mutant("look_up_a_key_before_a_failed_write_is_decided", LEDGERS_TEST, {
+    file: LEDGERS,
+    find: "if (hasDoubtfulWrite)",
+    replace: "if (false)",
+  }),
+  mutant("write_a_key_that_an_earlier_term_locked", LEDGERS_TEST, {
+    file: LEDGERS,
+    find: "this.#lockTerms.get(toLockName(entry))?.throwIfAborted();",
+    replace: ";",
+  }),
+  mutant("build_a_key_filter_without_the_writes_in_flight", LEDGERS_TEST, {
+    file: "net/service/ledger/key_filters.ts",
+    find: "const keys of this.#writesInFlight",
+    replace: "const keys of []",
   }),
   mutant("complete_a_job_twice", CLIENT_TEST, {
     file: SECTION,

@@ -54,7 +54,7 @@ export class KeyHasher {
   low = 0;
   readonly #mask: number;
 
-  constructor(seed: number, { hashMask }: TableLimits) {
+  constructor(seed: number, { hashMask }: Pick<TableLimits, "hashMask">) {
     this.seed = seed;
     this.#mask = hashMask;
   }

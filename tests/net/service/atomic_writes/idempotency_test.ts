@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { COMPACTED, TOPIC } from "../topic_records/topic_fixture.ts";
 import { read, sendJson, withClient } from "./fixture.ts";
 
@@ -13,8 +14,27 @@ function enqueue(client, append, fields = {}) {
   });
 }
 
-Deno.test("idempotencyKey applies one of several concurrent transactions, also after a topic grows", () =>
-  withClient(async (client, fixture) => {
+function raiseToLedgers({ cluster }) {
+  return cluster.leader.replica.featureGate.require(FEATURES.ledgers);
+}
+
+/** Declares a test for keys in the replicated table, and one for keys in ledgers. */
+function testAtBothLevels(name, test) {
+  Deno.test(`${name}, below level 14`, () => withClient(test));
+  Deno.test(`${name}, at level 14`, () =>
+    withClient(async (client, fixture) => {
+      await raiseToLedgers(fixture);
+      await test(client, fixture);
+      assert.equal(
+        fixture.cluster.leader.group.replica.idempotencyKeys.usage,
+        0,
+      );
+    }));
+}
+
+testAtBothLevels(
+  "idempotencyKey applies one of several concurrent transactions, also after a topic grows",
+  async (client, fixture) => {
     const send = () => enqueue(client, { topic: TOPIC });
     const results = await Promise.all([send(), send(), send()]);
     assert.deepEqual(results.map(({ duplicate }) => duplicate).sort(), [
@@ -29,10 +49,12 @@ Deno.test("idempotencyKey applies one of several concurrent transactions, also a
       consistency: "linearizable",
     });
     assert.equal((await Array.fromAsync(records)).length, 1);
-  }));
+  },
+);
 
-Deno.test("idempotencyKey belongs to its log, whatever the subject, records or name", () =>
-  withClient(async (client, fixture) => {
+testAtBothLevels(
+  "idempotencyKey belongs to its log, whatever the subject, records or name",
+  async (client, fixture) => {
     const request = {
       idempotencyKey: "job-1",
       appends: [{ log: "jobs", records: [{ value: btoa("first") }] }],
@@ -58,10 +80,12 @@ Deno.test("idempotencyKey belongs to its log, whatever the subject, records or n
     assert.deepEqual(await read(client, "renamed"), ["first"]);
     await client.logs.delete("renamed");
     assert.deepEqual(await enqueue(client, { log: "renamed" }), FIRST);
-  }));
+  },
+);
 
-Deno.test("idempotencyKey is not used up by a failure, and takes precedence over conditions", () =>
-  withClient(async (client) => {
+testAtBothLevels(
+  "idempotencyKey is not used up by a failure, and takes precedence over conditions",
+  async (client) => {
     await assert.rejects(enqueue(client, { expectNextOffset: 1 }), {
       code: "conflict",
     });
@@ -78,17 +102,20 @@ Deno.test("idempotencyKey is not used up by a failure, and takes precedence over
       assert.deepEqual(await enqueue(client, append), FIRST);
       assert.deepEqual(await enqueue(client, append), DUPLICATE);
     }
-  }));
+  },
+);
 
-Deno.test("idempotencyKey expires after its TTL, which a duplicate does not extend", () =>
-  withClient(async (client, fixture) => {
+testAtBothLevels(
+  "idempotencyKey expires after its TTL, which a duplicate does not extend",
+  async (client, fixture) => {
     const send = () => enqueue(client, {}, { idempotencyTtlMs: 2_000 });
     await send();
     await fixture.sleep(1_800);
     assert.deepEqual(await send(), DUPLICATE);
     await fixture.sleep(300);
     assert.deepEqual(await send(), { offsets: [1], duplicate: false });
-  }));
+  },
+);
 
 Deno.test("idempotencyKey is validated, and raises the feature level only when it is used", () =>
   withClient(async (client, { cluster }) => {
@@ -192,4 +219,35 @@ Deno.test("a write refuses an option whose guarantee it cannot give", () =>
     assert.equal((await client.produce("a", harmless)).offset, 0);
     const records = client.records({ idempotencyKey, consistency: "leader" });
     assert.equal((await Array.fromAsync(records)).length, 1);
+  }));
+
+Deno.test("idempotencyKey applies each key once while the feature level rises to that of ledgers", () =>
+  withClient(async (client, fixture) => {
+    await enqueue(client, { log: "jobs" }, { idempotencyKey: "old" });
+    const send = async (index) => {
+      await fixture.sleep(index);
+      const idempotencyKey = `${Math.floor(index / 8)}`;
+      await enqueue(client, { log: "jobs", records: idempotencyKey }, {
+        idempotencyKey,
+      });
+    };
+    const sends = Array.from({ length: 80 }, (_, index) => send(index));
+    await fixture.sleep(20);
+    await raiseToLedgers(fixture);
+    await Promise.all(sends);
+    const { usage } = fixture.cluster.leader.group.replica.idempotencyKeys;
+    assert.ok(usage > 1 && usage < 11, `${usage}`);
+    await Promise.all(Array.from({ length: 80 }, (_, index) => send(index)));
+    assert.deepEqual((await read(client, "jobs")).sort(), [..."0123456789a"]);
+  }));
+
+Deno.test("idempotencyKey in the replicated table expires at the level of ledgers, also in an idle cluster", () =>
+  withClient(async (client, fixture) => {
+    const send = () => enqueue(client, {}, { idempotencyTtlMs: 2_000 });
+    await send();
+    await raiseToLedgers(fixture);
+    assert.deepEqual(await send(), DUPLICATE);
+    await fixture.sleep(2_100);
+    assert.deepEqual(await send(), { offsets: [1], duplicate: false });
+    assert.deepEqual(await send(), { offsets: [1], duplicate: true });
   }));

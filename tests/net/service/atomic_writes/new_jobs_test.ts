@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
+import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
 import { findLiveJob } from "../../../../net/service/queues/job_entries.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
@@ -106,4 +109,35 @@ Deno.test("TransactJobs rejects malformed jobs before it raises the feature leve
       /require the method TransactJobs/,
     );
     assert.ok(fixture.cluster.leader.replica.sections.features.level < 14);
+  }));
+
+Deno.test("TransactJobs stores a result together with the completion and the appends", () =>
+  withClient(async (client, { cluster }) => {
+    const queue = client.queue("jobs");
+    await queue.add("input", { id: "a" });
+    const call = async (method, json) => {
+      const request = toBinary(method.input, fromJson(method.input, json));
+      const response = await cluster.leader.grpcClient("bob")
+        .unary(methodPath(method), request);
+      return fromBinary(method.output, response);
+    };
+    const held = { log: "jobs", queue: "workers" };
+    await call(Queues.method.takeJobs, {
+      options: held,
+      worker: "w",
+      count: 1,
+      waitMs: 1_000,
+    });
+    const complete = (result) =>
+      client.transact({
+        jobs: [{ ...held, worker: "w", offset: 0, result }],
+        appends: [{ topic: "next", newJobs: [{ id: "b", value: "b" }] }],
+      });
+    await assert.rejects(complete("x".repeat(256 * 1024 + 1)), {
+      code: "too_large",
+    });
+    await complete("42");
+    await assert.rejects(complete("43"), { code: "fenced" });
+    assert.equal(await queue.waitFor("a"), 42);
+    assert.deepEqual(await read(client, "next"), ["b"]);
   }));

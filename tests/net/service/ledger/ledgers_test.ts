@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toCopy } from "../../../../net/service/ledger/types.ts";
 import { withClient } from "../atomic_writes/fixture.ts";
@@ -49,4 +50,91 @@ Deno.test("Ledgers.write() stamps offsets and expiry, which a copy and a new lea
       "ka",
       "jb",
     ]);
+  }));
+
+Deno.test("Ledgers.get() sees a write that was rejected but is still committed", () =>
+  withLedger(async ({ leader, entry, get }) => {
+    await get("ka");
+    const { atomicWriter } = leader().replica;
+    atomicWriter.execute = (command) => {
+      delete atomicWriter.execute;
+      atomicWriter.execute(command);
+      return Promise.reject(new ProglogError("unavailable", "Timed out"));
+    };
+    await assert.rejects(leader().ledgers.write({}, [entry("ka")]));
+    assert.notEqual(await get("ka"), undefined);
+  }));
+
+Deno.test("Ledgers.write() rejects an entry whose key was locked in an earlier term", () =>
+  withLedger(async ({ client, fixture, leader, entry, get }) => {
+    const { ledgers } = leader();
+    const { nodeId } = fixture.cluster.leader.replica;
+    const write = ledgers.withLocks([entry("ka")], async () => {
+      await fixture.changeLeader();
+      while (leader().ledgers !== ledgers) {
+        await client.transferLeader({ to: nodeId });
+      }
+      return await ledgers.write({}, [entry("ka")]);
+    });
+    await assert.rejects(write, { code: "not_leader" });
+    assert.equal(await get("ka"), undefined);
+  }));
+
+Deno.test("Ledgers.get() sees an entry that an earlier leader has decided but not published", () =>
+  withLedger(async ({ fixture, leader, entry, get }) => {
+    const { ledgers, replica } = leader();
+    replica.atomicWriter.publish = () => true;
+    ledgers.write({}, [entry("ka")]).catch(() => undefined);
+    while (replica.atomicWrites.partCount === 0) await fixture.sleep(1);
+    const { world } = fixture.cluster;
+    const writers = [...world.nodes.values()].map((n) =>
+      n.replica.atomicWriter
+    );
+    for (const writer of writers) writer.publish = () => false;
+    await fixture.changeLeader();
+    const other = get("kb");
+    await fixture.sleep(500);
+    const found = get("ka");
+    await fixture.sleep(500);
+    for (const writer of writers) delete writer.publish;
+    await leader().ledgers.write({}, []);
+    assert.notEqual(await found, undefined);
+    assert.equal(await other, undefined);
+  }));
+
+Deno.test("Ledgers.get() skips the search for new keys, and misses no key while its filter is rebuilt", () =>
+  withLedger(async ({ fixture, leader, ownerId, entry, get }) => {
+    const keys = Array.from({ length: 3_000 }, (_, index) => `k${index}`);
+    for (let at = 0; at < keys.length; at += 300) {
+      const batch = keys.slice(at, at + 300);
+      const write = leader().ledgers.write({}, batch.map((key) => entry(key)));
+      // This lookup starts a build while the write is in flight.
+      await get("knew");
+      await write;
+      assert.notEqual(await get(batch[0]), undefined, batch[0]);
+    }
+    await fixture.changeLeader();
+    await get("knew");
+    await fixture.sleep(100);
+    const { replica, ledgers, nodeBudget } = leader();
+    const logById = replica.logById;
+    let searchCount = 0;
+    replica.logById = (id) => {
+      searchCount += 1;
+      return logById(id);
+    };
+    for (const key of keys) assert.equal(await get(`${key}-new`), undefined);
+    assert.ok(searchCount < 30, `${searchCount}`);
+    for (const key of keys) assert.equal((await get(key)).key, key);
+    const measure = () =>
+      nodeBudget.measure().find(({ name }) => name === "key_filters").usedBytes;
+    assert.equal(measure(), 9_000);
+    await logById(ledgers.findId(ownerId)).trim(2_900);
+    const { clock } = leader();
+    leader().clock = {
+      wallMs: () => clock.wallMs(),
+      monotonicMs: () => clock.monotonicMs() + 61_000,
+    };
+    assert.notEqual(await get("k2999"), undefined);
+    assert.equal(measure(), 1_536);
   }));

@@ -48,6 +48,7 @@ const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Queues.method.listQueues),
   methodPath(Queues.method.listJobs),
   methodPath(Queues.method.getJob),
+  methodPath(Queues.method.listSchedules),
   methodPath(Topics.method.list),
   methodPath(Topics.method.describe),
   methodPath(TopicRecords.method.fetch),

@@ -1,7 +1,7 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
 import { call } from "./api.ts";
-import type { Job, JobChanges, Queue } from "./messages.ts";
-import type { Tab } from "./queue_list.ts";
+import type { Job, JobChanges, LogInfo, Queue, Schedule } from "./messages.ts";
+import { isUnsupportedCallError, type Tab } from "./queue_list.ts";
 
 /** Identifies a queue by its log and its name. */
 export type QueueName = Pick<Queue, "log" | "name">;
@@ -21,6 +21,7 @@ const JOB_STATE_BY_TAB: Readonly<Record<Tab, string>> = {
   delayed: "JOB_STATE_DELAYED",
   failed: "JOB_STATE_RETRYING",
   dead: "JOB_STATE_DEAD",
+  done: "JOB_STATE_DONE",
 };
 
 /**
@@ -107,6 +108,38 @@ export function getJob(
     offset: letter ?? offset,
     isLetter: letter !== undefined,
   });
+}
+
+/** Fetches the job with an ID, which may be in any partition of the queue's topic. */
+export async function findJob(queue: QueueName, id: string): Promise<Job> {
+  // An agent without schedules would ignore the ID and return job 0.
+  if (await listSchedules(queue) === undefined) {
+    throw new Error("Cannot find a job by ID: the agent is older than 0.8.0");
+  }
+  const request = { log: await findTopic(queue), queue: queue.name, id };
+  return await call<Job>("proglog.v1.Queues/GetJob", request);
+}
+
+/** Fetches the schedules of a queue's topic. Returns undefined if the agent is too old. */
+export async function listSchedules(
+  queue: QueueName,
+): Promise<readonly Schedule[] | undefined> {
+  const topic = await findTopic(queue);
+  try {
+    const { schedules } = await call<{ schedules: Schedule[] }>(
+      "proglog.v1.Queues/ListSchedules",
+      { topic },
+    );
+    return schedules;
+  } catch (error) {
+    if (isUnsupportedCallError(error)) return undefined;
+    throw error;
+  }
+}
+
+async function findTopic({ log }: QueueName): Promise<string> {
+  const info = await call<LogInfo>("proglog.v1.Logs/Describe", { name: log });
+  return info.topic ?? log;
 }
 
 /** Returns a selection that contains a single job. */

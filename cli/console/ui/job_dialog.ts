@@ -37,10 +37,14 @@ interface Props extends JobRequest {
  * Describes the effect of a job action, and applies it when the user confirms.
  */
 export function JobDialog(props: Props) {
-  const { action, target, queue, otherQueues, onClose } = props;
+  const { action, target, otherQueues, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const result = useRef<ActionResult | undefined>(undefined);
   const isWholeTab = typeof target === "string";
+  // A job that was found by its ID may be in another partition.
+  const queue = isWholeTab || target.log === ""
+    ? props.queue
+    : { ...props.queue, log: target.log };
   const state = isWholeTab ? target : formatJobState(target);
   const [selection, setSelection] = useState<JobSelection | undefined>(
     isWholeTab ? undefined : toJobSelection(target),

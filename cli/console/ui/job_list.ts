@@ -1,15 +1,20 @@
 /**
  * A list of jobs. Each item shows the job's state and failure reason, and
- * expands to show its record.
+ * expands to show its record, result and stack trace.
  */
 import { useEffect, useState } from "preact/hooks";
 import { formatJobState, getJob, type QueueName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
-import type { Job } from "./messages.ts";
+import type { Job, WireRecord } from "./messages.ts";
 import { RecordDetails } from "./record_list.ts";
 import { Row } from "./rows.ts";
 import { html, isReadOnly } from "./view.ts";
-import { errorMessage, formatDuration, pluralize } from "./format.ts";
+import {
+  errorMessage,
+  formatAge,
+  formatDuration,
+  pluralize,
+} from "./format.ts";
 
 /**
  * The CSS class of each job state's badge. The classes are shared with the node
@@ -49,6 +54,7 @@ function JobItem(
   const [isOpen, setOpen] = useState(isExpanded);
   const state = formatJobState(job);
   const row = toRow(job);
+  const result = toResultRow(job);
   const isFinished = state === "done" || state === "resolved";
   const renderActionButton = (action: JobRequest["action"], label: string) =>
     html`
@@ -59,50 +65,75 @@ function JobItem(
     <li>
       <div class="job">
         <p class="job-state"><strong>#${job.offset}</strong>
-          <span class="role ${STATE_CLASSES[state] ?? ""}">${state}</span>
+          ${job.id !== "" && html`<span class="key">${job.id}</span>`}
+          <span class="role ${STATE_CLASSES[state] ?? ""}">${job.isCanceled
+            ? "canceled"
+            : state}</span>
           <span class="quiet">${describeJob(job, Date.now())}</span></p>
         ${job.reason !== "" && html`<p class="job-reason">${job.reason}</p>`}
-        ${row === undefined
-          ? html`<p class="job-value quiet">The record was deleted.</p>`
-          : html`
-            <button class="job-value text" aria-expanded=${isOpen}
-              onClick=${() => setOpen(!isOpen)}>${row.hasKey &&
-                html`<span class="key">${row.key} </span>`}${row.preview(
-                  "auto",
-                ) ||
-                "(empty)"}</button>
-          `}
+        ${result !== undefined &&
+          html`<p class="job-reason text">Result: ${renderPreview(result)}</p>`}
+        <button class="job-value text" aria-expanded=${isOpen}
+          onClick=${() => setOpen(!isOpen)}>${row === undefined
+            ? "The record was deleted."
+            : renderPreview(row)}</button>
         ${!isFinished && !isReadOnly() &&
           html`<p class="job-actions">${renderActionButton("retry", "Retry")}${
             renderActionButton("discard", "Discard")
           }</p>`}
       </div>
-      ${isOpen && row !== undefined &&
+      ${isOpen &&
         (isExpanded
-          ? html`<${RecordDetails} row=${row} format="auto" />`
-          : html`<${JobRecord} queue=${queue} job=${job} />`)}
+          ? renderDetails(job)
+          : html`<${JobDetails} queue=${queue} job=${job} />`)}
     </li>
   `;
 }
 
-/**
- * Fetches and shows the complete record of a job, which the list response
- * truncates.
- */
-function JobRecord(
+function renderPreview(row: Row) {
+  const key = row.hasKey && html`<span class="key">${row.key} </span>`;
+  return html`${key}${row.preview("auto") || "(empty)"}`;
+}
+
+/** Fetches and shows the details of a job, which the list response truncates. */
+function JobDetails(
   { queue, job }: { readonly queue: QueueName; readonly job: Job },
 ) {
-  const [row, setRow] = useState<Row>();
+  const [fullJob, setFullJob] = useState<Job>();
   const [message, setMessage] = useState("Loading…");
   useEffect(() => {
-    getJob(queue, job).then((fullJob) => {
-      setRow(toRow(fullJob));
-      setMessage("The record was deleted.");
-    }, (error) => setMessage(errorMessage(error)));
+    getJob(queue, job).then(
+      setFullJob,
+      (error) => setMessage(errorMessage(error)),
+    );
   }, []);
-  return row === undefined
+  return fullJob === undefined
     ? html`<p class="record-details quiet">${message}</p>`
-    : html`<${RecordDetails} row=${row} format="auto" />`;
+    : renderDetails(fullJob);
+}
+
+function renderDetails(job: Job) {
+  const row = toRow(job);
+  const renderText = (label: string, text = "") =>
+    text !== "" && html`
+      <section class="record-details" aria-label="${label} of job ${job
+        .offset}">
+        <strong>${label}</strong>
+        <pre tabindex="0">${text}</pre>
+      </section>
+    `;
+  return [
+    renderText("Result", toResultRow(job)?.fullText("auto")),
+    renderText("Stack trace", job.stack),
+    row && html`<${RecordDetails} row=${row} format="auto" />`,
+  ];
+}
+
+/** Returns the result of a job as a row, to format it like the value of a record. */
+function toResultRow({ result }: Job): Row | undefined {
+  if (result === undefined) return undefined;
+  const record = { key: "", value: result } as WireRecord;
+  return new Row(record, { offset: 0, appendTimeMs: 0 });
 }
 
 function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
@@ -116,13 +147,16 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
 function describeJob(job: Job, nowMs: number): string {
   const { attempts, worker, letter } = job;
   const dueMs = Number(job.dueMs);
+  const finishedMs = Number(job.finishedMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
   let timeText = `${letter === undefined ? "added" : "died"} ${age} ago`;
-  if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
+  if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
+  else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
   else if (dueMs > 0) timeText = `due for ${age}`;
   return [
     timeText,
+    job.log !== "" && `in log ${job.log}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");

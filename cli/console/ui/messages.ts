@@ -34,6 +34,7 @@ import type {
   ChangeJobsResponse,
   JobInfo,
   Queue as QueueMessage,
+  ScheduleInfo,
 } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import type {
   FetchFromTopicResponse,
@@ -60,6 +61,7 @@ export type Queue = Json<QueueMessage>;
 /** A job. JSON represents its state enum by name. */
 export type Job = Omit<Json<JobInfo>, "state"> & { readonly state: string };
 export type JobChanges = Json<ChangeJobsResponse>;
+export type Schedule = Json<ScheduleInfo>;
 export type Plan = Json<PlanMessage>;
 export type VoterSet = Json<VoterSetMessage>;
 export type AffectedCursor = Json<AffectedCursorMessage>;

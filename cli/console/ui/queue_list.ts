@@ -17,7 +17,7 @@ const POLL_INTERVAL_MS = 3_000;
 const JOB_AGE_MAX_MS = 15 * 60_000;
 
 /** The tabs of a queue's page. */
-export type Tab = "open" | "running" | "delayed" | "failed" | "dead";
+export type Tab = "open" | "running" | "delayed" | "failed" | "dead" | "done";
 
 /**
  * Returns all queues, the most urgent first. A new value of `reloadKey`
@@ -39,7 +39,8 @@ async function listQueues(): Promise<Queue[]> {
   }
 }
 
-function isUnsupportedCallError(error: unknown): boolean {
+/** Reports whether a call failed because the agent does not have its method. */
+export function isUnsupportedCallError(error: unknown): boolean {
   return error instanceof CallError &&
     ["not_found", "unimplemented"].includes(error.code);
 }
@@ -65,6 +66,11 @@ export function formatQueueLink(
   return `#queues/${log}:${name}${target === undefined ? "" : `:${target}`}`;
 }
 
+/** Returns the URL fragment of the job with an ID, which may have any character. */
+export function formatJobLink(queue: Queue, id: string): string {
+  return `${formatQueueLink(queue)}:id:${encodeURIComponent(id)}`;
+}
+
 /**
  * Returns the number of dead letters (permanently failed jobs) that have been
  * neither retried nor discarded. An older server reports only the total.
@@ -78,6 +84,7 @@ export function countDeadLetters({ deadLetters, dead }: Queue): number {
  * the delayed jobs that it has scanned.
  */
 export function formatJobCount(queue: Queue, tab: Tab): string {
+  if (tab === "done") return "Recent";
   const count = tab === "dead" ? countDeadLetters(queue) : Number(queue[tab]);
   const isPartial = tab === "delayed" && !queue.isDelayedExact &&
     Number(queue.open) > count;

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
-import { getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
+import { findJob, getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
 import { type ActionResult, JobDialog, type JobRequest } from "./job_dialog.ts";
 import { JobList } from "./job_list.ts";
 import { Menu } from "./menu.ts";
@@ -11,23 +11,26 @@ import { usePolling } from "./polling.ts";
 import {
   countDeadLetters,
   formatJobCount,
+  formatJobLink,
   formatQueueLink,
   type Tab,
   useQueues,
 } from "./queue_list.ts";
 import { QueueNotices, renderOldestDueJob } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
+import { ScheduleTable } from "./schedule_table.ts";
 import { html, isReadOnly, renderFailure, renderTitle } from "./view.ts";
-import { formatDuration, pluralize } from "./format.ts";
+import { formatCount, formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 
 /**
  * Renders the page of a queue. `path` is "LOG:QUEUE", optionally followed by
- * ":TAB" or ":OFFSET".
+ * ":TAB", ":OFFSET" or ":id:ID".
  */
 export function QueueView({ path }: { readonly path: string }) {
-  const [log = "", name = "", target = ""] = path.split(":");
+  const [log = "", name = "", target = "", ...idParts] = path.split(":");
+  const id = idParts.join(":");
   const [result, setResult] = useState<ActionResult & { path: string }>();
   const [request, setRequest] = useState<JobRequest>();
   const [dialogKind, setDialogKind] = useState<"reset" | "delete">();
@@ -36,7 +39,7 @@ export function QueueView({ path }: { readonly path: string }) {
   const queue = logQueues.find((queue) => queue.name === name);
   const tab = isTab(target)
     ? target
-    : /^\d+$/.test(target)
+    : id !== "" || /^\d+$/.test(target)
     ? undefined
     : "open";
   const handleJobDialogClose = (result: ActionResult | undefined) => {
@@ -67,11 +70,12 @@ export function QueueView({ path }: { readonly path: string }) {
     ${queue !== undefined && html`
       ${queue.isPaused && renderPauseNotice()}
       <${QueueNotices} queues=${[queue]} excludedKind="dead_letters" />
+      <${ScheduleTable} key=${log} queue=${queue} />
       <${Toolbar} queue=${queue} tab=${tab} onRequest=${setRequest} />
       ${result?.path === path &&
         html`<p class=${result.kind} role="status">${result.text}</p>`}
       <${Jobs} key=${path} queue=${queue} tab=${tab}
-        offset=${target}
+        offset=${target} id=${id}
         reloadKey=${result} onRequest=${setRequest} />
       ${request !== undefined && html`
         <${JobDialog} ...${request} queue=${queue} onClose=${handleJobDialogClose}
@@ -111,12 +115,21 @@ function renderPauseNotice() {
 
 function describeQueue(queue: Queue) {
   const { log, workers, attemptsMax, retryMs, byKey } = queue;
+  const { rateMax, rateWindowMs, runningMax, resultTtlMs } = queue.limits ?? {};
   const oldestJob = renderOldestDueJob(queue);
   const settings = [
     workers === 0 ? "no workers" : pluralize(workers, "worker"),
     `up to ${pluralize(attemptsMax, "attempt")}`,
     attemptsMax > 1 && `first retry after ${formatDuration(retryMs)}`,
     byKey && "ordered by key",
+    rateMax &&
+    `at most ${pluralize(rateMax, "start")} per ${
+      formatDuration(rateWindowMs || 1_000)
+    }`,
+    runningMax && `at most ${formatCount(runningMax)} running`,
+    Number(resultTtlMs) &&
+    `results kept for ${formatDuration(Number(resultTtlMs))}`,
+    queue.isThrottled && "throttled now",
   ].filter(Boolean).join(", ");
   return html`Log <a href="#logs/${log}">${log}</a>; ${settings}${
     oldestJob && html`. Oldest due job: ${oldestJob}`
@@ -153,12 +166,15 @@ function Toolbar({ queue, tab, onRequest }: Props) {
     ["delayed", "Delayed", queue.delayed],
     ["failed", "Failed", queue.failed],
     ["dead", "Dead", countDeadLetters(queue)],
+    ["done", "Results", 0],
   ];
   const hasJobs = tabs.some(([id, , jobCount]) => id === tab && jobCount > 0);
   const handleSearch = (event: SubmitEvent) => {
     event.preventDefault();
-    const offset = new FormData(event.target as HTMLFormElement).get("offset");
-    location.hash = formatQueueLink(queue, Number(offset));
+    const fields = new FormData(event.target as HTMLFormElement);
+    location.hash = fields.has("job")
+      ? formatJobLink(queue, `${fields.get("job")}`)
+      : formatQueueLink(queue, Number(fields.get("offset")));
   };
   return html`
     <nav class="card tabs" aria-label="Job states">${tabs.map((
@@ -175,8 +191,12 @@ function Toolbar({ queue, tab, onRequest }: Props) {
       `
     )}</nav>
     <div class="bar">
-      <form class="grow" role="search" onSubmit=${handleSearch}>
-        <input type="number" name="offset" min="0" required data-find
+      <form class="grow" role="search" aria-label="By ID" onSubmit=${handleSearch}>
+        <input type="search" name="job" required data-find
+          placeholder="Job ID…" aria-label="Show the job with this ID" />
+      </form>
+      <form class="grow" role="search" aria-label="By offset" onSubmit=${handleSearch}>
+        <input type="number" name="offset" min="0" required
           placeholder="Job offset…" aria-label="Show the job at this offset" />
       </form>
       ${hasJobs && (tab === "failed" || tab === "dead") && !isReadOnly() &&
@@ -192,20 +212,23 @@ function Toolbar({ queue, tab, onRequest }: Props) {
 }
 
 /**
- * Renders the jobs of a tab or, if there is no tab, the job at `offset`. A new
- * value of `reloadKey` reloads them.
+ * Renders the jobs of a tab or, if there is no tab, the job with `id` or at
+ * `offset`. A new value of `reloadKey` reloads them.
  */
 function Jobs(
-  { queue, tab, offset, reloadKey, onRequest }: Props & {
+  { queue, tab, offset, id, reloadKey, onRequest }: Props & {
     readonly offset: string;
+    readonly id: string;
     readonly reloadKey: unknown;
   },
 ) {
   const [pageTokens, setPageTokens] = useState<readonly string[]>([]);
   const page = pageTokens.at(-1) ?? "";
+  const loadJob = () =>
+    id === "" ? getJob(queue, { offset }) : findJob(queue, id);
   const load = async (): Promise<JobPage> =>
     tab === undefined
-      ? { jobs: [await getJob(queue, { offset })], nextPage: "" }
+      ? { jobs: [await loadJob()], nextPage: "" }
       : await listJobs(queue, { tab, page });
   const { data, failure } = usePolling(load, POLL_INTERVAL_MS, [
     page,
@@ -221,9 +244,9 @@ function Jobs(
           onRequest=${onRequest} />
       `
       : data !== undefined &&
-        html`<p class="card empty quiet">No ${tab} jobs${
-          isOnlyPage ? "" : " on this page"
-        }.</p>`}
+        html`<p class="card empty quiet">No ${
+          tab === "done" ? "recent results" : `${tab} jobs`
+        }${isOnlyPage ? "" : " on this page"}.</p>`}
     ${!isOnlyPage && html`
       <p class="actions">
         <button disabled=${page === ""} onClick=${() =>

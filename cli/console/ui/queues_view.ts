@@ -127,14 +127,14 @@ function renderName(row: QueueRow) {
   const text = workers === 0 ? "no workers" : pluralize(workers, "worker");
   return html`
     <a href=${formatRowLink(row)}><strong>${name}</strong></a>
-    ${renderPause(row)}
+    ${renderState(row)}
     <small class="phone">${renderLog(row)}</small>
     <small class="phone">${renderWorkers(row.queue, text)}</small>
   `;
 }
 
-function renderPause({ pausedCount, logCount }: QueueRow) {
-  if (pausedCount === 0) return undefined;
+function renderState({ queue, pausedCount, logCount }: QueueRow) {
+  if (pausedCount === 0) return queue.isThrottled && " (throttled)";
   const text = pausedCount < logCount
     ? `${pausedCount} of ${logCount} paused`
     : "paused";

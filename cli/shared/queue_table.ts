@@ -2,6 +2,7 @@
 import { isProglogError } from "../../core/errors.ts";
 import { formatDuration } from "../../core/text/units.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
+import { toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
 import { formatInteger } from "../text/units.ts";
 
@@ -33,10 +34,18 @@ const HEADINGS = [
   "DEAD",
   "WORKERS",
   "OLDEST JOB",
+  "LIMITS",
 ];
 
 /** The columns to drop, in this order, if the table is too wide. */
-const OPTIONAL_COLUMNS = ["DELAYED", "WORKERS", "RUNNING", "OLDEST JOB", "LOG"];
+const OPTIONAL_COLUMNS = [
+  "DELAYED",
+  "WORKERS",
+  "RUNNING",
+  "OLDEST JOB",
+  "LIMITS",
+  "LOG",
+];
 
 /**
  * Formats queues as a table, sorted by the age of their oldest job, oldest
@@ -48,7 +57,9 @@ export function formatQueueTable(
 ): string[] {
   const oldestAgeMs = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
   const sorted = queues.toSorted((a, b) => oldestAgeMs(b) - oldestAgeMs(a));
-  return formatTable([HEADINGS, ...sorted.map(toRow)], {
+  const rows = [HEADINGS, ...sorted.map(toRow)];
+  const hasLimits = queues.some((info) => formatLimits(info) !== "-");
+  return formatTable(hasLimits ? rows : rows.map((row) => row.slice(0, -1)), {
     rightAligned: [2, 3, 4, 5, 6, 7],
     width,
     optional: OPTIONAL_COLUMNS,
@@ -60,12 +71,23 @@ function toRow(info: QueueInfo): string[] {
   const delayed = `${info.delayed}${info.isDelayedPartial ? "+" : ""}`;
   const dead = info.deadLetters ?? info.dead;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
+  const state = info.isPaused ? "paused" : info.isThrottled && "throttled";
   return [
-    info.isPaused ? `${queue} (paused)` : queue,
+    state ? `${queue} (${state})` : queue,
     log,
     ...counts,
     formatOldestJob(info),
+    formatLimits(info),
   ];
+}
+
+function formatLimits({ limits = {} }: QueueInfo): string {
+  const { rateMax, rateWindowMs, runningMax, resultTtlMs } = limits;
+  return [
+    rateMax && `${rateMax} per ${formatDuration(rateWindowMs || 1_000)}`,
+    runningMax && `${runningMax} running`,
+    resultTtlMs && `results for ${formatDuration(resultTtlMs)}`,
+  ].filter(Boolean).join(", ") || "-";
 }
 
 function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
@@ -119,6 +141,8 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
     dead_log: info.deadLog ?? null,
     unwritten_letters: info.unwrittenLetters ?? null,
     paused: info.isPaused,
+    throttled: info.isThrottled ?? false,
+    limits: toPlainJson(info.limits ?? {}),
     at_limit: info.isAtLimit,
     retention_held_ms: info.retentionHeldMs,
     oldest: oldest === undefined ? null : {

@@ -43,6 +43,7 @@ const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["appends a record and shows it live and as hex", writeRecord],
   ["deletes and resets a cursor after a preview", moveCursor],
   ["inspects, retries and discards jobs", repairJobs],
+  ["finds a job by ID, and shows results, limits and schedules", findJob],
   ["creates, grows, searches and configures a topic", manageTopic],
   ["shows a group in one row and resets it after a preview", resetGroup],
   ["exports and resends records byte for byte", exportAndResend],
@@ -311,6 +312,55 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await checkAccessibility(page, "queues");
   await call(page, "Logs/Delete", { name: name.log });
   await call(page, "Logs/Delete", { name: `${name.log}.dead` });
+}
+
+async function findJob({ page, cluster, workspace }) {
+  await using client = connect(cluster, workspace.path("config"));
+  await client.topics.create("invoices", { partitionCount: 2 });
+  const queue = client.queue("invoices", { attemptsMax: 1, runningMax: 1 });
+  // The keys "a" and "d" are in partitions 0 and 1.
+  const id = "eu:42/<b>%";
+  await queue.add("good", { id: "good", key: "a" });
+  await queue.add("bad", { id, key: "d" });
+  const worker = queue.work(({ data }) => {
+    if (data === "bad") throw new Error("<i>550</i>");
+    return { total: 12 };
+  });
+  await queue.waitFor("good");
+  await assert.rejects(queue.waitFor(id));
+  await worker.close();
+  await queue.schedule("tick", { everyMs: 1_000, overlap: false });
+  await queue.schedule("digest", { cron: "0 8 1 1 *", timeZone: "Asia/Tokyo" });
+
+  await page.goto(new URL("#queues/invoices:workers", page.url()).href);
+  await page.getByText("at most 1 running").waitFor();
+  await page.getByRole("row", { name: /^digest .*Asia\/Tokyo\) never \d{4}/ })
+    .waitFor();
+  await page.getByRole("link", { name: "Recent Results" }).click();
+  await page.getByText('Result: {"total":12}').waitFor();
+  await page.getByRole("button", { name: '"good"' }).click();
+  await page.locator("pre", { hasText: '"total": 12' }).waitFor();
+  await checkAccessibility(page, "job-results");
+
+  const search = page.getByLabel("Show the job with this ID");
+  await search.fill("missing");
+  await search.press("Enter");
+  await page.getByRole("alert").getByText(/missing/).waitFor();
+  await search.fill(id);
+  await search.press("Enter");
+  await page.getByText("in log invoices/1").waitFor();
+  await page.locator("pre", { hasText: /<i>550<\/i>\s+at / }).waitFor();
+  await checkAccessibility(page, "job-by-id");
+  await page.getByRole("button", { name: /^Retry job/ }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Retry" }).click();
+  await page.getByText(/^Retried job/).waitFor();
+  assert.equal((await queue.get(id)).state, "ready");
+  await page.getByRole("row", { name: /^tick/ }).getByRole("link").click();
+  await page.getByText(/^tick@/).waitFor();
+
+  await openView(page, "Queues");
+  await call(page, "Logs/Delete", { name: "invoices", wholeTopic: true });
+  await call(page, "Logs/Delete", { name: "invoices/1.dead" });
 }
 
 async function manageTopic({ page }: ConsoleSession): Promise<void> {

@@ -111,6 +111,24 @@ Deno.test("work stops without counting an attempt if the command cannot start", 
     assert.deepEqual(await queue(), { open: 3, failed: 0, dead: 0 });
   }));
 
+Deno.test("work --store-result stores the output, and fails a job whose output is too large", () =>
+  withJobs(["true"], async ({ work, client }) => {
+    const newJobs = [
+      { id: "a b", value: 'echo "$PROGLOG_RECORD_JOB_ID"' },
+      { id: "silent", value: "true" },
+      { id: "large", value: "cat /dev/zero" },
+    ];
+    await client.transact({ appends: [{ topic: "jobs", newJobs }] });
+    await using worker = work("sh", ["--store-result", "--max-attempts", "1"]);
+    await worker.untilPrinted(/exceeds the 262144 bytes of a result/);
+    const get = (id) =>
+      client.queues.job({ log: "jobs", queue: "workers", id, waitMs: 5_000 });
+    assert.equal(`${Buffer.from((await get("a b")).result)}`, "a b\n");
+    assert.equal((await get("silent")).result.length, 0);
+    assert.equal((await get("large")).state, "dead");
+    await worker.stop();
+  }));
+
 Deno.test("work treats status 127 after an earlier success as a failed job, unless the program no longer exists", () =>
   withJobs(
     ["true", "exit 127", "rm job.sh", "true"],

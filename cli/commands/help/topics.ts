@@ -164,7 +164,8 @@ orders, and partition 1 is the log orders/1. --topic covers all partitions.
   1          failure; stderr has the reason and a suggested fix
   2          usage error: an unknown option, or an invalid value
   3          status --check, doctor: the cluster works, but needs attention;
-             access explain: denied; a revocation: a node has not confirmed it
+             access explain: denied; a revocation: a node has not confirmed it;
+             queues show --wait: the job is dead or canceled
   130, 143   interrupted by Ctrl-C or SIGTERM; everything reported until then
              was completed
 

@@ -6,9 +6,14 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  JOB_ID_BYTES_MAX,
+  JOB_RESULT_BYTES_MAX,
+} from "../../../core/limits.ts";
 import { checkNotBefore } from "../../../core/log/record/job_headers.ts";
 import { isOutage } from "../../../core/outcomes.ts";
 import type { Job } from "../../../net/client/mod.ts";
+import { readJobId } from "../../../net/client/new_jobs.ts";
 import { createScheduler } from "../../../net/os/clock.ts";
 import { pollOutput } from "../../../net/os/nonblocking.ts";
 import { warnOnce } from "../../../net/os/options.ts";
@@ -41,6 +46,8 @@ export interface JobRunnerOptions {
   readonly shutdown: Shutdown;
   /** The destination of the commands' output. By default, they inherit stdout. */
   readonly target?: OutputTarget | undefined;
+  /** Whether the output of a command is the result of its job. */
+  readonly storesResults?: boolean;
 }
 
 /** The result of running the command for one job. */
@@ -52,7 +59,7 @@ interface CommandResult extends ShellResult {
 export class JobRunner {
   readonly #options: JobRunnerOptions;
   readonly #failure = new AbortController();
-  readonly #running = new Map<Job, Promise<void>>();
+  readonly #running = new Map<Job, Promise<unknown>>();
   #lastTurn: Promise<void> = Promise.resolve();
   #hasSucceeded = false;
 
@@ -68,8 +75,8 @@ export class JobRunner {
     return this.#failure.signal;
   }
 
-  /** Runs the command for `job`. Resolves when the command has ended. */
-  run(job: Job): Promise<void> {
+  /** Runs the command for `job`. Resolves when the command has ended, with the result to store, if any. */
+  run(job: Job): Promise<Uint8Array | void> {
     const running = this.#process(job).finally(() => this.#running.delete(job));
     this.#running.set(job, running);
     return running;
@@ -80,7 +87,7 @@ export class JobRunner {
     await Promise.allSettled(this.#running.values());
   }
 
-  async #process(job: Job): Promise<void> {
+  async #process(job: Job): Promise<Uint8Array | void> {
     // Wait for the commands of lost jobs to exit. The queue delivers a
     // replacement for a lost job immediately, and it may be the same job again.
     const lostJobs = [...this.#running].filter(([{ signal }]) =>
@@ -94,7 +101,7 @@ export class JobRunner {
     }
     warnOfIgnoredDelay(job);
     try {
-      await this.#reportResult(job, await this.#runCommand(job));
+      return await this.#reportResult(job, await this.#runCommand(job));
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // Stop the worker before releasing the job, so that it does not receive
@@ -113,8 +120,14 @@ export class JobRunner {
     return this.#lastTurn = this.#lastTurn.then(() => setImmediate());
   }
 
-  /** Reports the job's result, or throws the error that stops the worker. */
-  async #reportResult(job: Job, result: CommandResult): Promise<void> {
+  /**
+   * Reports the job's outcome, or returns the result with which the client completes
+   * it. Throws the error that stops the worker.
+   */
+  async #reportResult(
+    job: Job,
+    result: CommandResult,
+  ): Promise<Uint8Array | void> {
     if (result.hasTimedOut) {
       const limit = `${(this.#options.timeoutMs ?? 0) / 1000} s`;
       return await failAttempt(job, `the command timed out after ${limit}`);
@@ -123,9 +136,14 @@ export class JobRunner {
     // A command that prints too much fails because its stdout is closed.
     if (result.code === 0 || result.output === "too_large") {
       this.#hasSucceeded = true;
-      const { target } = this.#options;
+      const { target, storesResults } = this.#options;
       if (target !== undefined) return await storeOutput(job, result, target);
-      return ignoreConfirmation(job.done());
+      if (!storesResults) return ignoreConfirmation(job.done());
+      if (result.output !== "too_large") return result.output;
+      return await failAttempt(
+        job,
+        `the output exceeds the ${JOB_RESULT_BYTES_MAX} bytes of a result`,
+      );
     }
     await this.#throwIfWorkerAtFault(job, result);
     await failAttempt(
@@ -136,7 +154,8 @@ export class JobRunner {
   }
 
   async #runCommand(job: Job): Promise<CommandResult> {
-    const { command, timeoutMs, shutdown, target } = this.#options;
+    const { command, timeoutMs, shutdown, target, storesResults } =
+      this.#options;
     const timeout = new AbortController();
     const cancelTimeout = timeoutMs
       ? createScheduler().after(timeoutMs, () => timeout.abort())
@@ -149,6 +168,7 @@ export class JobRunner {
     try {
       const result = await runShell(command, {
         ...(target && CAPTURE_OUTPUT),
+        ...(storesResults && { outputBytesMax: JOB_RESULT_BYTES_MAX }),
         input: job.value,
         env: {
           ...recordVariables({
@@ -159,6 +179,7 @@ export class JobRunner {
             isTombstone: job.tombstone === true,
           }),
           PROGLOG_RECORD_ATTEMPT: `${job.attempt}`,
+          PROGLOG_RECORD_JOB_ID: formatJobId(job),
         },
         isDetached: true,
         terminate,
@@ -200,9 +221,7 @@ export class JobRunner {
         { details: { kind: "exec" } },
       );
     }
-    if (
-      this.#options.target === undefined && pollOutput(STDOUT_FD) === "closed"
-    ) {
+    if (result.output === undefined && pollOutput(STDOUT_FD) === "closed") {
       throw new ProglogError(
         "cancelled",
         `The reader of stdout has closed it, and the command ${exitDescription}`,
@@ -276,6 +295,13 @@ function warnOfIgnoredDelay(job: Job): void {
   const warning = checkNotBefore(job.headers);
   if (warning === undefined) return;
   warnOnce(`${nameJob(job)}: ${warning.message}`, { key: warning.kind });
+}
+
+/** Returns the ID of a job, or "" if it has none that an environment variable can hold. */
+function formatJobId(job: Job): string {
+  // Any producer can write the header, so its value may be invalid.
+  const id = readJobId(job) ?? "";
+  return id.length > JOB_ID_BYTES_MAX || id.includes("\0") ? "" : id;
 }
 
 function nameJob({ offset, partition }: Job): string {

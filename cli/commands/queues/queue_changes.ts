@@ -10,7 +10,7 @@ import {
   type OptionsOf,
 } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
+import { type ByIds, UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobChanges,
   JobSelection,
@@ -24,6 +24,7 @@ import {
   commandLineOnly,
   type defineCommand,
   readClientOptions,
+  repeatableOption,
 } from "../../options/options.ts";
 import { printNotice, toPlainJson } from "../../terminal/output.ts";
 import {
@@ -40,6 +41,7 @@ import {
   readSelection,
   resolveQueues,
 } from "./queue_selection.ts";
+import { parseText } from "../../text/units.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
@@ -49,7 +51,7 @@ interface JobAction {
   readonly name: "retry" | "discard";
   apply(
     client: ProglogClient,
-    selection: JobSelection,
+    selection: LogSelection,
     mode: Mode,
   ): Promise<JobChanges>;
   /** Returns the lines of the plan that describe the effects of the change. */
@@ -62,6 +64,7 @@ export function retryCommand(): AnyCommand {
     summary: "run delayed, failed, running or dead jobs again now",
     examples: [
       "proglog queues retry jobs 42",
+      "proglog queues retry jobs --id order-42",
       "proglog queues retry jobs --all dead --dry-run",
       "proglog queues retry --topic orders --all dead",
     ],
@@ -80,13 +83,17 @@ export function discardCommand(): AnyCommand {
     "--reason <text>",
     "reason to record in the dead letters",
   );
-  const drop = new Option("--drop", "finish open jobs without a dead letter")
+  const drop = new Option(
+    "--drop",
+    "cancel open jobs: finish them without a dead letter",
+  )
     .default(false).conflicts("reason");
   return defineChangeCommand("discard", {
     summary:
       "give up on jobs: open jobs become dead, and dead jobs are resolved",
     examples: [
       "proglog queues discard jobs 42 --reason 'order was cancelled'",
+      "proglog queues discard jobs --id order-42 --drop",
       "proglog queues discard jobs --all dead --dry-run",
     ],
   })
@@ -108,35 +115,51 @@ function defineChangeCommand(
 ) {
   const all = new Option("--all <state>", "select all jobs in this state")
     .choices(UNFINISHED_JOB_STATES).conflicts("letter");
+  const id = repeatableOption(
+    "--id <id>",
+    "select the job with this ID, in any partition",
+    parseText,
+  )
+    .conflicts(["all", "letter", "partition"]);
   return addPlanOptions(defineJobCommand(name, help))
     .argument(
       "[offsets...]",
       "the offsets of the jobs in the log",
     )
     .addOption(commandLineOnly(all))
+    .addOption(commandLineOnly(id))
     .addOption(letterOption());
 }
 
 type ChangeCommand = CommandWith<OptionsOf<typeof defineChangeCommand>>;
 
-/** The selected jobs of one log. */
-type LogSelection = JobSelection & { readonly log: string };
+/** The selected jobs of one log, or of one topic if they have IDs. */
+type LogSelection = (JobSelection | ByIds<JobSelection>) & {
+  readonly log: string;
+};
 
 async function changeJobs(
   command: ChangeCommand,
   action: JobAction,
 ): Promise<void> {
-  const { all } = command.opts();
-  const target = readSelection(command);
-  const { offsets } = target;
-  if ((all === undefined) === (offsets.length === 0)) {
-    command.error("specify either job offsets or --all <state>");
+  const { all, id } = command.opts();
+  const target = readSelection(command, id);
+  const { offsets, ids } = target;
+  if ((all === undefined) === (offsets.length + ids.length === 0)) {
+    command.error(
+      "specify either job offsets or --all <state>, or use --id <id>",
+    );
   }
   await withClient(readClientOptions(command), async (client) => {
     // Select the jobs only once, so that the change applies to exactly the jobs
     // that the user confirmed.
     const selections: LogSelection[] = [];
     for (const { log, queue } of await resolveQueues(client, target)) {
+      if (ids.length > 0) {
+        // One request covers all partitions.
+        selections.push({ log: target.name, queue, ids });
+        break;
+      }
       selections.push(
         await selectJobs(client, command, { log, queue, offsets }),
       );
@@ -202,7 +225,7 @@ async function selectJobs(
   const { log, queue } = target;
   const state = values.all as UnfinishedJobState | undefined;
   if (state === undefined) {
-    return { log, queue, offsets: target.offsets, isLetter: values.letter };
+    return { ...target, isLetter: values.letter };
   }
   const isLetter = state === "dead";
   const offsets = await Array.fromAsync(
@@ -218,10 +241,11 @@ function toPlan(
     readonly done: boolean;
   },
 ): Plan {
-  const place = command.opts().topic === undefined ? "" : ` in log ${log}`;
+  const { topic, id } = command.opts();
+  const place = topic === undefined || id ? "" : ` in log ${log}`;
   const [first, ...rest] = changes.changed;
   const jobs = first !== undefined && rest.length === 0
-    ? `job ${first.offset}`
+    ? `job ${id ? first.id : first.offset}`
     : formatCount(changes.changed.length, "job");
   const change = `${action.name} ${jobs} of queue ${queue}${place}`;
   const remarks = action.describeEffects(changes, log);
@@ -272,14 +296,14 @@ function countByState({ changed }: JobChanges) {
 function reportSkipped(
   { skipped }: JobChanges,
   { selection, action, isFailure }: {
-    readonly selection: JobSelection;
+    readonly selection: LogSelection;
     readonly action: JobAction;
     readonly isFailure: boolean;
   },
 ): void {
-  const noun = selection.isLetter ? "letter" : "job";
+  const noun = "isLetter" in selection && selection.isLetter ? "letter" : "job";
   const messages = skipped.slice(0, SKIPPED_SHOWN_MAX).map((job) =>
-    `Cannot ${action.name} ${noun} ${job.offset}: ${job.reason}`
+    `Cannot ${action.name} ${noun} ${job.id ?? job.offset}: ${job.reason}`
   );
   if (skipped.length > messages.length) {
     messages.push(`Skipped ${formatCount(skipped.length, noun)} in total`);

@@ -1,4 +1,5 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
+import { Buffer, isUtf8 } from "node:buffer";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { Option } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
@@ -35,12 +36,14 @@ export function formatJobTable(
 ): string[] {
   const rows = jobs.map((job) => ({
     JOB: `${job.offset}`,
-    STATE: job.state,
+    ID: escapeInvisible(job.id ?? ""),
+    STATE: job.isCanceled ? "canceled" : job.state,
     FAILURES: `${job.attempts}`,
     WHEN: formatJobTime(job, nowMs),
     WORKER: escapeInvisible(job.worker ?? ""),
     LETTER: `${job.letter ?? ""}`,
     VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
+    RESULT: elideEnd(decodeForDisplay(job.result), VALUE_WIDTH_MAX),
     REASON: escapeInvisible(job.reason ?? ""),
   }));
   type Heading = keyof typeof rows[number];
@@ -75,7 +78,10 @@ export function formatJobTable(
 }
 
 function formatJobTime(job: JobInfo, nowMs: number): string {
-  const { state, dueMs = 0, appendTimeMs } = job;
+  const { state, dueMs = 0, appendTimeMs, finishedMs } = job;
+  if (finishedMs !== undefined) {
+    return `finished ${formatDuration(Math.max(0, nowMs - finishedMs))} ago`;
+  }
   if (dueMs > nowMs) return `due in ${formatDuration(dueMs - nowMs)}`;
   const elapsed = formatDuration(
     Math.max(0, nowMs - Math.max(dueMs, appendTimeMs)),
@@ -88,7 +94,7 @@ function formatPreview({ record }: JobInfo): string {
   return record === undefined ? "(deleted)" : decodeForDisplay(record.value);
 }
 
-function decodeForDisplay(bytes: Uint8Array): string {
+function decodeForDisplay(bytes: Uint8Array | undefined): string {
   return escapeInvisible(new TextDecoder().decode(bytes));
 }
 
@@ -110,23 +116,29 @@ export function formatJobDetails(
   nowMs: number,
 ): string[] {
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
-  const formatTime = (ms: number) =>
-    `${formatLocalSeconds(ms)} (${
-      ms > nowMs
-        ? `in ${formatDuration(ms - nowMs)}`
-        : `${formatDuration(nowMs - ms)} ago`
-    })`;
+  const { result, finishedMs } = job;
+  const formatTime = (ms: number) => formatTimeAndDistance(ms, nowMs);
+  const stackLines = job.stack?.split(/\r?\n/) ?? [];
   const rows: [string, string | false | undefined][] = [
     ["job", `${job.offset} of queue ${queue} of log ${log}`],
-    ["state", STATE_DESCRIPTIONS[state]],
+    ["id", job.id],
+    ["state", job.isCanceled ? "canceled" : STATE_DESCRIPTIONS[state]],
     ["worker", job.worker],
-    ["failures", state !== "done" && `${attempts} of ${attemptsMax}`],
+    [
+      "failures",
+      (state !== "done" || attempts > 0) && `${attempts} of ${attemptsMax}`,
+    ],
     ["reason", job.reason],
+    ...stackLines.map((
+      line,
+      n,
+    ): [string, string] => [n === 0 ? "stack" : "", line]),
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
       letter === undefined ? "added" : "died",
       appendTimeMs > 0 && formatTime(appendTimeMs),
     ],
+    ["finished", finishedMs !== undefined && formatTime(finishedMs)],
     ["letter", letter !== undefined && `offset ${letter} of log ${deadLog}`],
     [
       "key",
@@ -136,11 +148,20 @@ export function formatJobDetails(
       "header",
       `${name}=${decodeForDisplay(value.subarray(0, SHOWN_BYTES_MAX))}`,
     ]),
-    ["value", formatValue(job)],
+    ["value", record ? formatValue(record.value) : "(the record was deleted)"],
+    ["result", result && formatValue(result)],
   ];
   return formatTable(
     rows.filter((row): row is [string, string] => Boolean(row[1])),
   );
+}
+
+/** Formats a time as local time, followed by its distance from the present. */
+export function formatTimeAndDistance(ms: number, nowMs: number): string {
+  const distance = ms > nowMs
+    ? `in ${formatDuration(ms - nowMs)}`
+    : `${formatDuration(nowMs - ms)} ago`;
+  return `${formatLocalSeconds(ms)} (${distance})`;
 }
 
 /**
@@ -152,13 +173,12 @@ function formatDue(dueMs: number, formatTime: (ms: number) => string): string {
     : `${dueMs} ms since 1970`;
 }
 
-function formatValue({ record, valueBytes }: JobInfo): string {
-  if (record === undefined) return "(the record was deleted)";
-  if (valueBytes === 0) return "(empty)";
-  const text = decodeForDisplay(record.value.subarray(0, SHOWN_BYTES_MAX));
-  return valueBytes <= SHOWN_BYTES_MAX
+function formatValue(value: Uint8Array): string {
+  if (value.length === 0) return "(empty)";
+  const text = decodeForDisplay(value.subarray(0, SHOWN_BYTES_MAX));
+  return value.length <= SHOWN_BYTES_MAX
     ? text
-    : `${text}… (${formatSize(valueBytes)}; --json prints all of it)`;
+    : `${text}… (${formatSize(value.length)}; --json prints all of it)`;
 }
 
 /** Formats a job for --json. Its record has the format of `consume --json`. */
@@ -177,5 +197,18 @@ export function jobToJson(job: JobInfo) {
     record: record === undefined
       ? null
       : JSON.parse(recordToJson({ ...record, offset, appendTimeMs: 0 })),
+    id: job.id ?? null,
+    ...bytesToJson("result", job.result),
+    stack: job.stack ?? null,
+    finished_ms: job.finishedMs ?? null,
+    canceled: job.isCanceled ?? false,
   };
+}
+
+/** Returns a JSON field with text, or with the suffix "_base64" if the bytes are not UTF-8. */
+export function bytesToJson(name: string, bytes: Uint8Array | undefined) {
+  if (bytes === undefined) return { [name]: null };
+  return isUtf8(bytes)
+    ? { [name]: Buffer.from(bytes).toString() }
+    : { [`${name}_base64`]: bytes.toBase64() };
 }

@@ -40,16 +40,21 @@ export type JobCommand = CommandWith<OptionsOf<typeof defineJobCommand>>;
 export interface QueueSelection {
   readonly kind: "log" | "topic";
   readonly name: string;
-  readonly partition: number | undefined;
-  readonly queue: string | undefined;
+  readonly partition?: number | undefined;
+  readonly queue?: string | undefined;
   readonly offsets: readonly number[];
+  /** The IDs of the jobs, instead of offsets. They are unique in a topic. */
+  readonly ids: readonly string[];
 }
 
 /**
  * Returns the selection of a parsed command, or exits with a usage error. The first
  * argument is the log unless an option names it, and the others are offsets.
  */
-export function readSelection(command: JobCommand): QueueSelection {
+export function readSelection(
+  command: JobCommand,
+  ids: readonly string[] = [],
+): QueueSelection {
   checkPartitionOption(command);
   const { log, topic, partition, queue } = command.opts();
   const words = [...command.args];
@@ -60,6 +65,9 @@ export function readSelection(command: JobCommand): QueueSelection {
       "specify exactly one topic, as an argument or with --topic",
     );
   }
+  if (ids.length > 0 && words.length > 0) {
+    return command.error("specify either offsets or --id");
+  }
   const offsets = words.map((word) => {
     const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
     const parsed = parseWholeNumber(word.replace(/^#/, ""), range);
@@ -68,11 +76,12 @@ export function readSelection(command: JobCommand): QueueSelection {
       : command.error(`'${word}' is not a valid offset. ${parsed.message}`);
   });
   return {
-    kind: topic === undefined ? "log" : "topic",
+    kind: topic === undefined && ids.length === 0 ? "log" : "topic",
     name,
     partition,
     queue,
     offsets,
+    ids,
   };
 }
 

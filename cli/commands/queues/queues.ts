@@ -4,12 +4,13 @@
  */
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { assert } from "../../../core/assert.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
+  JobFilter,
   JobInfo,
   ProglogClient,
   QueueInfo,
-  UnfinishedJobState,
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -22,7 +23,13 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { logOption, topicOption } from "../../shared/topic_option.ts";
-import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
+import {
+  EXIT,
+  ExitError,
+  printEscaped,
+  printJson,
+  printNotice,
+} from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { pauseCommand, resumeCommand } from "./queue_pause.ts";
 import {
@@ -44,17 +51,22 @@ import {
   resolveQueues,
 } from "./queue_selection.ts";
 import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
-import { parseWholeNumber } from "../../text/units.ts";
+import { scheduleCommand } from "./queue_schedules.ts";
+import { setCommand } from "./queue_settings.ts";
+import { parseDurationMs, parseWholeNumber } from "../../text/units.ts";
 
 const LIMIT_DEFAULT = 100;
+/** Maximum time for which one request waits for a job. */
+const POLL_WAIT_MAX_MS = 30_000;
 
 /** Creates the `proglog queues` command. */
 export function queuesCommand(): AnyCommand {
   return defineCommand("queues", {
-    summary: "list and pause work queues; inspect and retry their jobs",
+    summary: "manage work queues, their jobs and their schedules",
     examples: [
       "proglog queues",
       "proglog queues failures jobs",
+      "proglog queues show jobs --id order-42",
       "proglog queues retry jobs 42",
     ],
   })
@@ -63,9 +75,11 @@ export function queuesCommand(): AnyCommand {
     .addCommand(failuresCommand())
     .addCommand(showCommand())
     .addCommand(retryCommand())
-    .addCommand(discardCommand()).addCommand(pauseCommand()).addCommand(
-      resumeCommand(),
-    );
+    .addCommand(discardCommand())
+    .addCommand(pauseCommand())
+    .addCommand(resumeCommand())
+    .addCommand(setCommand())
+    .addCommand(scheduleCommand());
 }
 
 const PARTIAL_COUNT_NOTE =
@@ -109,8 +123,8 @@ function listCommand(): AnyCommand {
 function jobsCommand(): AnyCommand {
   const state = new Option(
     "--state <state>",
-    "only jobs in this state (default: all open jobs)",
-  ).choices(UNFINISHED_JOB_STATES);
+    "only jobs in this state; done lists recent results, newest first (default: all open jobs)",
+  ).choices([...UNFINISHED_JOB_STATES, "done"]);
   return defineJobCommand("jobs", {
     summary: "list the jobs of a queue, oldest first",
     examples: [
@@ -122,9 +136,11 @@ function jobsCommand(): AnyCommand {
     .addOption(limitOption("maximum number of jobs"))
     .action((_, { state, limit }, cmd) =>
       showJobs(cmd, {
-        states: [state as UnfinishedJobState | undefined],
+        states: [state as JobFilter["state"]],
         limit,
-        emptyMessage: `no ${state ?? "open"} jobs`,
+        emptyMessage: state === "done"
+          ? "no recent results"
+          : `no ${state ?? "open"} jobs`,
       })
     );
 }
@@ -145,31 +161,86 @@ function failuresCommand(): AnyCommand {
 }
 
 function showCommand(): AnyCommand {
+  const id = new Option("--id <id>", "the ID of the job, in any partition")
+    .conflicts(["letter", "partition"]);
+  const wait = valueOption(
+    "--wait <duration>",
+    "with --id: wait for the job to finish; exit with 0 if it is done, 3 if it is dead or canceled, and 1 if it is still open",
+    parseDurationMs,
+  );
   return defineJobCommand("show", {
-    summary: "show the state and the record of one job",
-    examples: ["proglog queues show jobs 42"],
+    summary: "show the state, the record and the result of one job",
+    examples: [
+      "proglog queues show jobs 42",
+      "proglog queues show jobs --id order-42 --wait 5m",
+    ],
   })
-    .argument("[offset]", "the offset of the job in the log (required)")
+    .argument("[offset]", "the offset of the job in the log; or use --id")
     .addOption(letterOption())
-    .action(async (_log, _offset, values, cmd) => {
-      const selection = readSelection(cmd);
-      const [offset, ...others] = selection.offsets;
-      if (offset === undefined || others.length > 0) {
-        return cmd.error("specify the offset of one job");
+    .addOption(commandLineOnly(id))
+    .addOption(commandLineOnly(wait))
+    .action(async (_log, _offset, { id, wait, letter: isLetter }, cmd) => {
+      const selection = readSelection(cmd, id === undefined ? [] : [id]);
+      const [offset = 0] = selection.offsets;
+      if (selection.offsets.length + selection.ids.length !== 1) {
+        return cmd.error("specify the offset of one job, or its ID with --id");
+      }
+      if (wait !== undefined && id === undefined) {
+        cmd.error("--wait requires --id");
       }
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
-        const [info] = await resolveQueues(client, selection);
-        assert(info !== undefined, "a selection has a queue");
-        const queueId = { log: info.log, queue: info.queue };
-        const isLetter = values.letter;
-        const job = await client.queues.job({ ...queueId, offset, isLetter });
-        if (options.json) return printJson({ ...queueId, ...jobToJson(job) });
-        for (const line of formatJobDetails(job, info, Date.now())) {
-          printEscaped(line);
-        }
+        const queues = await resolveQueues(client, selection);
+        const [first] = queues;
+        assert(first !== undefined, "a selection has a queue");
+        const { queue } = first;
+        const job = id === undefined
+          ? await client.queues.job({ log: first.log, queue, offset, isLetter })
+          : await waitForJob(client, { log: selection.name, queue, id }, {
+            waitMs: wait ?? 0,
+            timeoutMs: options.timeoutMs,
+          });
+        const info = queues.find(({ log }) => log === job.log) ?? first;
+        if (options.json) {
+          printJson({ log: info.log, queue, ...jobToJson(job) });
+        } else formatJobDetails(job, info, Date.now()).forEach(printEscaped);
+        if (wait !== undefined) throwUnlessSucceeded(job);
       });
     });
+}
+
+/** Returns a job when it has finished, or in its current state after `waitMs`. */
+async function waitForJob(
+  { queues }: ProglogClient,
+  lookup: { readonly log: string; readonly queue: string; readonly id: string },
+  { waitMs, timeoutMs }: {
+    readonly waitMs: number;
+    readonly timeoutMs: number;
+  },
+): Promise<JobInfo> {
+  const deadlineMs = performance.now() + waitMs;
+  for (;;) {
+    const leftMs = Math.max(0, deadlineMs - performance.now());
+    const pollMs = Math.ceil(Math.min(leftMs, timeoutMs / 2, POLL_WAIT_MAX_MS));
+    const job = await queues.job({ ...lookup, waitMs: pollMs });
+    if (!isOpen(job) || performance.now() >= deadlineMs) return job;
+  }
+}
+
+function isOpen({ state }: JobInfo): boolean {
+  return !["done", "dead", "resolved"].includes(state);
+}
+
+function throwUnlessSucceeded(job: JobInfo): void {
+  if (isOpen(job)) {
+    throw new ProglogError(
+      "deadline_exceeded",
+      `Job "${job.id}" has not finished within the time of --wait: it is ${job.state}`,
+    );
+  }
+  if (job.state !== "done" || job.isCanceled) {
+    throw new ExitError(EXIT.needsAttention);
+  }
 }
 
 function limitOption(description: string) {
@@ -195,7 +266,7 @@ interface JobQuery {
    * The states to list. An undefined element selects all open jobs: those
    * that are neither done nor dead.
    */
-  readonly states: readonly (UnfinishedJobState | undefined)[];
+  readonly states: readonly JobFilter["state"][];
   readonly limit: number;
   readonly emptyMessage: string;
 }

@@ -3,6 +3,7 @@
  * --requeue, it returns dead letters to their log instead (see requeue.ts).
  */
 import {
+  addOptions,
   type AnyCommand,
   type CommandWith,
   Option,
@@ -12,7 +13,11 @@ import {
   QUEUE_LEASE_MAX_MS,
   QUEUE_LEASE_MIN_MS,
 } from "../../../core/limits.ts";
-import type { TopicWorkOptions, Work } from "../../../net/client/mod.ts";
+import type {
+  ProglogClient,
+  TopicWorkOptions,
+  Work,
+} from "../../../net/client/mod.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { retryAtStartup } from "../../shared/outages.ts";
@@ -35,6 +40,7 @@ import {
   usePartitionLog,
   withTopicWarning,
 } from "../../shared/topic_option.ts";
+import { settingOptions, toSettings } from "./queue_settings.ts";
 import { requeue, requeueTopic } from "./requeue.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
@@ -77,10 +83,15 @@ Signals:
       "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
       "proglog work --topic orders --exec ./job.sh --workers 8",
       "proglog work jobs --exec ./job.sh --to results",
+      "proglog work jobs --exec ./job.sh --store-result",
       "proglog work jobs --requeue",
     ],
   }).argument("[log]", "topic of the jobs, if it has one partition");
-  return addClientOptions(command)
+  const storeResult = new Option(
+    "--store-result",
+    "store the stdout of a successful command, up to 256 KiB, as the job's result (see proglog queues show)",
+  ).conflicts(["requeue", "to", "partition"]);
+  return addOptions(addClientOptions(command), settingOptions())
     .addOption(commandLineOnly(logOption()))
     .addOption(
       topicOption("take the jobs of all partitions of this topic", []),
@@ -94,34 +105,17 @@ Signals:
     .addOption(
       new Option(
         "--exec <command>",
-        "command to run for each job, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET and _ATTEMPT set; exit code 0 completes the job, any other fails the attempt",
+        "command to run for each job, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET, _JOB_ID and _ATTEMPT set; exit code 0 completes the job, any other fails the attempt",
       ).conflicts("requeue"),
     )
     .addOption(outputOption().conflicts("requeue"))
+    .addOption(commandLineOnly(storeResult))
     .addOption(
       valueOption(
         "--workers <n>",
         "number of commands to run concurrently",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000 }),
       ).default(1),
-    )
-    .option(
-      "--by-key",
-      "run jobs with the same record key one at a time (default: the queue's setting; off for a new queue)",
-    )
-    .addOption(
-      valueOption(
-        "--max-attempts <n>",
-        "attempts before a job moves to the log LOG.dead (default: the queue's setting; 5 for a new queue)",
-        (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
-      ),
-    )
-    .addOption(
-      valueOption(
-        "--retry-after <duration>",
-        "delay before the second attempt, doubled for each further one (default: the queue's setting; 1s for a new queue)",
-        parseDurationMs,
-      ),
     )
     .addOption(
       valueOption(
@@ -170,7 +164,7 @@ function readSource(
 async function work(source: Source, command: WorkCommand): Promise<void> {
   const options = command.opts();
   if (options.requeue) return await runRequeue(source, command);
-  const { exec, to } = options;
+  const { exec, to, queue, storeResult: storesResults = false } = options;
   if (exec === undefined) {
     command.error("--exec is required: it is the command to run for each job");
   }
@@ -179,24 +173,36 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
     runsCommands: true,
   });
   const reconnectTimeoutMs = readReconnectTimeoutMs(command);
-  const target = to === undefined ? undefined : await withClient(
-    readClientOptions(command),
-    (client, onWait) =>
-      retryAtStartup(
-        client,
-        () => findOutputTarget(client, to, { [source.kind]: source.name }),
-        { signal: shutdown.stop, onWait, reconnectTimeoutMs },
-      ),
-  );
+  const prepare = <T>(task: (client: ProglogClient) => Promise<T>) =>
+    withClient(
+      readClientOptions(command),
+      (client, onWait) =>
+        retryAtStartup(client, () => task(client), {
+          signal: shutdown.stop,
+          onWait,
+          reconnectTimeoutMs,
+        }),
+    );
+  const target = to === undefined
+    ? undefined
+    : await prepare((client) =>
+      findOutputTarget(client, to, { [source.kind]: source.name })
+    );
+  // This fails on an older agent, which would drop the results.
+  if (storesResults) {
+    await prepare(({ queues }) => queues.open({ topic: source.name, queue }));
+  }
   if (shutdown.stop.aborted) return;
   const runner = new JobRunner({
     command: exec,
     timeoutMs: options.jobTimeout,
     shutdown,
     target,
+    storesResults,
   });
   const workOptions: TopicWorkOptions = {
     ...toWorkOptions(options),
+    ...(storesResults && { encodeResult: (output) => output as Uint8Array }),
     signal: AbortSignal.any([shutdown.stop, runner.failure]),
     mayWaitAtStartup: reconnectTimeoutMs === Infinity,
     onWarning: ({ message }) => printNotice(message),
@@ -237,14 +243,12 @@ function parseLease(text: string): Parsed<number> {
 function toWorkOptions(
   options: WorkValues,
 ): TopicWorkOptions {
-  const { queue, workers, byKey, maxAttempts, retryAfter, lease } = options;
+  const { queue, workers, lease } = options;
   return {
     queue,
     worker: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
     concurrency: workers,
-    ...(byKey !== undefined && { byKey }),
-    ...(maxAttempts !== undefined && { attemptsMax: maxAttempts }),
-    ...(retryAfter !== undefined && { retryMs: retryAfter }),
+    ...toSettings(options),
     ...(lease !== undefined && { leaseMs: lease }),
   };
 }

@@ -46,7 +46,8 @@ import {
   LINE_BYTES_MAX,
   ProduceJob,
 } from "./produce_job.ts";
-import { produceOnce } from "./produce_once.ts";
+import { jobIdOptions, produceJobs } from "./produce_ids.ts";
+import { produceOnce, type RecordSource } from "./produce_once.ts";
 import { idempotencyOptions } from "../../options/idempotency_options.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
@@ -93,6 +94,7 @@ Following a file:
       "proglog produce --file photo.jpg --key photo --header type=image/jpeg",
       "proglog produce --topic users --key anna --tombstone",
       "proglog produce --topic jobs --idempotency-key order-42 ship",
+      "proglog produce --topic jobs --job-id-field id < orders.jsonl",
       "proglog produce --follow /var/log/nginx/access.log",
       "proglog produce --topic orders --key-separator : < orders.txt",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
@@ -101,14 +103,9 @@ Following a file:
     "[value...]",
     "record values; if there are none, each line of stdin is a record",
   );
-  const idempotency = idempotencyOptions([
-    "follow",
-    "tombstone",
-    "keepPartitions",
-  ]);
   return addOptions(
-    addClientOptions(command),
-    addOptions(recordOptions(), idempotency),
+    addOptions(addClientOptions(command), recordOptions()),
+    onceOptions(),
   )
     .addOption(logOption().default("default"))
     .addOption(
@@ -165,6 +162,16 @@ Following a file:
     );
 }
 
+/** Declares the options that append the input only once, which use transactions. */
+function onceOptions() {
+  const conflicts = ["follow", "tombstone", "keepPartitions"];
+  const jobConflicts = ["partition", "idempotencyKey", "idempotencyTtl"];
+  return addOptions(
+    idempotencyOptions(conflicts),
+    jobIdOptions([...conflicts, ...jobConflicts]),
+  );
+}
+
 async function produce(
   values: string[],
   command: ProduceCommand,
@@ -178,7 +185,22 @@ async function produce(
   warnOfUnusedInput(command, values);
   if (options.idempotencyKey !== undefined) {
     if (options.partition !== undefined) await usePartitionLog(command);
-    return await produceWithKey(values, command);
+    return await withTargetClient(
+      command,
+      (client) => produceOnce(client, toSource(values, options), options),
+    );
+  }
+  if (options.jobId !== undefined || options.jobIdField !== undefined) {
+    // The leader applies the delay, on its own clock.
+    const { delay: _, ...withoutDelay } = options;
+    const topic = options.topic ?? options.log;
+    return await withClient(readClientOptions(command), async (client) => {
+      await checkValueIsNoTarget(client, command);
+      await produceJobs(client, toSource(values, withoutDelay), {
+        ...options,
+        topic,
+      });
+    });
   }
   if (options.idempotencyTtl !== undefined) {
     command.error("--idempotency-ttl requires --idempotency-key");
@@ -231,13 +253,9 @@ function* readValues(
   }
 }
 
-function produceWithKey(
-  values: string[],
-  command: ProduceCommand,
-): Promise<void> {
-  const options = command.opts();
+function toSource(values: string[], options: ProduceValues): RecordSource {
   const files = options.file ?? [];
-  const source = {
+  return {
     values: values.length + files.length === 0
       ? undefined
       : readValues(values, files),
@@ -246,10 +264,6 @@ function produceWithKey(
     delimiter: options.delimiter,
     json: createJsonParser(options),
   };
-  return withTargetClient(
-    command,
-    (client) => produceOnce(client, source, options),
-  );
 }
 
 async function produceTombstone(

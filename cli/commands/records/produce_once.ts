@@ -1,6 +1,7 @@
 /** `proglog produce --idempotency-key`: appends all input as one transaction. */
 import { ProglogError } from "../../../core/errors.ts";
 import { ATOMIC_WRITE_BYTES_MAX } from "../../../core/limits.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { isTerminal, standardInput } from "../../../net/os/terminal.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
@@ -10,14 +11,20 @@ import {
   toIdempotencyOptions,
 } from "../../options/idempotency_options.ts";
 import type { Line } from "./line_splitter.ts";
-import { addLine, type LineFormat } from "./produce_options.ts";
+import { type LineFormat, parseLine } from "./produce_options.ts";
 import { NULS_WARNING, openInput } from "./text_input.ts";
 
 /** The source and the format of the records. */
-interface RecordSource extends LineFormat {
+export interface RecordSource extends LineFormat {
   /** The values of the records, or undefined to read the lines of stdin. */
   readonly values: Iterable<Uint8Array> | undefined;
   readonly delimiter: Uint8Array | undefined;
+}
+
+/** A record, and the number of the input line on which it ends. */
+export interface NumberedRecord {
+  readonly record: NewRecord;
+  readonly number: number;
 }
 
 /** The options of the command that select the target and the output. */
@@ -47,25 +54,41 @@ export async function produceOnce(
 }
 
 async function readRecords(source: RecordSource): Promise<RecordBuilder> {
-  const { values, delimiter, json } = source;
-  // As without an idempotency key, only lines are split into a key and a value.
-  const format = values === undefined
-    ? source
-    : { ...source, keySeparator: undefined };
   const builder = new RecordBuilder();
-  let number = 0;
-  for await (
-    const line of values === undefined ? readLines(delimiter) : toLines(values)
-  ) {
-    addLine(builder, { ...line, number: ++number }, format);
-    checkSize(builder.size);
+  for await (const records of readRecordChunks(source)) {
+    for (const { record } of records) {
+      builder.add(record);
+      checkSize(builder.size);
+    }
   }
-  json?.end();
   if (builder.count > 0) return builder;
   throw new ProglogError(
     "invalid_argument",
     "Cannot append with --idempotency-key: the input has no records",
   );
+}
+
+/** Yields the records of each chunk of input. The caller must consume them in order. */
+export async function* readRecordChunks(
+  source: RecordSource,
+): AsyncGenerator<Iterable<NumberedRecord>> {
+  const { values, delimiter, json } = source;
+  // As in a plain `produce`, only lines are split into a key and a value.
+  const format = values === undefined
+    ? source
+    : { ...source, keySeparator: undefined };
+  let number = 0;
+  function* parse(lines: Iterable<Line>): Generator<NumberedRecord> {
+    for (const line of lines) {
+      const record = parseLine({ ...line, number: ++number }, format);
+      if (record !== undefined) yield { record, number };
+    }
+  }
+  const chunks = values === undefined
+    ? readLines(delimiter)
+    : [toLines(values)];
+  for await (const lines of chunks) yield parse(lines);
+  json?.end();
 }
 
 function* toLines(values: Iterable<Uint8Array>): Generator<Line> {
@@ -74,7 +97,7 @@ function* toLines(values: Iterable<Uint8Array>): Generator<Line> {
 
 async function* readLines(
   delimiter: Uint8Array | undefined,
-): AsyncGenerator<Line> {
+): AsyncGenerator<Iterable<Line>> {
   if (isTerminal("stdin")) {
     printNotice("each line is a record; press Ctrl-D to finish");
   }
@@ -84,10 +107,10 @@ async function* readLines(
   );
   if (warning !== undefined) printNotice(warning);
   for await (const chunk of chunks) {
-    yield* splitter.split(chunk);
+    yield splitter.split(chunk);
     checkSize(splitter.pendingBytes);
   }
-  yield* splitter.end();
+  yield splitter.end();
   if (splitter.nulCount > 0) printNotice(NULS_WARNING);
 }
 
@@ -95,6 +118,6 @@ function checkSize(sizeBytes: number): void {
   if (sizeBytes <= ATOMIC_WRITE_BYTES_MAX) return;
   throw new ProglogError(
     "too_large",
-    `Cannot append with --idempotency-key: the input exceeds the ${ATOMIC_WRITE_BYTES_MAX} bytes of one transaction`,
+    `Cannot append the input: it exceeds the ${ATOMIC_WRITE_BYTES_MAX} bytes of one transaction`,
   );
 }

@@ -80,22 +80,30 @@ export interface LineFormat {
 export function addLine(
   builder: RecordBuilder,
   line: Line & { readonly number: number },
-  { common, keySeparator, json }: LineFormat,
+  format: LineFormat,
 ): void {
-  const { bytes, start, end, number } = line;
+  const { common, keySeparator, json } = format;
   if (
     json === undefined && keySeparator === undefined && common === undefined
   ) {
-    return builder.addValue(bytes, line);
+    return builder.addValue(line.bytes, line);
   }
+  const record = parseLine(line, format);
+  if (record !== undefined) builder.add(record);
+}
+
+/** Converts a line to a record. Returns undefined for a JSON line that completes no object. */
+export function parseLine(
+  { bytes, start, end, number }: Line & { readonly number: number },
+  { common, keySeparator, json }: LineFormat,
+): NewRecord | undefined {
   const value = bytes.subarray(start, end);
   const record = json !== undefined
     ? json.read(value, number)
     : keySeparator !== undefined
     ? keySeparator.split(value, number)
     : { value };
-  if (record === undefined) return;
-  builder.add(common === undefined ? record : { ...record, ...common });
+  return record && common ? { ...record, ...common } : record;
 }
 
 /**

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+import { JOB_ID_BYTES_MAX, PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import { type NewRecord } from "../../../core/log/record/record.ts";
 import {
   encodeLatin1,
@@ -260,12 +260,15 @@ export const DEEP_NESTING_MESSAGE =
   "its arrays and objects are nested too deeply";
 
 /**
- * Parses JSON that contains records. If one has the field "json", numbers that a
+ * Parses JSON that contains records. If one has the field "json" or "data", numbers that a
  * double would round, such as 64-bit IDs, keep their digits. Throws `SyntaxError`, or
  * `RangeError` if the nesting exceeds the stack.
  */
 export function parseRecordJson(text: string): unknown {
-  if (!text.includes('"json"')) return JSON.parse(text);
+  return /"(json|data)"/.test(text) ? parseExactJson(text) : JSON.parse(text);
+}
+
+function parseExactJson(text: string): unknown {
   const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown };
   return JSON.parse(
     text,
@@ -276,10 +279,35 @@ export function parseRecordJson(text: string): unknown {
   );
 }
 
+/** Returns the job ID in a field of a JSON object, or undefined for a blank line. */
+export function readIdField(
+  json: Uint8Array,
+  name: string,
+  line: number,
+): string | undefined {
+  if (isBlank(json)) return undefined;
+  const source = { line, isIndented: false };
+  const value = parseFields(json, source, parseExactJson)[name];
+  // An integer keeps its digits, because rounding would merge 64-bit IDs.
+  const id = typeof value === "string"
+    ? value
+    : JSON.stringify(value)?.match(/^-?\d+$/)?.[0];
+  if (id && Buffer.byteLength(id) <= JOB_ID_BYTES_MAX) return id;
+  throw inputError(
+    source,
+    `the field ${
+      quoteName(name)
+    } must be an integer or a string of 1 to ${JOB_ID_BYTES_MAX} bytes`,
+  );
+}
+
 /** Parses the JSON of one record, which is an object or a string. */
-function parseFields(json: Uint8Array, source: InputLocation): Fields {
+function parseFields(
+  json: Uint8Array,
+  source: InputLocation,
+  parse = parseRecordJson,
+): Fields {
   let text: string;
-  let parse = parseRecordJson;
   try {
     text = strictUtf8.decode(json);
   } catch (cause) {

@@ -18,7 +18,12 @@ import {
 } from "../../options/options.ts";
 import { withTopicWarning } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
-import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
+import {
+  printEscaped,
+  printJson,
+  printNotice,
+  toPlainJson,
+} from "../../terminal/output.ts";
 import {
   idempotencyOptions,
   type IdempotencyValues,
@@ -37,11 +42,12 @@ export function transactCommand(): AnyCommand {
     examples: [
       "proglog transact transfer.json",
       `echo '{"appends": [{"log": "a", "records": ["x"]}]}' | proglog transact`,
+      `echo '{"appends": [{"topic": "mail", "newJobs": [{"id": "a1", "data": {"to": "anna"}}]}]}' | proglog transact`,
       `echo '{"appends": [{"log": "users", "expectKeys": [{"key": "anna", "absent": true}], "records": [{"key": "anna", "value": "x"}]}]}' | proglog transact`,
     ],
   }).argument(
     "[file]",
-    'JSON object with the lists "appends" (log or topic, records, expectNextOffset, expectKeys), "commits" (log, cursor, from, nextOffset) and "jobs" (log, queue, worker, offset); default: stdin',
+    'JSON object with the lists "appends" (log or topic, records, newJobs, expectNextOffset, expectKeys), "commits" (log, cursor, from, nextOffset) and "jobs" (log, queue, worker, offset); default: stdin',
   );
   return addOptions(addClientOptions(command), idempotencyOptions())
     .option(
@@ -59,10 +65,18 @@ export function transactCommand(): AnyCommand {
         options,
         (client) => transact(client, transaction, cmd.opts()),
       );
-      if (options.json) return printJson({ ...result });
-      transaction.appends?.forEach(({ log, topic }, n) =>
-        printEscaped(`${log || topic || DEFAULT_LOG} ${result.offsets[n]}`)
-      );
+      if (options.json) return printJson(toPlainJson(result));
+      transaction.appends?.forEach(({ log, topic, newJobs }, n) => {
+        if (newJobs !== undefined) return;
+        printEscaped(`${log || topic || DEFAULT_LOG} ${result.offsets[n]}`);
+      });
+      // After a duplicate, the generated IDs are not those of the stored jobs.
+      if (result.duplicate) return;
+      for (const id of new Set(result.jobIds)) {
+        printEscaped(
+          `job ${id} ${result.existingIds?.includes(id) ? "exists" : "added"}`,
+        );
+      }
     });
 }
 

@@ -22,6 +22,9 @@ import { findJsonMistake } from "../../text/json_mistakes.ts";
 
 type Fields = Record<string, unknown>;
 
+/** The other spellings of the fields of a job. The client calls a JSON value "data". */
+const NEW_JOB_FIELDS = new Map([["delay_ms", "delayMs"], ["data", "json"]]);
+
 /** Parses one transaction. Throws `invalid_argument`. */
 export function parseTransaction(
   input: Uint8Array,
@@ -45,6 +48,12 @@ export function parseTransaction(
           )
         );
         append = { ...append, expectKeys };
+      }
+      if (Array.isArray(append["newJobs"])) {
+        const newJobs = append["newJobs"].map((job, index) =>
+          readNewJob(job, `appends[${n}].newJobs[${index}]`, options)
+        );
+        append = { ...append, newJobs };
       }
       if ((append["records"] ?? null) === null) return append;
       const path = `appends[${n}].records`;
@@ -114,6 +123,20 @@ function readRecord(
     if (!isProglogError(cause)) throw cause;
     throw inputError(`${path}: ${toReason(cause)}`, cause);
   }
+}
+
+/** Reads a job to add: a record with the optional fields "id" and "delayMs". */
+function readNewJob(
+  value: unknown,
+  path: string,
+  options: JsonRecordParserOptions,
+): Fields {
+  const { id, delayMs, ...record } = readObject(
+    value,
+    path,
+    (name) => NEW_JOB_FIELDS.get(name) ?? name,
+  );
+  return { ...readRecord(record, path, options), id, delayMs };
 }
 
 /** Decodes the key of a condition in the same way as that of a record. */

@@ -60,6 +60,17 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
   }],
   killers: [WORKERS],
 }, {
+  name: "round_a_job_id_in_the_input",
+  edits: [{
+    file: "cli/commands/records/record_json.ts",
+    find: "parseFields(json, source, parseExactJson)",
+    replace: "parseFields(json, source)",
+  }],
+  killers: [{
+    kind: "test",
+    file: "tests/cli/commands/queues/job_ids_test.ts",
+  }],
+}, {
   name: "end_a_pause_when_the_queue_is_reset",
   edits: [{
     file: "core/cluster/queues/queue_pauses.ts",

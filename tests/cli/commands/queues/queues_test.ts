@@ -97,7 +97,7 @@ Deno.test("queues explains bad arguments", () =>
       ["retry jobs", /either job offsets or --all/],
       ["discard jobs 1 --all dead", /either job offsets or --all/],
       ["discard jobs x", /"x"/],
-      ["jobs jobs --state done", /ready, delayed/],
+      ["jobs jobs --state resolved", /ready, delayed/],
     ] as const;
     for (const [line, message] of rows) {
       const { code, out, err } = await run(`queues ${line}`);

@@ -117,6 +117,8 @@ const TABLE: Record<string, readonly Row[]> = {
     ...whole("queues discard --topic $T 0", /choose one with --partition/),
     code: 1,
   }],
+  "queues set": [whole("queues set $T --rate 5/s", /queue q .*3 partitions/)],
+  "queues schedule": [whole("queues schedule $T s --every 1h", /of topic/)],
   "queues pause": [
     partial("queues pause $T", /queue q of log/, "queues --topic $T"),
     whole("queues pause --topic $T", /3 partitions/),

@@ -1,0 +1,137 @@
+/** `proglog queues schedule`: lists, sets and deletes schedules. */
+import { escapeInvisible } from "../../../core/names.ts";
+import { formatDuration } from "../../../core/text/units.ts";
+import type { ScheduleInfo } from "../../../net/client/mod.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  Command,
+  Option,
+} from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+  valueOption,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
+import { formatTable } from "../../text/table.ts";
+import { parseDurationMs } from "../../text/units.ts";
+import { bytesToJson, formatTimeAndDistance } from "./queue_jobs.ts";
+
+/** Creates the `queues schedule` command. */
+export function scheduleCommand(): AnyCommand {
+  const command = defineCommand("schedule", {
+    summary: "list, set or delete the schedules that add jobs to a topic",
+    examples: [
+      "proglog queues schedule mail",
+      "proglog queues schedule mail digest '{}' --cron '0 8 * * *' --time-zone Europe/Paris",
+      "proglog queues schedule mail digest --delete",
+    ],
+  })
+    .argument("<topic>", "the topic that receives the jobs")
+    .argument("[id]", "the schedule to set or delete; without it, list all")
+    .argument("[value]", "the value of each job (default: empty)");
+  const own = scheduleOptions();
+  own.options.forEach(commandLineOnly);
+  return addOptions(addClientOptions(command), own).action(
+    async (topic, id, value, values, cmd) => {
+      const { cron, timeZone, every: everyMs, missed, key } = values;
+      const hasSettings = [
+        value,
+        cron,
+        timeZone,
+        everyMs,
+        missed,
+        key,
+        values.skipOverlap,
+      ]
+        .some((setting) => setting !== undefined);
+      const isValid = id === undefined
+        ? !hasSettings && !values.delete
+        : values.delete
+        ? !hasSettings
+        : (cron ?? everyMs) !== undefined;
+      if (!isValid) {
+        cmd.error("specify an ID, and --cron, --every or only --delete");
+      }
+      const options = readClientOptions(cmd);
+      await withClient(options, async ({ queues }) => {
+        if (id === undefined) {
+          return printSchedules(await queues.schedules(topic), options);
+        }
+        const overlap = !values.skipOverlap;
+        const schedule = { cron, timeZone, everyMs, missed, overlap, key };
+        const change = values.delete
+          ? { changed: await queues.deleteSchedule(topic, id) }
+          : await queues.putSchedule(topic, id, {
+            ...schedule,
+            value: value ?? "",
+          });
+        if (options.json) {
+          return printJson(toPlainJson({ topic, id, ...change }));
+        }
+        const outcome = "nextMs" in change
+          ? `${change.changed ? "set" : "unchanged"}; next run: ${
+            formatRun(change.nextMs)
+          }`
+          : change.changed
+          ? "deleted"
+          : "does not exist";
+        printEscaped(`schedule ${id} of topic ${topic}: ${outcome}`);
+      });
+    },
+  );
+}
+
+function scheduleOptions() {
+  const every = valueOption(
+    "--every <duration>",
+    "time between runs, at least 1s",
+    parseDurationMs,
+  );
+  const missed = new Option(
+    "--missed <policy>",
+    "runs to make up after an outage: the latest (default), none, or up to 100",
+  );
+  return new Command()
+    .option("--cron <expression>", "five fields, or six with seconds first")
+    .option("--time-zone <name>", "IANA time zone of --cron (default: UTC)")
+    .addOption(every.conflicts(["cron", "timeZone"]))
+    .addOption(missed.choices(["once", "skip", "all"] as const))
+    .option("--skip-overlap", "skip a run while the previous job is open")
+    .option("-k, --key <text>", "key of each job")
+    .option("--delete", "delete the schedule; its jobs stay");
+}
+
+function printSchedules(
+  schedules: readonly ScheduleInfo[],
+  { json }: { readonly json: boolean },
+): void {
+  if (json) {
+    const items = schedules.map(({ value, ...info }) => ({
+      ...info,
+      ...bytesToJson("value", value),
+    }));
+    return printJson(toPlainJson({ schedules: items }));
+  }
+  if (schedules.length === 0) return printEscaped("no schedules");
+  const headings = ["SCHEDULE", "RULE", "LAST RUN", "NEXT RUN"];
+  formatTable([headings, ...schedules.map(toRow)]).forEach(printEscaped);
+}
+
+function toRow(info: ScheduleInfo): string[] {
+  const { id, cron, timeZone = "UTC", everyMs = 0, error } = info;
+  return [
+    id,
+    cron ? `${cron} (${timeZone})` : `every ${formatDuration(everyMs)}`,
+    formatRun(info.lastMs),
+    `${formatRun(info.nextMs)}${error ? `: ${error}` : ""}`,
+  ].map(escapeInvisible);
+}
+
+function formatRun(timeMs: number | undefined): string {
+  return timeMs ? formatTimeAndDistance(timeMs, Date.now()) : "never";
+}

@@ -1,0 +1,81 @@
+/** `proglog produce --job-id` and `--job-id-field`: add each job once, by its ID. */
+import { ProglogError } from "../../../core/errors.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { Command, type OptionsOf } from "../../options/commander.ts";
+import { commandLineOnly } from "../../options/options.ts";
+import { formatCount } from "../../shared/queue_table.ts";
+import { printJson, printLine } from "../../terminal/output.ts";
+import { readRecordChunks, type RecordSource } from "./produce_once.ts";
+import { readIdField } from "./record_json.ts";
+
+/** Maximum number of jobs in one request. */
+const JOBS_PER_REQUEST = 500;
+
+/** Declares the options that give records a job ID. They conflict with the named ones. */
+export function jobIdOptions(conflicts: string[]) {
+  const command = new Command()
+    .option("--job-id <id>", "add one job, unless its ID exists in the topic")
+    .option(
+      "--job-id-field <name>",
+      "like --job-id for many jobs: each value is a JSON object with the ID in this field; after an error, repeat the whole input",
+    );
+  for (const option of command.options) {
+    commandLineOnly(option.conflicts(conflicts));
+  }
+  command.options[0]!.conflicts("jobIdField");
+  return command;
+}
+
+interface JobOptions extends OptionsOf<typeof jobIdOptions> {
+  readonly topic: string;
+  readonly delay?: number | undefined;
+  readonly json?: boolean | undefined;
+}
+
+/** Adds the records as jobs, and prints how many were new. */
+export async function produceJobs(
+  client: ProglogClient,
+  source: RecordSource,
+  options: JobOptions,
+): Promise<void> {
+  const { topic, jobId, jobIdField = "", delay: delayMs } = options;
+  const chunks = jobId === undefined
+    ? readRecordChunks(source)
+    : [await readOnlyRecord(source)];
+  let added = 0;
+  let existing = 0;
+  for await (const records of chunks) {
+    const jobs = Array.from(records).flatMap(({ record, number }) => {
+      const id = jobId ?? readIdField(record.value, jobIdField, number);
+      return id === undefined ? [] : [{ ...record, id, delayMs }];
+    });
+    while (jobs.length > 0) {
+      const newJobs = jobs.splice(0, JOBS_PER_REQUEST);
+      const appends = [{ topic, newJobs }];
+      const { jobIds, existingIds } = await client.transact({ appends });
+      // An ID that occurs twice in a request is added once.
+      const { size } = new Set(jobIds).difference(new Set(existingIds));
+      added += size;
+      existing += newJobs.length - size;
+    }
+  }
+  if (options.json) return printJson({ added, existing });
+  const note = existing > 0 ? `; ${existing} already existed` : "";
+  printLine(`added ${formatCount(added, "job")}${note}`);
+}
+
+/** Returns the input as one chunk. Throws unless it has exactly one record. */
+async function readOnlyRecord(source: RecordSource) {
+  const records = [];
+  for await (const chunk of readRecordChunks(source)) {
+    if (records.push(...chunk) > 1) break;
+  }
+  if (records.length === 1) return records;
+  const reason = records.length === 0
+    ? "no record"
+    : "several records; use --job-id-field for many jobs, or --file for a value with several lines";
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot add a job with --job-id: the input has ${reason}`,
+  );
+}

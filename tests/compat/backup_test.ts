@@ -5,7 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
+import {
+  FEATURES,
+  SUPPORTED_LEVEL,
+} from "../../core/cluster/features/feature_levels.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { proglog } from "../cli/support/proglog.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
@@ -13,6 +16,10 @@ import { GroupClient } from "../net/gateway/kafka/support/group_client.ts";
 import { agentOptions, withAgent } from "../support/agent_in_process.ts";
 import { freePort } from "../support/free_port.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../support/kafka_client.ts";
+import {
+  checkLedgerSample,
+  writeLedgerSample,
+} from "../support/ledger_sample.ts";
 import {
   type Released,
   testWithEachRelease,
@@ -118,6 +125,17 @@ const SAMPLES: readonly LevelSample[] = [{
     assert.equal(await group.delete(), 0);
   },
 }];
+
+/** The sample of the level that added ledgers. Released clients take them for plain logs. */
+const LEDGER_SAMPLE: LevelSample = {
+  write: ({ client }) => writeLedgerSample(client, "mail"),
+  check: ({ client }) => checkLedgerSample(client, "mail"),
+};
+
+function listSamples(level: number): LevelSample[] {
+  const later = level >= FEATURES.ledgers.level ? [LEDGER_SAMPLE] : [];
+  return [...SAMPLES.slice(0, level), ...later];
+}
 
 const LEVELS = Array.from({ length: SUPPORTED_LEVEL }, (_, n) => n + 1);
 
@@ -296,7 +314,7 @@ class InProcessNodes implements AsyncDisposable {
   /** Starts a cluster at `level` that has used the features up to that level. */
   async startAt(level: number): Promise<Node> {
     const node = await this.start(level);
-    for (const sample of SAMPLES.slice(0, level)) await sample.write(node);
+    for (const sample of listSamples(level)) await sample.write(node);
     assert.equal((await node.client.status()).featureLevel?.level, level);
     return node;
   }
@@ -308,7 +326,7 @@ class InProcessNodes implements AsyncDisposable {
 }
 
 async function check(node: Node, level: number): Promise<void> {
-  for (const sample of SAMPLES.slice(0, level)) await sample.check(node);
+  for (const sample of listSamples(level)) await sample.check(node);
 }
 
 async function runReleased(

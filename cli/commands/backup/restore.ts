@@ -14,6 +14,7 @@ import {
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
 } from "../../../core/cluster/logs/retention_pause.ts";
+import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -392,12 +393,7 @@ async function restoreSelected(
       };
     },
   );
-  for (const { log } of selections) {
-    if (!contents.sections.logs.ledgers.has(log.id)) continue;
-    printNotice(
-      `${log.name}: --topic restores no idempotency keys, job IDs, results or schedules; declare the schedules again, or restore the whole backup`,
-    );
-  }
+  for (const { log } of selections) printOmissions(contents, log);
   if (options.json) {
     const { backupId, index } = contents.head;
     const counts = {
@@ -433,6 +429,18 @@ async function restoreSelected(
     );
   }
   for (const line of formatRetention(retention)) printEscaped(line);
+}
+
+/** Prints a notice if a log has state that only the restore of a whole cluster brings back. */
+function printOmissions({ sections }: BackupContents, log: BackupLog): void {
+  const hasLimits = sections.topics.find(log.name) !== undefined &&
+    sections.queues.listByLog(log.id).some((queue) =>
+      findQueueLimits(sections, queue)
+    );
+  if (!hasLimits && !sections.logs.ledgers.has(log.id)) return;
+  printNotice(
+    `${log.name}: --topic restores no idempotency keys, job IDs, results, schedules or queue limits; declare the last two again, or restore into a new cluster`,
+  );
 }
 
 /** Returns the status of the target, unless the caller lacks the permission to read it. */

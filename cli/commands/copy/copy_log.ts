@@ -92,6 +92,7 @@ export const IDLE_CHECK_INTERVAL_MS = 5_000;
  */
 export async function copyLog(options: CopyOptions): Promise<number> {
   const copy = new LogCopy(options);
+  const warning = warnOfSchedules(options, options.source.log);
   try {
     await retryOutages(options, () => copy.run());
   } catch (error) {
@@ -99,11 +100,29 @@ export async function copyLog(options: CopyOptions): Promise<number> {
       ? clusterReplacedError(error)
       : error;
   }
+  await warning;
   const { withheldCount } = copy;
   if (withheldCount > 0) {
     options.onWithheld?.(options.source.log, withheldCount);
   }
   return copy.nextSourceOffset;
+}
+
+/** Warns if the source has schedules, which a copy leaves behind. A failed lookup is ignored. */
+export async function warnOfSchedules(
+  { source, onWarning }: Pick<CopyOptions, "onWarning"> & {
+    readonly source: Pick<CopyOptions["source"], "client">;
+  },
+  topic: string,
+): Promise<void> {
+  try {
+    if ((await source.client.queues.schedules(topic)).length === 0) return;
+    onWarning?.(
+      `${topic}: its schedules, job IDs and results are not copied; declare the schedules again on the target`,
+    );
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+  }
 }
 
 /** A copy of one log. It keeps its state across retries. */

@@ -13,6 +13,7 @@ export type CopyClient =
       ProglogClient["logs"],
       "alter" | "create" | "describe" | "getStreamBase"
     >;
+    readonly queues: Pick<ProglogClient["queues"], "schedules">;
   };
 
 /** A log name and a client of its cluster. */

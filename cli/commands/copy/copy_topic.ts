@@ -14,7 +14,12 @@ import { isProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { TopicInfo } from "../../../net/client/mod.ts";
-import { clusterReplacedError, type CopyOptions, LogCopy } from "./copy_log.ts";
+import {
+  clusterReplacedError,
+  type CopyOptions,
+  LogCopy,
+  warnOfSchedules,
+} from "./copy_log.ts";
 import { readPositions } from "./copy_target.ts";
 import { formatSourceId } from "./open_target.ts";
 import { retryOutages } from "./outages.ts";
@@ -60,6 +65,7 @@ export async function copyTopic(
   options: CopyTopicOptions,
 ): Promise<CopiedPartition[]> {
   const copy = new TopicCopy(options);
+  const warning = warnOfSchedules(options, options.source.topic);
   try {
     await retryOutages(options, () => copy.run());
   } catch (error) {
@@ -67,6 +73,7 @@ export async function copyTopic(
       ? clusterReplacedError(error)
       : error;
   }
+  await warning;
   const { withheldCount } = copy;
   if (withheldCount > 0) {
     options.onWithheld?.(options.source.topic, withheldCount);

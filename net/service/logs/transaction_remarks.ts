@@ -60,9 +60,9 @@ export function addTransactionRemarks(
   );
   if (isSkippingCommands && owner !== undefined) {
     remarks.push(
-      `its keys, job IDs, results and schedules may also need a trim: \`proglog topics trim ${
+      `its keys, job IDs, results and schedules may also need a trim: \`proglog trim --log ${
         ledgerName(owner.logId)
-      } --before OFFSET\``,
+      } --before TIME\``,
     );
   }
   if (isSkippingCommands && access.revision > 0) {

@@ -66,6 +66,7 @@ import { TRANSACTION_STORAGE_MUTANTS } from "./transaction_storage_mutants.ts";
 import { STORE_MUTANTS } from "./store_mutants.ts";
 import { STREAM_MUTANTS } from "./stream_mutants.ts";
 import { TASK_MUTANTS } from "./task_mutants.ts";
+import { SWEEPER_MUTANTS } from "./sweeper_mutants.ts";
 import { TABLE_MUTANTS } from "./table_mutants.ts";
 import { TRANSACTION_COORDINATOR_MUTANTS } from "./transaction_coordinator_mutants.ts";
 import { TRANSACTIONAL_ID_MUTANTS } from "./transactional_id_mutants.ts";
@@ -147,4 +148,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTIONAL_ID_MUTANTS,
   ...TRANSACTION_SEED_MUTANTS,
   ...IMPORT_MUTANTS,
+  ...SWEEPER_MUTANTS,
 ];

@@ -41,6 +41,7 @@ function copy(client, { target = client, onWarning = (_) => {} } = {}) {
 function crashingClient(client) {
   return {
     logs: client.logs,
+    queues: client.queues,
     topics: client.topics,
     consume: (range) => client.consume(range),
     produce: async (_, { log }) => {

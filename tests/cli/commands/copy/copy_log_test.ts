@@ -82,6 +82,7 @@ function faulty(client: ProglogClient, run: Run): CopyClient {
   const faults = [...run.faults ?? []];
   return {
     logs: client.logs,
+    queues: client.queues,
     topics: client.topics,
     consume: (range) => client.consume(range),
     async produce(batch, settings) {

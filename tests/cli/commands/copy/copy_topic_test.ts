@@ -125,6 +125,7 @@ Deno.test("copy --topic", async (t) => {
     let appendCount = 0;
     const faulty = {
       logs: client.logs,
+      queues: client.queues,
       topics: client.topics,
       clusterId: client.clusterId,
       async *consume(range: Parameters<ProglogClient["consume"]>[0]) {

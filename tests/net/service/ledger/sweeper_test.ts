@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createPauseCommand } from "../../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { LedgerSweeper } from "../../../../net/service/ledger/sweeper.ts";
+import { resolveIdEntry } from "../../../../net/service/queues/job_entries.ts";
 import { withClient } from "../atomic_writes/fixture.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
 
@@ -167,4 +168,22 @@ Deno.test("a ledger is deleted with its owner, and is not created without it", (
     await leader().ledgers.create(ownerId);
     delete logs.get;
     assert.equal(logs.ledgers.size, 0);
+  }));
+
+Deno.test("LedgerSweeper keeps the ID of an open job, and frees that of a deleted one", () =>
+  withSweepers(async (world) => {
+    const { client, fixture, leader, age, list } = world;
+    const queue = client.queue(TOPIC);
+    await queue.add(1, { id: "deleted", key: "k" });
+    await client.topic(TOPIC).trim({ before: "latest", mode: "do" });
+    await queue.add(2, { id: "open", key: "k" });
+    const { producers } = leader().replica;
+    const laterMs = producers.clockMs + 25 * HOUR_MS;
+    producers.getClockMsAt = () => laterMs;
+    world.isInUse = async (entry) =>
+      await resolveIdEntry(leader(), entry, signal) !== undefined;
+    await age();
+    await fixture.sleep(PASS_MS);
+    assert.deepEqual((await list()).map((e) => e.split("=")[0]), ["jopen"]);
+    assert.ok(await queue.get("open"));
   }));

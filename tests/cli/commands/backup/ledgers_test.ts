@@ -1,0 +1,132 @@
+/** Tests that ledgers are hidden, and follow their owners through renames and backups. */
+import assert from "node:assert/strict";
+import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topics.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import {
+  checkLedgerSample,
+  sendKeyed,
+  writeLedgerSample,
+} from "../../../support/ledger_sample.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function run(cluster: TestCluster, line: string) {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out + err;
+}
+
+Deno.test("a ledger is in no listing, and counts toward no limit", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+    httpAddress: KAFKA_LOOPBACK,
+    limits: [{ subject: "*", resource: "logs", max: 2 }],
+    tableLimits: { logs: 2 },
+  });
+  const { client, directory } = cluster;
+  await cluster.create("a");
+  await sendKeyed(client, "a");
+  await cluster.create("b");
+  await sendKeyed(client, "b");
+  assert.match(
+    await run(cluster, `backup ${directory}/f`),
+    /2 records of 3 logs/,
+  );
+  for (
+    const line of [
+      "topics --json",
+      "logs --json",
+      "status --json",
+      "cluster usage --json",
+      "backup status --json",
+      `backup verify ${directory}/f --json`,
+      "topics release --all --dry-run",
+      "copy --from b* --to a*",
+    ]
+  ) assert.doesNotMatch(await run(cluster, line), /:ledger/, line);
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const { topics } = await kafka.request(METADATA, 12, { topics: null });
+  assert.deepEqual(topics.map(({ name }) => name).sort(), [
+    "a",
+    "b",
+    "default",
+  ]);
+  // The ID of a topic ends with the ID of its first log.
+  const topicId = topics.find(({ name }) => name === "a").topicId.slice();
+  topicId[15] += 1;
+  const byId = await kafka.request(METADATA, 12, {
+    topics: [{ topicId, name: null }, { name: ":ledger/2" }],
+  });
+  assert.ok(byId.topics.every(({ errorCode }) => errorCode !== 0));
+  const dirs = await kafka.request(DESCRIBE_LOG_DIRS, 2, { topics: null });
+  assert.equal(dirs.results[0].topics.length, 3);
+  await assert.rejects(cluster.values(":ledger/2"), {
+    code: "invalid_argument",
+  });
+  const base = `http://127.0.0.1:${cluster.httpPort}`;
+  const metrics = await (await fetch(`${base}/metrics`)).text();
+  assert.doesNotMatch(metrics, /:ledger\//);
+  assert.match(metrics, /^proglog_logs 3$/m);
+  assert.match(metrics, /^proglog_log_size_bytes\{log=":ledgers"\} [1-9]/m);
+});
+
+Deno.test("keys, job IDs, results and schedules follow their topic", async (t) => {
+  await using cluster = await TestCluster.start();
+  const [all, some] = ["all", "some"].map((f) => `${cluster.directory}/${f}`);
+  await writeLedgerSample(cluster.client, "old");
+  await writeLedgerSample(cluster.client, "other");
+
+  await t.step("through a rename", async () => {
+    await cluster.client.logs.rename("old", "mail");
+    await checkLedgerSample(cluster.client, "mail");
+    await run(cluster, `backup ${all}`);
+    await run(cluster, `backup ${some} --topic mail`);
+  });
+
+  await t.step(
+    "but not through restore --topic or copy, which say so",
+    async () => {
+      for (
+        const line of [
+          `backup restore ${all} --topic mail=restored`,
+          "copy --topic mail --to copied",
+          "copy --from mail --to copied-log",
+          "copy --from ma* --to copied-*",
+        ]
+      ) assert.match(await run(cluster, line), /mail: .*schedules/, line);
+      assert.ok(!await sendKeyed(cluster.client, "restored"));
+      assert.doesNotMatch(
+        await run(cluster, "copy --from restored --to r"),
+        /sched/,
+      );
+    },
+  );
+
+  await t.step("but not into a new topic of the same name", async () => {
+    await run(cluster, "topics delete other --yes");
+    await writeLedgerSample(cluster.client, "other");
+  });
+
+  for (const file of [all, some]) {
+    await t.step(
+      `through a backup of ${file.split("/").at(-1)} topics`,
+      async () => {
+        await cluster.replace();
+        const output = await run(cluster, `backup restore ${file}`);
+        assert.match(output, /of idempotency keys/);
+        assert.doesNotMatch(output, /:ledger/);
+        await checkLedgerSample(cluster.client, "mail");
+        if (file === all) await checkLedgerSample(cluster.client, "other");
+      },
+    );
+  }
+});
+
+Deno.test("a backup with a ledger is not restored below its feature level", async () => {
+  await using source = await TestCluster.start();
+  await sendKeyed(source.client, "default");
+  await run(source, `backup ${source.directory}/f`);
+  await using target = await TestCluster.start({ featureLevelPin: 13 });
+  const { err } = await target.run(["restore", `${source.directory}/f`]);
+  assert.match(err, /level 14/);
+});

@@ -27,7 +27,7 @@ import type { Topics } from "../../core/cluster/topics/topics.ts";
 import type { Transactions } from "../../core/cluster/transactions/transactions.ts";
 import type { Range } from "../../core/cluster/transactions/types.ts";
 import { type Cold, isCold, type ReadAdmission } from "../../core/cold_read.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/read/record_run.ts";
 import type { CommitListener } from "../../core/replica/reads/commit_watchers.ts";
@@ -170,6 +170,24 @@ export function readNextRecord(
   };
   const batch = log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
   return isCold(batch) || batch?.count !== 0 ? batch : undefined;
+}
+
+/** Finds the newest record of a key, and retries once after a repair of corrupt data. */
+export async function findLatestWithRepair(
+  log: ServedLog,
+  key: Uint8Array,
+  { signal, deadlineMs = Infinity }: {
+    readonly signal: AbortSignal;
+    readonly deadlineMs?: number | undefined;
+  },
+): Promise<RecordBatch | undefined> {
+  try {
+    return await log.findLatest(key, signal, deadlineMs);
+  } catch (error) {
+    if (!isProglogError(error, "corrupt")) throw error;
+    await log.repairDamage();
+    return await log.findLatest(key, signal, deadlineMs);
+  }
 }
 
 /** The replicated state of a group, and the means to change it. */

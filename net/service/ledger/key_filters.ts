@@ -6,10 +6,12 @@
  * when the ledger has outgrown it or has shrunk. It has no false negatives, because a key
  * is either in the ledger when a build starts, or in a write that the build observes.
  */
+import type { Clock, Random } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import type { NodeBudget } from "../../../core/node_budget.ts";
 import { KeyHasher } from "../../../core/replica/reads/keys/memory_table.ts";
-import type { RaftGroup } from "../raft_group.ts";
+import type { GroupReplica } from "../replica.ts";
 
 /** The bits per key and the probes, which give a full filter 0.4% false positives. */
 const BITS_PER_KEY = 12;
@@ -20,6 +22,14 @@ const CAPACITY_MIN = 1_024;
 const OVERSIZE_FACTOR = 8;
 /** The time between checks for filters that are too large, and after a failed build. */
 const REVIEW_INTERVAL_MS = 60_000;
+
+/** The parts of a Raft group that filters use. */
+export interface FilterHost {
+  readonly replica: GroupReplica;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly nodeBudget: NodeBudget;
+}
 
 /** The keys that a write adds to some ledgers. */
 export type WrittenKeys = readonly {
@@ -35,7 +45,7 @@ export type KeyScanner = (
 
 /** The filters of one term of leadership. */
 export class KeyFilters {
-  readonly #raftGroup: RaftGroup;
+  readonly #raftGroup: FilterHost;
   readonly #scan: KeyScanner;
   readonly #filters = new Map<LogId, BloomFilter>();
   readonly #writesInFlight = new Set<WrittenKeys>();
@@ -46,7 +56,7 @@ export class KeyFilters {
   #reviewedMs = 0;
   #usedBytes = 0;
 
-  constructor(raftGroup: RaftGroup, scan: KeyScanner) {
+  constructor(raftGroup: FilterHost, scan: KeyScanner) {
     this.#raftGroup = raftGroup;
     this.#scan = scan;
   }

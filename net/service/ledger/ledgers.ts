@@ -33,6 +33,8 @@ import {
   ProglogError,
   withOutcome,
 } from "../../../core/errors.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { decodeRecord } from "../../../core/log/record/record_walk.ts";
 import type { KeyWatch } from "../../../core/replica/proposals/key_watches.ts";
@@ -41,14 +43,13 @@ import {
   type ScanRange,
   scanRecords,
 } from "../record_scan.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import { findLatestWithRepair } from "../records/key_search.ts";
+import type { LeaderTerm } from "../leader_term.ts";
 import { waitForPublication } from "../records/publication.ts";
 import { batchRecords } from "../records/record_batch.ts";
-import { executeCommand } from "../replica.ts";
+import { executeCommand, findLatestWithRepair } from "../replica.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
-import { KeyFilters, type KeyScanner } from "./key_filters.ts";
+import { type FilterHost, KeyFilters, type KeyScanner } from "./key_filters.ts";
 import type { LedgerEntry, LedgerKey, NewEntry } from "./types.ts";
 
 /** The settings of a ledger. Only the sweeper may delete its records. */
@@ -74,6 +75,13 @@ const RECENT_WINDOW_ENTRIES = 64;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
+/** The parts of a Raft group that ledgers use. */
+export interface LedgerHost extends FilterHost {
+  readonly leaderTerm: LeaderTerm;
+  readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
+}
+
 /** The leader's state for one term. */
 interface TermState {
   readonly term: AbortSignal;
@@ -87,14 +95,14 @@ interface TermState {
 
 /** The ledgers of a Raft group. Lookups and writes reject unless this node leads. */
 export class Ledgers {
-  readonly #raftGroup: RaftGroup;
+  readonly #raftGroup: LedgerHost;
   /** The end of the last action that has requested each lock. */
   readonly #lockQueues = new Map<string, Promise<void>>();
   /** The term in which each held lock was acquired. */
   readonly #lockTerms = new Map<string, AbortSignal>();
   #state: TermState | undefined;
 
-  constructor(raftGroup: RaftGroup) {
+  constructor(raftGroup: LedgerHost) {
     this.#raftGroup = raftGroup;
     raftGroup.nodeBudget.track(
       "key_filters",
@@ -154,7 +162,6 @@ export class Ledgers {
     const log = this.#raftGroup.replica.logById(id);
     const batch = await findLatestWithRepair(log, keyBytes, {
       signal,
-      deadlineMs: undefined,
     }).catch(explainLostKey);
     if (batch === undefined) return undefined;
     const { baseOffset: offset, appendTimeMs } = batch;

@@ -24,12 +24,9 @@ import type {
   RecordBatch,
   Withheld,
 } from "../types.ts";
+import { findLatestWithRepair } from "../replica.ts";
 import { readWithReservation } from "./fetch.ts";
-import {
-  findLatestWithRepair,
-  findNewestPartition,
-  isCompactedLog,
-} from "./key_search.ts";
+import { findNewestPartition, isCompactedLog } from "./key_search.ts";
 import { batchRecords } from "./record_batch.ts";
 
 /** The size above which a record is read under a reservation of response memory. */

@@ -6,13 +6,12 @@
 import { toBase64 } from "../../../core/bytes/base64.ts";
 import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
-import { isProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import type { ServedLog } from "../replica.ts";
-import type { Call, RecordBatch } from "../types.ts";
+import { findLatestWithRepair, type ServedLog } from "../replica.ts";
+import type { Call } from "../types.ts";
 import { readWithReservation } from "./fetch.ts";
 import { batchRecords } from "./record_batch.ts";
 
@@ -159,19 +158,4 @@ export function isCompactedLog(
 ): boolean {
   const settings = replica.logs.settings(id);
   return settings !== undefined && isCompacted(settings);
-}
-
-/** Finds the newest record of a key, and retries once after a repair of corrupt data. */
-export async function findLatestWithRepair(
-  log: ServedLog,
-  key: Uint8Array,
-  { signal, deadlineMs = Infinity }: SearchCall,
-): Promise<RecordBatch | undefined> {
-  try {
-    return await log.findLatest(key, signal, deadlineMs);
-  } catch (error) {
-    if (!isProglogError(error, "corrupt")) throw error;
-    await log.repairDamage();
-    return await log.findLatest(key, signal, deadlineMs);
-  }
 }

@@ -1,7 +1,8 @@
 /** Waits until the records of decided transactions are in their logs on this node. */
+import type { Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import type { RaftGroup } from "../raft_group.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 
 /** Maximum duration of a wait. It is longer than an election. */
@@ -15,7 +16,10 @@ const WAIT_MAX_MS = 10_000;
  * from missing another.
  */
 export async function waitForPublication(
-  { replica, scheduler }: Pick<RaftGroup, "replica" | "scheduler">,
+  { replica, scheduler }: {
+    readonly replica: GroupReplica;
+    readonly scheduler: Scheduler;
+  },
   logIds: readonly LogId[],
   call?: Pick<Call, "signal">,
 ): Promise<void> {

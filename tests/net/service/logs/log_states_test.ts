@@ -250,6 +250,14 @@ const ROWS: Record<string, Row> = {
     absent: "NOT_FOUND",
     results: { compacted: INVALID, restoring: "UNAVAILABLE" },
   },
+  "Transactions.TransactJobs without a key": {
+    request: ({ topic }) =>
+      rpc(Transactions.method.transactJobs, {
+        appends: [{ topic, newJobs: [{ id: "a", record: { value } }] }],
+      }),
+    absent: "NOT_FOUND",
+    results: { compacted: INVALID, restoring: "UNAVAILABLE" },
+  },
   "TopicRecords.Fetch": {
     request: ({ topic }) => rpc(TopicRecords.method.fetch, { topic }),
     absent: "NOT_FOUND",

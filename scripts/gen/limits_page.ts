@@ -179,7 +179,7 @@ function listNativeTransactionLimits(): Row[] {
     } after their last transaction; beyond ${
       size(LIMITS.ATOMIC_RESULT_BYTES_MAX)
     } of results, a retry of the oldest fails with an unknown outcome`,
-    row`idempotency keys | ${keys}, counted once per append; ${
+    row`idempotency keys | no limit but the disk; below feature level 14: ${keys}, counted once per append; ${
       getHeadroom(keys)
     } more for subjects that hold up to ${getHeadroomShare(keys)}; ${
       readConstant("net/service/**/idempotency.ts", "KEY_BYTES_MAX")

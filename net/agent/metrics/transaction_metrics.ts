@@ -62,7 +62,7 @@ const METRICS: readonly GroupMetric[] = [
   {
     name: "proglog_transaction_idempotency_keys",
     help:
-      "Stored idempotency keys, each counted once per append. The limit is 100,000.",
+      "Idempotency keys that were stored below feature level 14, each counted once per append. The limit is 100,000.",
     type: "gauge",
     read: (replica) => replica.idempotencyKeys.usage,
   },

@@ -228,6 +228,7 @@ function listQueueLimits(): Row[] {
     row`delayed, failed or blocked jobs | ${LIMITS.QUEUE_WAITING_JOBS_MAX} for a queue, within the leader's memory pool \`jobs\`; later jobs then wait too`,
     row`delayed jobs with no finished job between them | ${LIMITS.QUEUE_DEFERRED_JOBS_MAX} for a queue, instead of the limit above`,
     row`failed jobs with a stored reason | ${LIMITS.QUEUE_REASONS_MAX}`,
+    row`result of a job | ${size(LIMITS.JOB_RESULT_BYTES_MAX)}`,
   ];
 }
 

@@ -233,7 +233,6 @@ export class JobInspector {
     scanned: ScannedRecord | undefined,
   ): Promise<InspectedJob> {
     const { offset } = job;
-    const { epoch, deletedCount, deadLetterCount, finished } = this.queue;
     const registered = this.#registered?.get(offset);
     const entry = await this.#readEntry(offset, "failure");
     const { isDead, attempts = 0, reason = "" } = entry
@@ -249,18 +248,20 @@ export class JobInspector {
       this.#checkLettersNotDenied(deadLetterLog.name);
       return deadJob;
     }
-    const mayLackLetters = deadLetterCount > 0 &&
+    const mayLackLetters = this.queue.deadLetterCount > 0 &&
       deadLetterLog?.log.lowestOffset !== 0;
     if (isDead && mayLackLetters) {
       return { ...job, state: JobState.RESOLVED, attempts, reason };
     }
-    // Without its record, a job is known to be done only if the queue is older than the
-    // job and has lost none since.
-    const isDone = scanned !== undefined || (finished.has(offset) &&
+    // A queue also finishes the jobs that a trim deletes. A job without its record is
+    // known to be done only if the queue is older than the job and has lost none since.
+    const { epoch, deletedCount, finished } = this.queue;
+    const hasRecord = scanned && offset >= this.openedLog.log.lowestOffset;
+    const isDone = hasRecord ||
       registered?.queues.some((queue) =>
         queue.epoch === epoch && queue.deletedCount === deletedCount
-      ));
-    if (isDone) return { ...job, attempts, reason };
+      );
+    if (isDone && finished.has(offset)) return { ...job, attempts, reason };
     throw new ProglogError(
       "not_found",
       `Cannot find job ${offset}: ${this.explainNotOpen(offset)}`,

@@ -294,3 +294,23 @@ for (const order of ["before", "after"]) {
     },
   );
 }
+
+testWithTopic(
+  "a job with an ID waits behind an open transaction, and can be canceled there",
+  async ({ client, send, abort }) => {
+    const jobs = client.queue(log);
+    await jobs.open();
+    await send("open");
+    await jobs.addBulk([{ id: "a", data: 1 }, { id: "b", data: 2 }]);
+    const getJob = (id) => client.queues.job({ log, queue: "workers", id });
+    assert.equal((await getJob("a")).state, "ready");
+    assert.equal((await jobs.get("a")).id, "a");
+    assert.equal(await jobs.cancel("a"), true);
+    const handled = [];
+    const worker = jobs.work(({ id }) => handled.push(id));
+    await abort();
+    assert.equal(await jobs.waitFor("b"), 1);
+    await worker.close();
+    assert.equal((await getJob("a")).isCanceled, true);
+  },
+);

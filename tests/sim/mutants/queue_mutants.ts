@@ -16,7 +16,36 @@ const LIMITS: TestKiller = {
   file: "tests/sim/queue/limits_sim_test.ts",
 };
 
+const RESULTS: TestKiller = {
+  kind: "test",
+  file: "tests/net/service/queues/job_results_test.ts",
+};
+
 export const QUEUE_MUTANTS: readonly Mutant[] = [{
+  name: "drop_the_results_of_a_batch_with_a_lost_job",
+  edits: [{
+    file: "net/service/queues/result_writer.ts",
+    find: '"job_lost") return [...outcomes];',
+    replace: '"job_lost") return [];',
+  }],
+  killers: [RESULTS],
+}, {
+  name: "report_a_trimmed_job_as_done",
+  edits: [{
+    file: "net/service/queues/job_inspector.ts",
+    find: " && queue.deletedCount === deletedCount",
+    replace: "",
+  }],
+  killers: [RESULTS],
+}, {
+  name: "move_an_id_to_any_record_with_its_header",
+  edits: [{
+    file: "net/service/queues/dead_letter_requeue.ts",
+    find: " || job.offset !== letter.offset",
+    replace: "",
+  }],
+  killers: [RESULTS],
+}, {
   name: "start_a_burst_of_jobs_after_an_election",
   edits: [{
     file: THROTTLE,

@@ -408,7 +408,17 @@ function queueOperations(): Operation[] {
       "leader",
       DEAD,
     ),
+    row(
+      rpc(method.listJobs, { ...foreign, state: "JOB_STATE_DONE" }),
+      CONSUME,
+      "leader",
+      { variant: "of done jobs" },
+    ),
     row(rpc(method.getJob, { ...foreign, offset: 1 }), CONSUME, "leader"),
+    row(rpc(method.getJob, { ...foreign, id: "a" }), CONSUME, "leader", {
+      variant: "by ID",
+      status: "NOT_FOUND",
+    }),
     row(
       rpc(method.getJob, { ...own, isLetter: true }),
       CONSUME,

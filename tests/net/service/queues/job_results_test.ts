@@ -7,6 +7,8 @@ import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { createIdEntry } from "../../../../net/service/queues/job_entries.ts";
+import { setGrants } from "../access/grants.ts";
+import { POLICIES } from "../access/permissions.ts";
 import { withClient } from "../atomic_writes/fixture.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
 
@@ -35,18 +37,21 @@ async function rejectsWith(promise, expected) {
   assert.partialDeepStrictEqual({ code, details, message }, expected);
 }
 
+/** Sends the JSON form of a request to a follower. */
+async function send(cluster, name, json, subject = "bob") {
+  const method = Queues.method[name];
+  const request = toBinary(method.input, fromJson(method.input, json));
+  const response = await cluster.follower.grpcClient(subject)
+    .unary(methodPath(method), request)
+    .catch((error) => Promise.reject(asProglogError(error)));
+  return toJson(method.output, fromBinary(method.output, response));
+}
+
 /** Runs a test on a topic with a queue. Jobs go to the second partition by default. */
 function withQueue(test) {
   return withClient(async (client, fixture) => {
     const { cluster } = fixture;
-    const call = async (name, json, subject = "bob") => {
-      const method = Queues.method[name];
-      const request = toBinary(method.input, fromJson(method.input, json));
-      const response = await cluster.follower.grpcClient(subject)
-        .unary(methodPath(method), request)
-        .catch((error) => Promise.reject(asProglogError(error)));
-      return toJson(method.output, fromBinary(method.output, response));
-    };
+    const call = (...request) => send(cluster, ...request);
     const add = async (ids, log = LOG) => {
       const { replica, ledgers } = cluster.leader.group;
       const logId = replica.logs.findId(log);
@@ -293,4 +298,49 @@ Deno.test("ListJobs lists the results of a partition, newest first, until they e
     assert.deepEqual(await list(LOG), []);
     const { state, result } = await get("a");
     assert.deepEqual([state, result], ["JOB_STATE_DONE", undefined]);
+  }));
+
+Deno.test("results need the permission to consume, and a cancellation that to manage the queue", () =>
+  withQueue(async ({ fixture: { cluster }, call, add, work, get }) => {
+    await add(["done", "dead", "open"]);
+    await work(done("A"), failed("DEAD", "bounced"));
+    await get("dead", { waitMs: 60_000 });
+    cluster.setPolicy(POLICIES[0]);
+    const grant = (rule) => setGrants(cluster, `allow alice ${rule}`);
+    const ask = (name, fields) =>
+      call(name, { log: TOPIC, queue, ...fields }, "alice");
+    const read = () => ask("getJob", { id: "done" });
+    const list = () => ask("listJobs", { log: LOG, state: "JOB_STATE_DONE" });
+    const retry = () => ask("retryJobs", { ids: ["dead"] });
+    const cancel = () => ask("discardJobs", { ids: ["open"], drop: true });
+    const denied = { code: "permission_denied" };
+    await grant("create,produce:orders");
+    for (const request of [read, list, retry, cancel]) {
+      await rejectsWith(request(), denied);
+    }
+    await grant("create,consume:orders consume:queue:orders:workers");
+    assert.equal((await read()).result, btoa("A"));
+    for (const request of [retry, cancel]) await rejectsWith(request(), denied);
+    await grant("create,produce,consume:orders admin:queue:orders:workers");
+    assert.equal((await list()).jobs.length, 1);
+    for (const request of [retry, cancel]) {
+      assert.equal((await request()).changed.length, 1);
+    }
+  }));
+
+Deno.test("a result that a pinned feature level forbids makes its job dead", () =>
+  withClient(async (client, { cluster }) => {
+    await client.pinFeatureLevel(13);
+    await client.produce(["a"], { log: TOPIC });
+    const ref = { log: TOPIC, queue };
+    await send(cluster, "takeJobs", {
+      options: ref,
+      worker: "w",
+      waitMs: 5_000,
+    });
+    const results = [{ offset: 0, attempt: 1, ...done("A") }];
+    await send(cluster, "settleJobs", { ...ref, worker: "w", results });
+    const { state, reason } = await send(cluster, "getJob", ref);
+    assert.equal(state, "JOB_STATE_DEAD");
+    assert.match(reason, /^Cannot store the result: .* pinned at level 13/);
   }));

@@ -20,6 +20,8 @@ import type { CallKind } from "./endpoints.ts";
  * to JSON. Modifies and returns `message`.
  */
 export function hideTypeNames<T extends object>(message: T): T {
+  // Listing the entries of a byte array would take about a microsecond per byte.
+  if (ArrayBuffer.isView(message)) return message;
   for (const [name, value] of Object.entries(message)) {
     if (name === "$typeName") {
       Object.defineProperty(message, name, { enumerable: false });

@@ -6,7 +6,7 @@ import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
-import type { TransactNewJob } from "./new_jobs.ts";
+import type { TransactNewJob } from "../rpc/types.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
 const PATH = methodPath(Transactions.method.transactJobs);

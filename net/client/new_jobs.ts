@@ -47,13 +47,6 @@ export interface JobContent<Data = unknown> extends Pick<AddOptions, "key"> {
 /** A job to add. */
 export interface NewJob<Data = unknown> extends JobContent<Data>, AddOptions {}
 
-/** An encoded job. */
-export interface TransactNewJob {
-  readonly id: string;
-  readonly delayMs: number;
-  readonly records: Uint8Array;
-}
-
 /** Validators for the fields of {@link JobContent}. */
 export const JOB_CONTENT_CHECKS = {
   data: omittable(encodeJson),
@@ -72,7 +65,7 @@ export const ADD_CHECKS = {
 } satisfies Checks<AddOptions>;
 
 const utf8Encoder = new TextEncoder();
-const idDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const utf8Decoder = new TextDecoder();
 
 /** Checks that `value` is a {@link JobId}, and converts it to a string. */
 export function jobId(value: unknown, name: string): string {
@@ -80,10 +73,12 @@ export function jobId(value: unknown, name: string): string {
     return `${value}`;
   }
   const isText = typeof value === "string";
-  // Unpaired surrogates have no UTF-8 encoding, so that distinct IDs would collide.
-  if (isText && value !== "" && value.isWellFormed()) return value;
+  // Decoders drop a byte order mark and replace unpaired surrogates, so IDs would collide.
+  if (isText && /^[^\uFEFF]/.test(value) && value.isWellFormed()) return value;
   throw invalidArgumentError(name, {
-    actual: isText ? "an empty or malformed string" : describeType(value),
+    actual: isText
+      ? "a string that is empty, malformed or starts with a byte order mark"
+      : describeType(value),
     expected: "a string or a safe integer",
   });
 }
@@ -99,7 +94,7 @@ export function readJobId(
   { headers }: { readonly headers: readonly RecordHeader[] },
 ): string | undefined {
   const header = headers.findLast(({ name }) => name === JOB_ID_HEADER);
-  return header && idDecoder.decode(header.value);
+  return header && utf8Decoder.decode(header.value);
 }
 
 /** Encodes the argument `name` as JSON, or undefined as no bytes. */

@@ -24,6 +24,7 @@ import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
+import type { TransactNewJob } from "../rpc/types.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import {
   ADD_CHECKS,
@@ -31,7 +32,6 @@ import {
   type NewJob,
   randomJobId,
   toJobRecord,
-  type TransactNewJob,
 } from "./new_jobs.ts";
 import {
   createRecordTransform,
@@ -300,9 +300,8 @@ export async function transact(
       TRANSACT_CODEC.encodeRequest({ ...request, ...sequencer }),
     )
   );
-  const { offsets, duplicate = false, existingIds = [] } = Object(
-    TRANSACT_CODEC.decodeResponse(response),
-  );
+  const { offsets, duplicate = false, existingIds = [] } = TRANSACT_CODEC
+    .decodeResponse(response);
   const jobIds = appends.flatMap(({ newJobs }) => newJobs.map(({ id }) => id));
   return {
     offsets,

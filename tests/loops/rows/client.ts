@@ -83,4 +83,22 @@ export const LOOPS: readonly Loop[] = [{
       await job.done({ appends: [toAppend(cell, job)] });
     })
   ),
+}, {
+  name: "queue().work()",
+  files: ["net/client/job_queue.ts"],
+  input: "source",
+  output: "handler",
+  lease: "queue",
+  exemptions: { log: "a job queue covers a topic" },
+  async run(cell) {
+    await using client = cell.connect();
+    await client.queue("in", { queue: "c" }).work(
+      (job) => cell.handle([text(job)], job.attempt),
+      {
+        concurrency: 2,
+        signal: cell.signal,
+        onWarning: ({ message }) => cell.notices.push(message),
+      },
+    ).finished;
+  },
 }];

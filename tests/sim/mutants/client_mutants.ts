@@ -13,6 +13,24 @@ const LARGE_ENTRY = test("tests/core/log/read/large_entry_test.ts");
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
+    name: "client_closes_before_results_are_stored",
+    edits: [{
+      file: "net/client/client.ts",
+      find: "if (workers.length === 0) return this.#pool.close();",
+      replace: "this.#pool.close();",
+    }],
+    killers: [test("tests/net/client/job_queue_test.ts")],
+  },
+  {
+    name: "invalid_job_fails_its_batch",
+    edits: [{
+      file: "net/client/job_batcher.ts",
+      find: "await this.#send([job]);",
+      replace: "throw error;",
+    }],
+    killers: [test("tests/net/client/job_queue_test.ts")],
+  },
+  {
     name: "share_batch_without_access_check",
     edits: [{
       file: "net/service/records/follow.ts",

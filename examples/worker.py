@@ -1,4 +1,4 @@
-"""A worker for the queue "mail" on the log "jobs", using only the standard library.
+"""A worker for the topic "mail", using only the standard library.
 
     python3 worker.py [URL...]
 
@@ -8,7 +8,7 @@ created there. The worker authenticates with $PROGLOG_AUTH_TOKEN if it is set, a
 otherwise with the client certificate beside ca.pem.
 
 Copy this file and replace handle(). SIGTERM stops the worker after its current job.
-It needs agents of version 0.3.0 or later.
+It needs agents of version 0.8.0 or later, and a topic with one partition.
 """
 
 import base64
@@ -23,27 +23,30 @@ import ssl
 import sys
 import threading
 import time
+import traceback
 import urllib.error
 import urllib.request
 import uuid
 
-LOG, QUEUE = "jobs", "mail"
-CERTIFICATE = "root-client"  # `proglog certs issue NAME` creates others.
+QUEUE = {"log": "mail", "queue": "workers"}
+WORKER = f"{socket.gethostname()}-{uuid.uuid4().hex[:8]}"
 LEASE_MS = 10_000  # If this worker vanishes, its job is retried after this time.
 POLL_MS = 3_000  # An idle worker stops within this time.
 TIMEOUT_S = 10
 TRANSIENT_STATUSES = {408, 409, 429, 499, 500, 502, 503, 504}
 
 logger = logging.getLogger("worker")
+stopping = threading.Event()
 
 
-def handle(value, lease_lost):
-    """Runs one job. An exception fails the attempt, and the queue retries the job.
+def handle(job_id, data, lease_lost):
+    """Runs one job and returns its result. After an exception, the queue retries the job.
 
     A job can run more than once. The event `lease_lost` is set when another worker may
     have the job: a long handler should check it and raise an exception.
     """
-    print(value.decode(), flush=True)
+    print(job_id, data, flush=True)
+    return {"printed": data}
 
 
 class TransientError(Exception):
@@ -58,71 +61,57 @@ class Client:
     """Calls the Queues service as JSON over HTTP, and fails over between agents."""
 
     def __init__(self, urls):
+        if not all(url.startswith(("http://", "https://")) for url in urls):
+            raise PermanentError("each URL must start with https:// or http://")
         self.urls = [url.rstrip("/") for url in urls]
         self.headers = {"Content-Type": "application/json"}
-        self.tls = None
-        self.has_connected = False
-        self.is_failing = False
-        token = (os.environ.get("PROGLOG_AUTH_TOKEN") or os.environ.get("PROGLOG_TOKEN", "")).strip()
+        token = (os.getenv("PROGLOG_AUTH_TOKEN") or os.getenv("PROGLOG_TOKEN", "")).strip()
         if token:
             self.headers["Authorization"] = f"Bearer {token}"
-        for url in urls:
-            if not url.startswith(("http://", "https://")):
-                raise PermanentError(f"{url} must start with https:// or http://")
-        if any(url.startswith("https://") for url in urls):
-            self.tls = create_tls_context(with_certificate=not token)
+        uses_tls = any(url.startswith("https://") for url in urls)
+        self.tls = create_tls_context(with_certificate=not token) if uses_tls else None
 
-    def call(self, method, request, timeout_s):
+    def call(self, method, body, timeout_s=TIMEOUT_S):
         """Sends one request. After a transient error, the next uses another agent."""
-        url = self.urls[0]
-        try:
-            response = self.post(f"{url}/proglog.v1.Queues/{method}", request, timeout_s)
-        except TransientError as error:
-            if not self.is_failing:
-                logger.warning("%s; retrying", error)
-            self.is_failing = True
-            self.urls = self.urls[1:] + self.urls[:1]
-            raise
-        if self.is_failing:
-            logger.info("connected to %s", url)
-        self.has_connected, self.is_failing = True, False
-        return response
-
-    def post(self, url, body, timeout_s):
+        url = f"{self.urls[0]}/proglog.v1.Queues/{method}"
         request = urllib.request.Request(url, json.dumps(body).encode(), self.headers)
         try:
-            try:
-                response = urllib.request.urlopen(request, timeout=timeout_s, context=self.tls)
-            except urllib.error.HTTPError as error:
-                response = error
-            with response:
-                status, text = response.getcode(), response.read().decode(errors="replace")
+            with urllib.request.urlopen(request, timeout=timeout_s, context=self.tls) as response:
+                return json.load(response)
+        except urllib.error.HTTPError as error:
+            cause = f"HTTP {error.code}"
+            if error.code not in TRANSIENT_STATUSES:
+                raise PermanentError(f"{url}: {cause}: {error.read(500)}") from error
         except (OSError, http.client.HTTPException) as error:
-            cause = error.reason if isinstance(error, urllib.error.URLError) else error
+            cause = getattr(error, "reason", error)
             if isinstance(cause, ssl.SSLCertVerificationError):
                 raise PermanentError(f"{url}: {cause}") from error
-            raise TransientError(f"{url}: {cause}") from error
-        if status == 200:
-            return json.loads(text)
-        error_class = TransientError if status in TRANSIENT_STATUSES else PermanentError
-        raise error_class(f"{url}: HTTP {status}: {parse_error_message(text)}")
+        logger.warning("%s: %s; retrying", url, cause)
+        self.urls = self.urls[1:] + self.urls[:1]
+        raise TransientError(f"{url}: {cause}")
 
-
-def find_certificates():
-    """Returns the directory of ca.pem, and the name of the client certificate in it."""
-    directory = os.environ.get("PROGLOG_CONFIG_DIR") or os.environ.get("CONFIG_DIR")
-    directory = directory or os.path.expanduser("~/.proglog")
-    name = os.environ.get("PROGLOG_CONTEXT")
-    contexts = glob.glob(f"{glob.escape(directory)}/contexts/{name or '*'}/ca.pem")
-    if not contexts or (not name and os.path.exists(f"{directory}/ca.pem")):
-        return directory, CERTIFICATE
-    if len(contexts) > 1:
-        raise PermanentError(f"{directory} has several contexts; set PROGLOG_CONTEXT")
-    return os.path.dirname(contexts[0]), "client"
+    def retry(self, method, body, wait_s=0):
+        """Repeats a call through an outage, but only for TIMEOUT_S once the worker stops."""
+        deadline, delay_s = time.monotonic() + TIMEOUT_S, 0.1
+        while True:
+            try:
+                return self.call(method, body, wait_s + TIMEOUT_S)
+            except TransientError:
+                if stopping.is_set() and time.monotonic() > deadline:
+                    raise
+            time.sleep(delay_s)
+            delay_s = min(delay_s * 2, 2)
 
 
 def create_tls_context(with_certificate):
-    directory, certificate = find_certificates()
+    directory = os.getenv("PROGLOG_CONFIG_DIR") or os.getenv("CONFIG_DIR")
+    directory, certificate = directory or os.path.expanduser("~/.proglog"), "root-client"
+    name = os.getenv("PROGLOG_CONTEXT")
+    contexts = glob.glob(f"{glob.escape(directory)}/contexts/{name or '*'}/ca.pem")
+    if contexts and (name or not os.path.exists(f"{directory}/ca.pem")):
+        if len(contexts) > 1:
+            raise PermanentError(f"{directory} has several contexts; set PROGLOG_CONTEXT")
+        directory, certificate = os.path.dirname(contexts[0]), "client"
     try:
         context = ssl.create_default_context(cafile=f"{directory}/ca.pem")
         if with_certificate:
@@ -134,138 +123,77 @@ def create_tls_context(with_certificate):
         raise PermanentError(message) from error
 
 
-def parse_error_message(body):
-    try:
-        return json.loads(body)["message"]
-    except (ValueError, KeyError, TypeError):
-        return body[:200]  # The error page of a proxy.
-
-
-class Worker:
-    """Takes one job at a time, and extends its lease while it runs."""
-
-    def __init__(self, client):
-        self.client = client
-        self.name = f"{socket.gethostname()}-{uuid.uuid4().hex[:8]}"
-        self.is_stopping = False
-
-    def stop(self, *_):
-        self.is_stopping = True
-
-    def run(self):
-        while not self.is_stopping:
-            try:
-                response = self.retry(self.take_jobs)
-            except TransientError:
-                if self.is_stopping:
-                    return
-                raise
-            for job in response.get("jobs", []):
-                self.process(job, int(response.get("leaseMs", LEASE_MS)) / 1000)
-
-    def process(self, job, lease_s):
-        # JSON omits fields that are 0 or empty.
-        job_id = {field: job.get(field, 0) for field in ("offset", "attempt", "epoch")}
-        if self.is_stopping:
+def work(client):
+    """Opens the queue, and runs one job at a time."""
+    if client.retry("PutQueue", {"options": QUEUE, "isTopic": True}).get("partitions") != 1:
+        raise PermanentError("it needs version 0.8.0 or later, and a topic with one partition")
+    take = {"options": QUEUE, "worker": WORKER, "waitMs": POLL_MS, "leaseMs": LEASE_MS}
+    while not stopping.is_set():
+        response = client.retry("TakeJobs", {**take, "holding": {}}, POLL_MS / 1000)
+        for job in response.get("jobs", []):
+            # JSON omits fields that are 0 or empty.
+            claim = {field: job.get(field, 0) for field in ("offset", "attempt", "epoch")}
             outcome = {"outcome": "OUTCOME_RELEASED"}
-        else:
-            value = base64.b64decode(job.get("record", {}).get("value", ""))
-            outcome = self.run_handler(value, job_id, lease_s)
-        response = self.retry(lambda: self.settle(results=[{**job_id, **outcome}]))
-        if response.get("lost"):
-            logger.warning("job %s was lost and may run again", job_id["offset"])
+            if not stopping.is_set():
+                outcome = run(client, job.get("record", {}), claim, response["leaseMs"] / 1000)
+            settle = {**QUEUE, "worker": WORKER, "results": [{**claim, **outcome}], "holding": {}}
+            if client.retry("SettleJobs", settle).get("lost"):
+                logger.warning("job %s was lost and may run again", claim["offset"])
 
-    def run_handler(self, value, job_id, lease_s):
-        """Calls handle() and returns the job's outcome."""
-        finished, lease_lost = threading.Event(), threading.Event()
-        heartbeat = threading.Thread(
-            target=self.extend_lease, args=(job_id, lease_s, finished, lease_lost)
-        )
-        heartbeat.start()
-        try:
-            handle(value, lease_lost)
-            return {"outcome": "OUTCOME_DONE"}
-        except Exception as error:
-            if lease_lost.is_set():  # The job is not at fault, so do not count an attempt.
-                return {"outcome": "OUTCOME_RELEASED"}
-            logger.exception("job %s failed in attempt %s", job_id["offset"], job_id["attempt"])
-            reason = f"{type(error).__name__}: {error}"[:200]
-            # The agent rejects text with unpaired surrogates.
-            reason = reason.encode(errors="replace").decode()
-            return {"outcome": "OUTCOME_RETRY", "reason": reason}
-        finally:
-            finished.set()
-            heartbeat.join()
 
-    def extend_lease(self, job_id, lease_s, finished, lease_lost):
-        """Extends the job's lease until the job is finished or lost."""
-        expiry = time.monotonic() + lease_s
-        delay_s = lease_s / 4
-        while not finished.wait(delay_s):
-            sent_at = time.monotonic()
-            try:
-                response = self.settle(holding=[job_id], timeout_s=lease_s / 4)
-            except TransientError:
-                delay_s = lease_s / 20
-                if time.monotonic() + delay_s < expiry:
-                    continue
-                cause = "its lease expired"
-            except PermanentError as error:
-                cause = error
-            else:
-                if not response.get("lost"):
-                    expiry, delay_s = sent_at + lease_s, lease_s / 4
-                    continue
-                cause = "the queue revoked it"
-            logger.warning("lost job %s: %s", job_id["offset"], cause)
-            lease_lost.set()
+def run(client, record, claim, lease_s):
+    """Calls handle() while a thread extends the lease, and returns the job's outcome."""
+    finished, lost = threading.Event(), threading.Event()
+    heartbeat = threading.Thread(target=extend_lease, args=(client, claim, lease_s, finished, lost))
+    heartbeat.start()
+    try:
+        headers = {header.get("name"): header.get("value", "") for header in record.get("headers", [])}
+        job_id = base64.b64decode(headers.get("proglog-job-id", "")).decode()
+        data = json.loads(base64.b64decode(record.get("value", "")) or "null")
+        result = json.dumps(handle(job_id, data, lost), allow_nan=False).encode()
+        if len(result) > 256 * 1024:
+            return {"outcome": "OUTCOME_DEAD", "reason": "the result exceeds 256 KiB"}
+        return {"outcome": "OUTCOME_DONE", "result": base64.b64encode(result).decode()}
+    except Exception as error:
+        if lost.is_set():  # The job is not at fault, so do not count an attempt.
+            return {"outcome": "OUTCOME_RELEASED"}
+        logger.exception("job %s failed in attempt %s", claim["offset"], claim["attempt"])
+        # The agent rejects text with unpaired surrogates.
+        stack = traceback.format_exc()[-4000:].encode(errors="replace").decode()
+        return {"outcome": "OUTCOME_RETRY", "reason": ascii(error)[:200], "stack": stack}
+    finally:
+        finished.set()
+        heartbeat.join()
+
+
+def extend_lease(client, claim, lease_s, finished, lost):
+    """Extends the job's lease until the job is finished or lost."""
+    request = {**QUEUE, "worker": WORKER, "holding": {"jobs": [claim]}}
+    expiry, delay_s, cause = time.monotonic() + lease_s, lease_s / 4, None
+    while cause is None:
+        if finished.wait(delay_s):
             return
-
-    def take_jobs(self):
-        request = {
-            "options": {"log": LOG, "queue": QUEUE},
-            "worker": self.name,
-            "waitMs": POLL_MS,
-            "leaseMs": LEASE_MS,
-            "holding": {"jobs": []},
-        }
-        return self.client.call("TakeJobs", request, POLL_MS / 1000 + TIMEOUT_S)
-
-    def settle(self, results=(), holding=(), timeout_s=TIMEOUT_S):
-        """Reports `results`, and extends the leases of the jobs in `holding`."""
-        request = {
-            "log": LOG,
-            "queue": QUEUE,
-            "worker": self.name,
-            "results": results,
-            "holding": {"jobs": holding},
-        }
-        return self.client.call("SettleJobs", request, timeout_s)
-
-    def retry(self, send):
-        """Retries send() through an outage of any length.
-
-        It gives up after TIMEOUT_S if the worker is stopping or has never connected.
-        """
-        deadline, delay_s = time.monotonic() + TIMEOUT_S, 0.1
-        while True:
-            try:
-                return send()
-            except TransientError:
-                may_give_up = self.is_stopping or not self.client.has_connected
-                if may_give_up and time.monotonic() > deadline:
-                    raise
-            time.sleep(delay_s)
-            delay_s = min(delay_s * 2, 2)
+        sent_at = time.monotonic()
+        try:
+            if client.call("SettleJobs", request, lease_s / 4).get("lost"):
+                cause = "the queue revoked it"
+            expiry, delay_s = sent_at + lease_s, lease_s / 4
+        except TransientError:
+            delay_s = lease_s / 20
+            if time.monotonic() + delay_s >= expiry:
+                cause = "its lease expired"
+        except PermanentError as error:
+            cause = error
+    logger.warning("lost job %s: %s", claim["offset"], cause)
+    lost.set()
 
 
 def main():
     logging.basicConfig(level=logging.INFO, format="%(name)s: %(message)s")
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, lambda *_: stopping.set())
     try:
-        worker = Worker(Client(sys.argv[1:] or ["https://127.0.0.1:8400"]))
-        signal.signal(signal.SIGTERM, worker.stop)
-        signal.signal(signal.SIGINT, worker.stop)
-        worker.run()
+        work(Client(sys.argv[1:] or ["https://127.0.0.1:8400"]))
     except (PermanentError, TransientError) as error:
         sys.exit(f"worker: {error}")
 

@@ -20,7 +20,7 @@ import { testWith } from "../support/requirements.ts";
 import { INTEROP_DIRECTORY, PYTHON, python } from "./programs.ts";
 
 const EXAMPLES = join(INTEROP_DIRECTORY, "../../examples");
-const QUEUE = { log: "jobs", cursor: "mail" };
+const QUEUE = { log: "mail", cursor: "workers" };
 
 /**
  * Returns Python arguments that run the example with a short lease and poll
@@ -30,8 +30,8 @@ function withHandler(body, leaseMs = 1000) {
   return [
     "-c",
     `import time, worker
-def handle(value, lost):
-    print("start", value.decode(), flush=True)
+def handle(job_id, data, lost):
+    print("start", data, flush=True)
     ${body}
 worker.handle, worker.LEASE_MS, worker.POLL_MS = handle, ${leaseMs}, 200
 worker.main()`,
@@ -79,8 +79,8 @@ class PythonWorker {
 }
 
 /**
- * Runs `test` against an agent with TLS and tokens whose log "jobs" contains
- * `jobs`.
+ * Runs `test` against an agent with TLS and tokens whose topic "mail" has a job for
+ * each of `jobs`. A string is both its ID and its data.
  */
 async function withJobs(jobs, test) {
   const directory = await Deno.makeTempDir({ prefix: "proglog_python_" });
@@ -93,8 +93,11 @@ async function withJobs(jobs, test) {
     const security = { ...tlsSecurity(directory), tokensFile };
     await withAgent(agentOptions(directory, security), async (running) => {
       const client = running.client(certificateFiles(directory, "root-client"));
-      await client.logs.create(QUEUE.log);
-      await client.produce(jobs, { log: QUEUE.log });
+      await client.queue(QUEUE.log).addBulk(
+        jobs.map((job) =>
+          typeof job === "string" ? { id: job, data: job } : job
+        ),
+      );
       await test({
         ...{ client, token, directory, port: running.agent.rpcPort },
         url: `https://${running.address}`,
@@ -115,11 +118,16 @@ async function withJobs(jobs, test) {
 
 testWith(
   python(),
-  "examples/worker.py skips an agent that is down, runs jobs, and retries a failed one",
+  "examples/worker.py skips an agent that is down, stores results, and retries a failed one",
   () =>
     withJobs(
-      ["one", Uint8Array.of(0xff), "", "two"],
-      async ({ start, url, queue }) => {
+      [
+        "one",
+        { id: "bad", value: Uint8Array.of(0xff) },
+        { id: "empty" },
+        "two",
+      ],
+      async ({ start, url, queue, client }) => {
         await using worker = start([
           "worker.py",
           `https://127.0.0.1:${await freePort()}`,
@@ -127,12 +135,15 @@ testWith(
         ]);
         await worker.untilPrinted(/two/);
         await worker.stop();
-        assert.equal(worker.stdout, "one\n\ntwo\n");
+        assert.equal(worker.stdout, "one one\nempty None\ntwo two\n");
         assert.match(
           worker.stderr,
-          /retrying\n.*connected to.*\n.*job 1 failed/,
+          /retrying\n.*job 1 failed/,
         );
         assert.deepEqual(await queue(), { open: 1, failed: 1 });
+        const mail = client.queue(QUEUE.log);
+        assert.deepEqual((await mail.get("one")).result, { printed: "one" });
+        assert.match((await mail.get("bad")).stack, /^Traceback/);
       },
     ),
 );
@@ -151,8 +162,8 @@ testWith(
         // If the lease were not extended, this worker would get job 0 when it
         // expires.
         await using other = client.work({
-          log: "jobs",
-          queue: "mail",
+          log: QUEUE.log,
+          queue: QUEUE.cursor,
           retryMs: 0,
         });
         const seen = [];
@@ -209,7 +220,7 @@ testWith(
       );
       await failsWith(start(args, { PROGLOG_TOKEN: "wrong" }), /HTTP 401/);
       await using worker = start(args);
-      await worker.untilPrinted(/^a\n/);
+      await worker.untilPrinted(/^a a\n/);
       await client.logs.delete(QUEUE.log);
       await failsWith(worker, /HTTP 404/);
     }),
@@ -234,7 +245,7 @@ testWith(
       }
       install("root-client.pem", "client.pem");
       install("root-client-key.pem", "client-key.pem");
-      await client.produce(["two"], { log: QUEUE.log });
+      await client.queue(QUEUE.log).add("two");
       await using worker = start([...withHandler("pass"), url], {
         CONFIG_DIR: home,
       });

@@ -1,12 +1,13 @@
 // deno-lint-ignore-file no-console
 /**
  * Compares proglog's work queues with BullMQ on Redis. Both process the same
- * jobs in alternating bursts, with 64 workers in this process. Requires
- * `redis-server` on the PATH.
+ * jobs in alternating bursts, with 64 workers in this process. A second comparison
+ * uses IDs and results, and also times the adds. Requires `redis-server` on the PATH.
  *
  * Usage: `deno task bench queues [JOBS] [ROUNDS]`
  */
 import assert from "node:assert/strict";
+import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClient } from "../../../net/client/mod.ts";
 import { freePort } from "../../support/free_port.ts";
@@ -27,12 +28,14 @@ const VALUE_BYTES = 100;
 interface BullMq {
   readonly Queue: new (name: string, options: object) => {
     addBulk(jobs: readonly object[]): Promise<unknown>;
+    add(name: string, data: string, options: object): Promise<unknown>;
+    getJob(id: string): Promise<{ readonly returnvalue: unknown }>;
     getCompletedCount(): Promise<number>;
     close(): Promise<void>;
   };
   readonly Worker: new (
     name: string,
-    handler: (job: { readonly data: string }) => Promise<void>,
+    handler: (job: { readonly data: string }) => Promise<unknown>,
     options: object,
   ) => { close(): Promise<void> };
 }
@@ -47,7 +50,7 @@ interface Redis {
 interface BurstResult {
   /** The time from the worker's start to the last result. */
   readonly elapsedMs: number;
-  /** The values that the handlers received, in any order. */
+  /** The values that the handlers received or stored as results, in any order. */
   readonly received: readonly string[];
   /** The number of jobs that the server has not recorded as completed. */
   readonly unfinished: number;
@@ -105,6 +108,85 @@ async function benchBullMq(
   await queue.close();
   connection.disconnect();
   return { elapsedMs, received, unfinished };
+}
+
+/** Returns the ID of the job with a value. BullMQ rejects an ID that is a number. */
+function toId(value: string): string {
+  return `job-${Number(value)}`;
+}
+
+/** Makes one call for each job, from as many callers as there are workers. */
+function forEachJob(
+  values: readonly string[],
+  call: (value: string) => Promise<unknown>,
+): Promise<void> {
+  return forEachConcurrently(
+    values,
+    WORKERS,
+    async (value) => void await call(value),
+  );
+}
+
+async function benchProglogResults(
+  client: ProglogClient,
+  values: readonly string[],
+): Promise<BurstResult> {
+  const queue = client.queue<string, { sent: string }>(
+    `jobs-${crypto.randomUUID()}`,
+  );
+  await queue.open();
+  const ended = Promise.withResolvers<void>();
+  let count = 0;
+  const startMs = performance.now();
+  const worker = queue.work(({ data }) => {
+    if (++count === values.length) ended.resolve();
+    return { sent: data };
+  }, { concurrency: WORKERS });
+  await forEachJob(values, (value) => queue.add(value, { id: toId(value) }));
+  await ended.promise;
+  await worker.close();
+  const elapsedMs = performance.now() - startMs;
+  const received: string[] = [];
+  await forEachJob(
+    values,
+    async (value) =>
+      received.push((await queue.get(toId(value)))?.result?.sent ?? ""),
+  );
+  return { elapsedMs, received, unfinished: values.length - count };
+}
+
+async function benchBullMqResults(
+  { Queue, Worker }: BullMq,
+  port: number,
+  values: readonly string[],
+): Promise<BurstResult> {
+  const name = `jobs-${crypto.randomUUID()}`;
+  const connection = new ioredis.Redis(port, { maxRetriesPerRequest: null });
+  const queue = new Queue(name, { connection });
+  await queue.getCompletedCount();
+  const ended = Promise.withResolvers<void>();
+  let count = 0;
+  const startMs = performance.now();
+  const worker = new Worker(name, ({ data }) => {
+    if (++count === values.length) ended.resolve();
+    return Promise.resolve({ sent: data });
+  }, { connection, concurrency: WORKERS });
+  await forEachJob(
+    values,
+    (value) => queue.add("job", value, { jobId: toId(value) }),
+  );
+  await ended.promise;
+  await worker.close();
+  const elapsedMs = performance.now() - startMs;
+  const received: string[] = [];
+  await forEachJob(
+    values,
+    async (value) =>
+      received.push(Object((await queue.getJob(toId(value))).returnvalue).sent),
+  );
+  await queue.close();
+  connection.disconnect();
+  return { elapsedMs, received, unfinished: values.length - count };
 }
 
 async function startRedis(fsync: "always" | "everysec") {
@@ -171,6 +253,12 @@ await Workspace.use(async (workspace) => {
         benchBullMq(bullMq, synced.port, values),
       [`${redis}, synced each second`]: (values) =>
         benchBullMq(bullMq, everySecond.port, values),
+    });
+    await compare({
+      "proglog, synced, with IDs and results": (values) =>
+        benchProglogResults(client, values),
+      [`${redis}, synced, with IDs and results`]: (values) =>
+        benchBullMqResults(bullMq, synced.port, values),
     });
   } finally {
     await synced.server.stop();

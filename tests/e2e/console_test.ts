@@ -356,7 +356,7 @@ async function findJob({ page, cluster, workspace }) {
   await page.getByText(/^Retried job/).waitFor();
   assert.equal((await queue.get(id)).state, "ready");
   await page.getByRole("row", { name: /^tick/ }).getByRole("link").click();
-  await page.getByText(/^tick@/).waitFor();
+  await page.getByText(/^tick@/).first().waitFor();
 
   await openView(page, "Queues");
   await call(page, "Logs/Delete", { name: "invoices", wholeTopic: true });

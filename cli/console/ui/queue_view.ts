@@ -191,7 +191,7 @@ function Toolbar({ queue, tab, onRequest }: Props) {
       `
     )}</nav>
     <div class="bar">
-      <form class="grow" role="search" aria-label="By ID" onSubmit=${handleSearch}>
+      <form role="search" aria-label="By ID" onSubmit=${handleSearch}>
         <input type="search" name="job" required data-find
           placeholder="Job ID…" aria-label="Show the job with this ID" />
       </form>

@@ -25,10 +25,10 @@ export function ScheduleTable({ queue }: { readonly queue: Queue }) {
     label: "Schedules",
     noun: "schedule",
     columns: [
-      ["Schedule", "name", ({ id }) => id],
+      ["Schedule", "wrap", ({ id }) => id],
       ["Rule", "wide", formatRule],
-      ["Last run", "name", renderLastRun],
-      ["Next run", "name", renderNextRun],
+      ["Last run", "wrap", renderLastRun],
+      ["Next run", "wrap", renderNextRun],
     ],
     items: data,
     getKey: ({ id }) => id,

@@ -4,7 +4,7 @@
  */
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { assert } from "../../../core/assert.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobFilter,
@@ -12,6 +12,7 @@ import type {
   ProglogClient,
   QueueInfo,
 } from "../../../net/client/mod.ts";
+import { olderLeaderError } from "../../../net/client/topics.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printLines, wrapLine } from "../../terminal/lines.ts";
@@ -222,7 +223,16 @@ async function waitForJob(
   for (;;) {
     const leftMs = Math.max(0, deadlineMs - performance.now());
     const pollMs = Math.ceil(Math.min(leftMs, timeoutMs / 2, POLL_WAIT_MAX_MS));
-    const job = await queues.job({ ...lookup, waitMs: pollMs });
+    const job = await queues.job({ ...lookup, waitMs: pollMs }).catch(
+      (error) => {
+        // An older agent ignores the ID, and fails if there is no job at offset 0.
+        const isOlderAgent = isProglogError(error, "not_found") &&
+          "offset" in error.details && !("kind" in error.details);
+        throw isOlderAgent
+          ? olderLeaderError("find a job by its ID", "0.8.0")
+          : error;
+      },
+    );
     if (!isOpen(job) || performance.now() >= deadlineMs) return job;
   }
 }

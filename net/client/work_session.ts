@@ -172,6 +172,8 @@ export class WorkSession implements JobSource {
   /** The time at which the previous call failed. */
   #lastFailureMs = -Infinity;
   #hasReportedOutage = false;
+  /** Whether the current call resends values to store, none of which is confirmed yet. */
+  #isResending = false;
   #isLeaseExpired = false;
   #resultsPerRequest = RESULTS_PER_REQUEST;
 
@@ -383,6 +385,8 @@ export class WorkSession implements JobSource {
       ...toJobId(job),
       outcome: job.result?.outcome ?? Outcome.UNSPECIFIED,
     }));
+    this.#isResending = [...this.#heldJobs.values()]
+      .some(({ result }) => result?.result ?? result?.stack);
     const isResuming = this.#hasEverJoined;
     this.#send({
       open: {
@@ -402,7 +406,10 @@ export class WorkSession implements JobSource {
       WorkResponseSchema,
       bytes,
     );
-    this.#retry.recordSuccess();
+    // A leader with a full disk accepts the call, and fails it once it gets a result.
+    // Resetting the backoff before then would reconnect without a delay.
+    if (settled.length + lost.length > 0) this.#isResending = false;
+    if (!this.#isResending) this.#retry.recordSuccess();
     this.#logId ||= logId;
     for (const offset of settled) this.#confirmResult(Number(offset));
     for (const offset of lost) {

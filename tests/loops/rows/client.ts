@@ -89,7 +89,10 @@ export const LOOPS: readonly Loop[] = [{
   input: "source",
   output: "handler",
   lease: "queue",
-  exemptions: { log: "a job queue covers a topic" },
+  exemptions: {
+    log: "a job queue covers a topic",
+    "SIGTERM on a full disk": "a job runs again if its result was not stored",
+  },
   async run(cell) {
     await using client = cell.connect();
     await client.queue("in", { queue: "c" }).work(

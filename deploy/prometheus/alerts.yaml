@@ -333,6 +333,16 @@ groups:
           description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. Discard some, or move long delays to a separate topic. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
+      - alert: ProglogScheduleLate
+        expr: max by (job, topic) (proglog_schedule_late_seconds) > 60
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A schedule of topic {{ $labels.topic }} is {{ $value | humanizeDuration }} late"
+          description: "The leader cannot add its job. `proglog queues --topic {{ $labels.topic }}` shows the reason."
+          runbook: docs/runbook.md#stuck-or-failing-jobs
+
       - alert: ProglogQueueJobsDeleted
         expr: |
           max by (job, log, queue) (proglog_queue_deleted_jobs_total)

@@ -221,6 +221,25 @@ tests:
               description: "proglog_kafka_failed_requests_total has the reasons, and `proglog doctor` shows problems of the cluster."
               runbook: docs/runbook.md#failing-calls
 
+  - name: a schedule alerts if it stays late, but not during an election
+    interval: 1m
+    input_series:
+      - series: 'proglog_schedule_late_seconds{job="proglog", instance="a", topic="jobs"}'
+        values: "0+60x10"
+      - series: 'proglog_schedule_late_seconds{job="proglog", instance="a", topic="mail"}'
+        values: "5x10"
+    alert_rule_test:
+      - alertname: ProglogScheduleLate
+        eval_time: 3m
+      - alertname: ProglogScheduleLate
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { job: proglog, topic: jobs, severity: warning }
+            exp_annotations:
+              summary: "A schedule of topic jobs is 5m 0s late"
+              description: "The leader cannot add its job. `proglog queues --topic jobs` shows the reason."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
+
   - name: a queue reaches its limit, loses jobs and holds back retention
     interval: 1m
     input_series:

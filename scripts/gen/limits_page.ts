@@ -227,6 +227,9 @@ function listQueueLimits(): Row[] {
     }`,
     row`delayed, failed or blocked jobs | ${LIMITS.QUEUE_WAITING_JOBS_MAX} for a queue, within the leader's memory pool \`jobs\`; later jobs then wait too`,
     row`delayed jobs with no finished job between them | ${LIMITS.QUEUE_DEFERRED_JOBS_MAX} for a queue, instead of the limit above`,
+    row`schedules | ${LIMITS.SCHEDULES_PER_TOPIC_MAX} for a topic, each with an ID of ${LIMITS.SCHEDULE_ID_BYTES_MAX} bytes and a record of ${
+      size(LIMITS.SCHEDULE_RECORD_BYTES_MAX)
+    }`,
     row`failed jobs with a stored reason | ${LIMITS.QUEUE_REASONS_MAX}`,
     row`result of a job | ${size(LIMITS.JOB_RESULT_BYTES_MAX)}`,
   ];

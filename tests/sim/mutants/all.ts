@@ -58,6 +58,7 @@ import { LAG_MUTANTS } from "./lag_mutants.ts";
 import { ACCESS_CHANGE_MUTANTS } from "./access_changes.ts";
 import { SHIFT_MUTANTS } from "./shift_mutants.ts";
 import { REVOCATION_MUTANTS } from "./revocation_mutants.ts";
+import { SCHEDULE_MUTANTS } from "./schedule_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { TRANSACTION_TOOL_MUTANTS } from "./transaction_tool_mutants.ts";
 import { SECOND_ITEM_MUTANTS } from "./second_item_mutants.ts";
@@ -149,4 +150,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_SEED_MUTANTS,
   ...IMPORT_MUTANTS,
   ...SWEEPER_MUTANTS,
+  ...SCHEDULE_MUTANTS,
 ];

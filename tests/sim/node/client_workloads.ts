@@ -47,6 +47,7 @@ import {
 import { NativeClient, QueueWorker } from "./workloads/native_clients.ts";
 import { PlainStreamWorkload } from "./workloads/plain_stream_workload.ts";
 import { RecreatedTopic } from "./workloads/recreated_topic.ts";
+import { ScheduleClients } from "./workloads/schedules.ts";
 import {
   TopicCursorModel,
   TopicFollower,
@@ -193,6 +194,8 @@ export class ClientWorkloads {
       balance_reader: () => this.#startOne(BalanceReader),
       append_times: () => this.#startOne(AppendTimeClient),
       importer: () => this.#startOne(Importer),
+      schedules: () =>
+        this.#runner.start(first, new ScheduleClients(this.#machines)),
       counter: () => {
         const counter = new CounterModel();
         this.#startPair(CounterClient, counter);

@@ -60,6 +60,7 @@ export type WorkloadName =
   | "jobs"
   | "access"
   | "importer"
+  | "schedules"
   | "key_conditions"
   | "kafka_consumer_protocol"
   | keyof typeof TRANSACTION_WORKLOADS;
@@ -72,6 +73,9 @@ const TRANSACTION_SEED_MIN = 101;
 
 /** The seed from which a quarter of the runs import. Lower seeds kill other mutants. */
 const IMPORT_SEED_MIN = 1_001;
+
+/** The seed from which a quarter of the runs have schedules. Lower seeds are pinned. */
+const SCHEDULE_SEED_MIN = 2_001;
 
 /** The probability that a seed selects a workload. */
 const WORKLOAD_CHANCE = 0.45;
@@ -221,7 +225,8 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
       ),
     ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : [])
       .concat(seed >= JOB_SEED_MIN && seed % 4 === 2 ? ["jobs"] : [])
-      .concat(seed >= IMPORT_SEED_MIN && seed % 4 === 1 ? ["importer"] : []),
+      .concat(seed >= IMPORT_SEED_MIN && seed % 4 === 1 ? ["importer"] : [])
+      .concat(seed >= SCHEDULE_SEED_MIN && seed % 4 === 3 ? ["schedules"] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     hasSmallBudgets: new SeededRandom(seed ^ 0xb0d6e7).chance(0.3),
     compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),

@@ -61,7 +61,8 @@ export interface HostOptions {
 }
 
 const WAKE_MIN_MS = 1;
-const WALL_START_MS = 1_700_000_000_000;
+/** The wall time at which a simulation starts. */
+export const WALL_START_MS = 1_700_000_000_000;
 
 /** A simulated machine, as the nemesis and the network control it. */
 export class Host {

@@ -1,0 +1,281 @@
+/** Scripted scenarios of schedules on simulated agents. */
+import assert from "node:assert/strict";
+import { finishSteps } from "../../../core/timing/steps.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../core/timing/time.ts";
+import { createScheduleMetric } from "../../../net/agent/metrics/queue_metrics.ts";
+import { WALL_START_MS } from "../world/host.ts";
+import { simulateNodes } from "./node_simulation.ts";
+import { drawTableOptions } from "./options.ts";
+import { runFor, runUntilSettled, startCluster } from "./scenario.ts";
+
+const TOPIC = "jobs";
+const YEAR_MS = 365 * DAY_MS;
+const text = new TextDecoder();
+
+/** Starts a cluster with the topic, whose wall clock is at noon of a day. */
+async function start(machineCount = 1) {
+  const { world, machine: { client }, leader } = await startCluster(
+    machineCount,
+  );
+  const run = (promise) => runUntilSettled(world, promise, 30_000);
+  const f = {
+    world,
+    client,
+    leader,
+    run,
+    wait: (durationMs) => runFor(world, durationMs),
+    put: (id, schedule, topic = TOPIC) =>
+      run(client.queues.putSchedule(topic, id, schedule)),
+    list: (topic = TOPIC) => run(client.queues.schedules(topic)),
+    stepClocks(byMs) {
+      for (const host of world.hosts.values()) host.wallOffsetMs += byMs;
+    },
+    /** Returns the times of a schedule's jobs, in the order of the log. */
+    async times(id, log = TOPIC) {
+      const records = await run(
+        Array.fromAsync(client.records({ log, consistency: "linearizable" })),
+      );
+      return records.map(({ headers }) => text.decode(headers.at(-1)?.value))
+        .filter((jobId) => jobId.startsWith(`${id}@`))
+        .map((jobId) => Date.parse(jobId.slice(id.length + 1)));
+    },
+    /** Returns the samples of `proglog_schedule_late_seconds`. */
+    async readLateness() {
+      const { groups, rpc } = leader.agent.node;
+      const { wallOffsetMs } = world.hosts.get(leader.name);
+      const wallMs = () => WALL_START_MS + world.events.nowMs + wallOffsetMs;
+      const schedules = () => rpc.schedules;
+      const metric = createScheduleMetric({
+        clock: { wallMs },
+        groups,
+        schedules,
+      });
+      await metric.prepare({ run: finishSteps });
+      return metric.read();
+    },
+  };
+  f.stepClocks(1.5 * DAY_MS - (WALL_START_MS + world.events.nowMs) % DAY_MS);
+  const configs = { "retention.ms": "-1" };
+  await run(client.topics.create(TOPIC, { configs }));
+  return f;
+}
+
+function assertSpacing(timesMs, periodMs) {
+  assert.deepEqual(timesMs, timesMs.map((_, n) => timesMs[0] + n * periodMs));
+}
+
+Deno.test("a schedule adds each occurrence once through crashes of the leader, even if it skips missed ones", async () => {
+  const f = await start(3);
+  const { nextMs } = await f.put("tick", { everyMs: 1_000, missed: "skip" });
+  for (let round = 0; round < 4; round++) {
+    await f.wait(2_000 + round * 253);
+    const { name } = f.world.nodes.values().find((it) => it.replica?.isLeader);
+    f.world.hosts.get(name).crash();
+    await f.wait(4_000);
+    f.world.hosts.get(name).start();
+  }
+  const timesMs = await f.times("tick");
+  assert.equal(timesMs[0], nextMs);
+  assert.ok(timesMs.length >= 22, `${timesMs.length} jobs`);
+  assertSpacing(timesMs, 1_000);
+});
+
+Deno.test("PutSchedule moves no occurrence unless the times change", async () => {
+  const f = await start();
+  const { nextMs } = await f.put("a", { everyMs: 10_000, data: 1 });
+  await f.wait(4_000);
+  assert.deepEqual(await f.put("a", { everyMs: 10_000, data: 1 }), {
+    changed: false,
+    nextMs,
+  });
+  assert.deepEqual(await f.put("a", { everyMs: 10_000, data: 2 }), {
+    changed: true,
+    nextMs,
+  });
+  await f.wait(7_000);
+  const replaced = await f.put("a", { cron: "0 13 * * *", data: 2 });
+  await f.wait(20_000);
+  assert.deepEqual(await f.times("a"), [nextMs]);
+  const [info] = await f.list();
+  assert.deepEqual(
+    [info.lastMs, info.lastJobId, info.nextMs, info.timeZone],
+    [nextMs, `a@${new Date(nextMs).toISOString()}`, replaced.nextMs, "UTC"],
+  );
+});
+
+Deno.test("a schedule adds its latest record, also after it was deleted and declared again", async () => {
+  const f = await start();
+  for (const data of [1, 2, 3, 4]) {
+    if (data === 4) await f.run(f.client.queues.deleteSchedule(TOPIC, "a"));
+    await f.put("a", { everyMs: 2_000, data });
+    await f.wait(2_100);
+  }
+  const records = await f.run(
+    Array.fromAsync(f.client.records({ log: TOPIC })),
+  );
+  assert.equal(
+    records.map(({ value }) => text.decode(value)).join(),
+    "1,2,3,4",
+  );
+});
+
+Deno.test("PutSchedule rejects an invalid schedule, and names the cause", async () => {
+  const f = await start();
+  const cases = [
+    [{ cron: "0 0 30 2 *" }, /"0 0 30 2 \*" never matches/],
+    [{ cron: "61 * * * *" }, /Invalid cron expression .* minute: 61/],
+    [{ cron: "@daily", timeZone: "Mars/Olympus" }, /Unknown time zone/],
+    [{ everyMs: 999 }, /999 ms/],
+    [{ everyMs: 1_000, timeZone: "UTC" }, /time ?zone/i],
+    [{ everyMs: 1_000, cron: "@daily" }, /cron/],
+    [{ everyMs: 1_000, data: "x".repeat(65_536) }, /limit is 65536/],
+  ];
+  for (const [schedule, message] of cases) {
+    await assert.rejects(f.put("a", schedule), { message });
+  }
+  await assert.rejects(f.put("é".repeat(101), { cron: "@daily" }), /200 bytes/);
+  assert.deepEqual(await f.list(), []);
+});
+
+Deno.test("PutSchedule rejects the 1,001st schedule of a topic until one is deleted", async () => {
+  const f = await start();
+  for (let n = 0; n < 1_000; n++) await f.put(`${n}`, { everyMs: HOUR_MS });
+  await assert.rejects(f.put("a", { everyMs: HOUR_MS }), /has 1000 schedules/);
+  await f.put("0", { everyMs: 2 * HOUR_MS });
+  assert.equal(await f.run(f.client.queues.deleteSchedule(TOPIC, "1")), true);
+  await f.put("a", { everyMs: HOUR_MS });
+  f.stepClocks(2 * HOUR_MS);
+  await f.wait(10_000);
+  assert.equal((await f.list()).filter(({ lastMs }) => lastMs).length, 1_000);
+});
+
+Deno.test("a schedule treats the occurrences of an outage as its policy says", async () => {
+  const f = await start();
+  for (const missed of ["skip", "once", "all"]) {
+    await f.put(missed, { cron: "0 * * * *", missed });
+  }
+  const data = "x".repeat(65_000);
+  await f.put("large", { everyMs: MINUTE_MS, missed: "all", data });
+  const host = f.world.hosts.get(f.leader.name);
+  host.crash();
+  f.stepClocks(3.5 * HOUR_MS);
+  host.start();
+  await f.wait(15_000);
+  const hours = async (id) =>
+    (await f.times(id)).map((timeMs) => new Date(timeMs).getUTCHours());
+  assert.deepEqual(await hours("skip"), []);
+  assert.deepEqual(await hours("once"), [15]);
+  assert.deepEqual(await hours("all"), [13, 14, 15]);
+  const timesMs = await f.times("large");
+  assert.equal(timesMs.length, 100);
+  assertSpacing(timesMs, MINUTE_MS);
+});
+
+Deno.test("a schedule without overlap skips occurrences until its last job is done", async () => {
+  const f = await start();
+  await f.put("a", { everyMs: 2_000, overlap: false });
+  await f.run(f.client.queues.put({ log: TOPIC, queue: "q" }));
+  await f.wait(9_000);
+  assert.equal((await f.times("a")).length, 1);
+  await f.run(
+    f.client.queues.discard({ log: TOPIC, queue: "q", offset: 0 }, "test"),
+  );
+  await f.wait(6_000);
+  const [firstMs, ...laterMs] = await f.times("a");
+  assert.deepEqual(laterMs, [firstMs + 8_000]);
+});
+
+Deno.test("a schedule continues at its normal rate after the clock was years ahead", async () => {
+  const f = await start();
+  await f.put("a", { everyMs: 10_000 });
+  await f.wait(15_000);
+  f.stepClocks(10 * YEAR_MS);
+  await f.wait(10_000);
+  f.stepClocks(-10 * YEAR_MS);
+  await f.wait(20_000);
+  const timesMs = await f.times("a");
+  assert.deepEqual(
+    timesMs.map((timeMs) => timeMs - timesMs[0]),
+    [0, 10 * YEAR_MS, 10 * YEAR_MS + 10_000, 20_000, 30_000],
+  );
+});
+
+Deno.test("a schedule repeats no occurrence after the clock was behind", async () => {
+  const f = await start();
+  await f.put("a", { everyMs: 10_000, missed: "all" });
+  await f.wait(125_000);
+  // The job IDs prevent a repetition after the small step, and the progress after the large.
+  for (const stepMs of [100_000, 10 * YEAR_MS]) {
+    f.stepClocks(-stepMs);
+    await f.wait(20_000);
+    f.stepClocks(stepMs);
+    await f.wait(10_000);
+  }
+  const timesMs = (await f.times("a")).filter((it) => it > WALL_START_MS);
+  assert.equal(timesMs.length, 18);
+  assertSpacing(timesMs, 10_000);
+});
+
+Deno.test("a schedule whose occurrence is more than 2^31 ms away runs at that time", async () => {
+  const f = await start();
+  const { nextMs } = await f.put("a", { cron: "0 12 16 1 *" });
+  const awayMs = nextMs - Date.parse("2023-11-15T12:00Z");
+  assert.ok(awayMs > 2 ** 31);
+  await f.wait(5_000);
+  f.stepClocks(awayMs - 10_000);
+  await f.wait(3_000);
+  assert.deepEqual(await f.times("a"), []);
+  await f.wait(3_000);
+  assert.deepEqual(await f.times("a"), [nextMs]);
+});
+
+Deno.test("a schedule follows a rename, and ends with its deletion or that of its topic", async () => {
+  const f = await start();
+  await f.put("a", { everyMs: 1_000 });
+  await f.put("b", { everyMs: 1_000 });
+  await f.wait(2_500);
+  await f.run(f.client.logs.rename(TOPIC, "renamed"));
+  await f.run(f.client.queues.deleteSchedule("renamed", "b"));
+  await f.wait(3_000);
+  assert.equal((await f.times("a", "renamed")).length, 5);
+  assert.equal((await f.times("b", "renamed")).length, 2);
+  await f.run(f.client.topics.delete("renamed"));
+  await f.run(f.client.topics.create("renamed"));
+  await f.wait(3_000);
+  assert.deepEqual(await f.list("renamed"), []);
+  assert.deepEqual(await f.times("a", "renamed"), []);
+  assert.deepEqual(await f.readLateness(), []);
+});
+
+Deno.test("a schedule whose job the topic refuses reports that, and delays no other", async () => {
+  const f = await start();
+  await f.put("keyless", { everyMs: 1_000 });
+  await f.put("keyed", { everyMs: 1_000, key: "k" });
+  await f.wait(500);
+  const configs = { "cleanup.policy": "compact" };
+  await f.run(f.client.topics.set(TOPIC, { configs }));
+  await f.wait(20_000);
+  const [keyed, keyless] = await f.list();
+  assert.match(keyless.error, /key/);
+  assert.equal(keyed.error, undefined);
+  assert.equal(keyed.lastMs - keyless.nextMs, 19_000);
+  const [{ labels, value }] = await f.readLateness();
+  assert.deepEqual([labels, Math.floor(value)], [{ topic: TOPIC }, 20]);
+  await f.put("keyless", { everyMs: 1_000, key: "other" });
+  await f.wait(1_000);
+  assert.equal((await f.list())[1].error, undefined);
+  assert.equal((await f.readLateness())[0].value, 0);
+});
+
+Deno.test("simulateNodes() keeps the invariants of schedules while the leader flaps", async () => {
+  for (const seed of [2, 3]) {
+    const options = { ...drawTableOptions(seed), workloads: ["schedules"] };
+    const { violation, coverage } = await simulateNodes(
+      seed,
+      undefined,
+      options,
+    );
+    assert.equal(violation?.message, undefined, `seed ${seed}`);
+    assert.ok(coverage.has("schedule_ran"));
+  }
+});

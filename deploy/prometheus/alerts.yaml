@@ -340,7 +340,7 @@ groups:
           severity: warning
         annotations:
           summary: "A schedule of topic {{ $labels.topic }} is {{ $value | humanizeDuration }} late"
-          description: "The leader cannot add its job. `proglog queues --topic {{ $labels.topic }}` shows the reason."
+          description: "The leader cannot add its job. `proglog queues schedule {{ $labels.topic }}` shows the reason."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogQueueJobsDeleted

@@ -237,7 +237,7 @@ tests:
           - exp_labels: { job: proglog, topic: jobs, severity: warning }
             exp_annotations:
               summary: "A schedule of topic jobs is 5m 0s late"
-              description: "The leader cannot add its job. `proglog queues --topic jobs` shows the reason."
+              description: "The leader cannot add its job. `proglog queues schedule jobs` shows the reason."
               runbook: docs/runbook.md#stuck-or-failing-jobs
 
   - name: a queue reaches its limit, loses jobs and holds back retention

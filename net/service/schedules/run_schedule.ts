@@ -10,10 +10,8 @@
  */
 import type { AtomicAppend } from "../../../core/cluster/atomic_writes/commands.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { JOB_ID_HEADER } from "../../../core/log/record/job_headers.ts";
-import { encodeRecords } from "../../../core/log/record/record.ts";
-import { decodeRecord } from "../../../core/log/record/record_walk.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
+import { encodeJobs } from "../atomic_writes/new_jobs.ts";
 import type { NewEntry } from "../ledger/types.ts";
 import {
   createIdEntry,
@@ -27,7 +25,6 @@ import { toProposal } from "../records/produce.ts";
 import { distribute } from "../topic_records/distribute.ts";
 import { followClock, parseOccurrences, selectDue } from "./occurrences.ts";
 import {
-  type Progress,
   readSchedule,
   type ScheduleRef,
   type StoredSchedule,
@@ -39,8 +36,6 @@ import { type IndexItem, toIndexKey } from "./schedule_index.ts";
 
 /** Maximum number of jobs in one write, which keeps it below the size limit. */
 const JOBS_PER_WRITE_MAX = 32;
-
-const encoder = new TextEncoder();
 
 /** The state of a schedule after a run, and the occurrences that the run covers. */
 interface Run extends StoredSchedule {
@@ -85,7 +80,7 @@ export async function runSchedule(
 function* planRun(schedule: StoredSchedule, nowMs: number): Steps<Run> {
   const { definition } = schedule;
   const occurrences = parseOccurrences(definition);
-  let progress: Progress = followClock(schedule.progress, nowMs);
+  let progress = followClock(schedule.progress, nowMs);
   let timesMs: number[] = [];
   if (occurrences.after(progress.handledMs) <= nowMs) {
     timesMs = yield* selectDue(occurrences, {
@@ -94,6 +89,7 @@ function* planRun(schedule: StoredSchedule, nowMs: number): Steps<Run> {
       nowMs,
     });
     if (definition.overlap === "skip") timesMs = timesMs.slice(-1);
+    // The occurrences that do not fit into this write stay due.
     const [deferredMs = nowMs + 1] = timesMs.splice(JOBS_PER_WRITE_MAX);
     progress = { ...progress, handledMs: deferredMs - 1 };
   }
@@ -125,33 +121,23 @@ export function toJobs(
 ): { readonly appends: AtomicAppend[]; readonly entries: NewEntry[] } {
   if (timesMs.length === 0) return { appends: [], entries: [] };
   const { replica } = raftGroup;
-  const record = decodeRecord(definition.record, 0);
-  const ids = timesMs.map((timeMs) => toJobId(id, timeMs));
-  const encoded = encodeRecords(
-    ids.map((id) => ({
-      ...record,
-      headers: [...record.headers ?? [], {
-        name: JOB_ID_HEADER,
-        value: encoder.encode(id),
-      }],
-    })),
-  );
+  const jobs = timesMs.map((timeMs) => (
+    { id: toJobId(id, timeMs), delayMs: 0, records: definition.record }
+  ));
   const { records, count } = toProposal(
-    { log: "", records: encoded, producerId: 0n, sequence: 0 },
+    { log: "", records: encodeJobs(jobs, 0), producerId: 0n, sequence: 0 },
     raftGroup.getRecordBytesMax(ownerId),
   );
   const error = admitAppend(replica, { logId: ownerId, records });
   if (error !== undefined) throw error;
   const { logIds } = replica.topics.findByLog(ownerId)!.topic;
-  // The records have one key, so they go to one partition.
-  const [partition] = new Map(
-    distribute(records, {
-      partition: undefined,
-      partitionCount: logIds.length,
-      keylessSeed: raftGroup.random.nextU32(),
-    }).batches,
-  ).keys();
-  const logId = logIds[partition!]!;
+  // The records have one key, so the partition of the first suits all.
+  const { offsets: [first] } = distribute(records, {
+    partition: undefined,
+    partitionCount: logIds.length,
+    keylessSeed: raftGroup.random.nextU32(),
+  });
+  const logId = logIds[first!.partition]!;
   return {
     appends: [{
       position: 0,
@@ -160,7 +146,7 @@ export function toJobs(
       count,
       records,
     }],
-    entries: ids.map((id, record) =>
+    entries: jobs.map(({ id }, record) =>
       createIdEntry(replica, { id, logId, stamp: { append: 0, record } })
     ),
   };

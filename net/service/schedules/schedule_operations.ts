@@ -155,14 +155,16 @@ function parseRequest(
     isPlainName(id) && encoder.encode(id).length <= SCHEDULE_ID_BYTES_MAX,
     `an ID has 1 to ${SCHEDULE_ID_BYTES_MAX} bytes of visible text`,
   );
-  check(!schedule === isDeletion, "set exactly one of schedule and delete");
+  const isDeclaration = schedule !== undefined;
+  check(isDeclaration !== isDeletion, "set either schedule or delete");
   if (schedule === undefined) return undefined;
   const definition = toDefinition(schedule);
   const { cron, intervalMs, record } = definition;
-  check(!cron !== !intervalMs, "set either a cron expression or an interval");
-  check(!!cron || !schedule.timeZone, "a time zone needs a cron expression");
+  const isCron = cron !== "";
+  check(isCron === (intervalMs === 0), "set either cron or an interval");
+  check(isCron || !schedule.timeZone, "a time zone needs a cron expression");
   check(
-    !!cron || (intervalMs >= SECOND_MS && intervalMs <= INTERVAL_MAX_MS),
+    isCron || (intervalMs >= SECOND_MS && intervalMs <= INTERVAL_MAX_MS),
     `an interval must be from 1 s to 10 years, got ${intervalMs} ms`,
   );
   check(

@@ -158,6 +158,8 @@ function parseRequest(
   const isDeclaration = schedule !== undefined;
   check(isDeclaration !== isDeletion, "set either schedule or delete");
   if (schedule === undefined) return undefined;
+  const { timestampMs = 0 } = schedule.record ?? {};
+  check(Number.isSafeInteger(timestampMs), "its timestamp is out of range");
   const definition = toDefinition(schedule);
   const { cron, intervalMs, record } = definition;
   const isCron = cron !== "";

@@ -112,7 +112,11 @@ export class ResultWriter {
     if (entries.length === 0) return outcomes.slice(count);
     const jobs = [...completions.keys()]
       .map((offset) => ({ logId, name, epoch, offset }));
-    const result = await ledgers.write({ jobs }, entries);
+    // Without the locks, the sweeper could append an earlier outcome after this one.
+    const result = await ledgers.withLocks(
+      entries,
+      () => ledgers.write({ jobs }, entries),
+    );
     // A transaction has completed one of the jobs. The next write omits it.
     if (result.kind === "job_lost") return [...outcomes];
     if (result.kind !== "applied") throw queueChangedError(name);

@@ -127,3 +127,14 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   }
   return true;
 }
+
+/** Encodes a string as UTF-8. For short ASCII strings, it is faster than TextEncoder. */
+export function encodeShortText(text: string): Uint8Array {
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code >= 0x80) return new TextEncoder().encode(text);
+    bytes[at] = code;
+  }
+  return bytes;
+}

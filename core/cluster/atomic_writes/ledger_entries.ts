@@ -5,9 +5,9 @@
  * expiry + 1, or 0 for none | count x offset | the entry's value
  * ```
  */
+import { ByteWriter } from "../../bytes/byte_codec.ts";
 import {
   decode,
-  encode,
   list,
   optionalVarint,
   remainingBytes,
@@ -39,13 +39,15 @@ export function stampEntries(
   entries: readonly EntryChange[],
   decision: Decision,
 ): Uint8Array {
+  const writer = new ByteWriter();
   return encodeRecords(entries.map((entry) => ({
     key: entry.key,
-    value: stampValue(entry, decision),
+    value: stampValue(writer, entry, decision),
   })));
 }
 
 function stampValue(
+  writer: ByteWriter,
   { value, ttlMs, stamp }: EntryChange,
   { clockMs, offsets: result, baseOffsets }: Decision,
 ): Uint8Array {
@@ -55,7 +57,8 @@ function stampValue(
   if (stamp.kind === "record") {
     offsets = [(baseOffsets[stamp.append] ?? 0) + stamp.record];
   }
-  return encode(STORED_VALUE, { expiresAtMs, offsets, value });
+  STORED_VALUE.write(writer, { expiresAtMs, offsets, value });
+  return writer.drain();
 }
 
 /** Decodes the value of a ledger's record. Throws `corrupt` if it is malformed. */

@@ -21,7 +21,11 @@
  *
  * Validation and decoding are in record_walk.ts.
  */
-import { varintLength, writeVarint } from "../../bytes/bytes.ts";
+import {
+  encodeShortText,
+  varintLength,
+  writeVarint,
+} from "../../bytes/bytes.ts";
 
 // The protobuf tag bytes of the fields in the table above.
 export const RECORD_TAG = 0x5a;
@@ -100,8 +104,6 @@ export interface NewRecord {
   readonly flags?: number;
 }
 
-const utf8Encoder = new TextEncoder();
-
 /** Encodes records into one buffer. Empty fields are omitted, as in proto3. */
 export function encodeRecords(
   records: readonly NewRecord[],
@@ -122,7 +124,7 @@ export function encodeRecords(
 
 function measureRecord(record: NewRecord) {
   const headerNames = (record.headers ?? []).map(({ name }) =>
-    utf8Encoder.encode(name)
+    encodeShortText(name)
   );
   let bodyLength = fieldLength(record.value) + fieldLength(record.key);
   if (record.type) bodyLength += 1 + varintLength(record.type);

@@ -1,4 +1,5 @@
 /** Validates the jobs that a transaction adds, and converts those with new IDs to records. */
+import { encodeShortText } from "../../../core/bytes/bytes.ts";
 import { JOB_DELAY_MAX_MS, JOB_ID_BYTES_MAX } from "../../../core/limits.ts";
 import {
   JOB_ID_HEADER,
@@ -21,8 +22,6 @@ import { toProposal } from "../records/produce.ts";
 import type { Call } from "../types.ts";
 import { invalidTransactionError } from "./errors.ts";
 
-const encoder = new TextEncoder();
-
 /** Reports whether an append has records or jobs, and so is more than a condition. */
 export function hasContent({ records, newJobs }: TransactAppend): boolean {
   return records.length > 0 || Boolean(newJobs?.length);
@@ -43,7 +42,7 @@ export function validateNewJobs(append: TransactAppend): void {
     const fail = (problem: string): never => {
       throw invalidTransactionError(`new job ${index} ${problem}`);
     };
-    const { length } = encoder.encode(id);
+    const { length } = encodeShortText(id);
     if (length === 0 || length > JOB_ID_BYTES_MAX) {
       fail(`must have an ID of 1 to ${JOB_ID_BYTES_MAX} bytes, not ${length}`);
     }
@@ -113,7 +112,7 @@ export function encodeJobs(
     const others = record.headers.filter(({ name }) => name !== JOB_ID_HEADER);
     const headers = [...others, {
       name: JOB_ID_HEADER,
-      value: encoder.encode(id),
+      value: encodeShortText(id),
     }];
     return {
       ...record,

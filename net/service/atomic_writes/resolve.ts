@@ -36,7 +36,11 @@ import {
   wrongLogIdError,
 } from "../logs/log_lookup.ts";
 import type { NewEntry } from "../ledger/types.ts";
-import { createIdEntry, createOutcomeEntry } from "../queues/job_entries.ts";
+import {
+  createIdEntry,
+  createOutcomeEntry,
+  toIdKey,
+} from "../queues/job_entries.ts";
 import { findQueue } from "../queues/open_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend } from "../records/admit_append.ts";
@@ -153,6 +157,8 @@ export class Resolver {
   /** Adds an entry for the ID of each new job, which refers to its record in `appends`. */
   #addIdEntries(appends: readonly AtomicAppend[]): void {
     const indexes = new Map(appends.map(({ logId }, index) => [logId, index]));
+    // The entries for one log have the same value, which is encoded once.
+    const firstEntries = new Map<LogId, NewEntry>();
     for (
       const [position, { newJobs = [] }] of this.#request.appends.entries()
     ) {
@@ -161,9 +167,14 @@ export class Resolver {
         const { partition, offset } = offsets[index]!;
         const logId = topic.logIds[partition]!;
         const stamp = { append: indexes.get(logId)!, record: offset };
-        this.#entries.push(
-          createIdEntry(this.#raftGroup.replica, { id, logId, stamp }),
-        );
+        const first = firstEntries.get(logId) ??
+          createIdEntry(this.#raftGroup.replica, { id, logId, stamp });
+        firstEntries.set(logId, first);
+        this.#entries.push({
+          ...first,
+          key: toIdKey(first.ownerId, id).key,
+          stamp,
+        });
       }
     }
   }

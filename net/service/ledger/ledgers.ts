@@ -14,6 +14,7 @@
  * 5. A ledger may be deleted with its owner at any time. Its keys are then absent, and
  *    a write to it has no effect.
  */
+import { encodeShortText } from "../../../core/bytes/bytes.ts";
 import {
   type AtomicCommand,
   type AtomicResult,
@@ -72,7 +73,6 @@ const EMPTY_WRITE = {
 /** The number of entries that `scanBackward` holds in memory. */
 const RECENT_WINDOW_ENTRIES = 64;
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** The parts of a Raft group that ledgers use. */
@@ -156,7 +156,7 @@ export class Ledgers {
   ): Promise<LedgerEntry | undefined> {
     const { filters } = await this.#settle();
     const id = this.findId(ownerId);
-    const keyBytes = encoder.encode(key);
+    const keyBytes = encodeShortText(key);
     if (id === undefined || !filters.mayContain(id, keyBytes)) return undefined;
     await waitForPublication(this.#raftGroup, [id], { signal });
     const log = this.#raftGroup.replica.logById(id);
@@ -375,7 +375,7 @@ function toLockName({ ownerId, key }: LedgerKey): string {
 
 function toEntryChange({ key, value, ttlMs, stamp }: NewEntry): EntryChange {
   return {
-    key: encoder.encode(key),
+    key: encodeShortText(key),
     value,
     ttlMs: ttlMs === Infinity ? undefined : Math.ceil(ttlMs),
     stamp: typeof stamp === "object"

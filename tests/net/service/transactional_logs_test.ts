@@ -314,3 +314,20 @@ testWithTopic(
     assert.equal((await getJob("a")).isCanceled, true);
   },
 );
+
+testWithTopic(
+  "transact() adds a job once and detects a repeated key while a Kafka transaction is open",
+  async ({ client, send, abort }) => {
+    await send("x");
+    const appends = [{ topic: log, newJobs: [{ id: "a", value: "a" }] }];
+    const keyed = { appends: [{ log, records: "b" }], idempotencyKey: "b" };
+    for (const isRepeated of [false, true]) {
+      const { existingIds } = await client.transact({ appends });
+      assert.deepEqual(existingIds, isRepeated ? ["a"] : []);
+      assert.equal((await client.transact(keyed)).duplicate, isRepeated);
+    }
+    await abort();
+    const records = client.records({ log, consistency: "linearizable" });
+    assert.deepEqual(await Array.fromAsync(records, format), ["1:a", "2:b"]);
+  },
+);

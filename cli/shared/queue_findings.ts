@@ -121,7 +121,10 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       }, then retry or discard the jobs`,
     );
   }
-  if (!info.isPaused && oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
+  // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
+  const isHeldBack = info.isPaused ||
+    (info.isThrottled && info.limits?.runningMax === undefined);
+  if (!isHeldBack && oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
     const age = formatDuration(oldest.ageMs);
     const showCommand = suggest("queues show", [log, `${oldest.offset}`], {
       queue,
@@ -131,7 +134,9 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       `job ${oldest.offset} has been due for ${age}${describeOldestJob(info)}`,
       workers === 0
         ? "Start a worker"
-        : `Inspect it with ${showCommand}; add workers if there is a backlog`,
+        : `Inspect it with ${showCommand}; ${
+          info.isThrottled ? "raise the queue's limits" : "add workers"
+        } if there is a backlog`,
     );
   }
   return findings;

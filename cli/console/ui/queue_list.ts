@@ -166,6 +166,8 @@ export function findProblems(queue: Queue): Problem[] {
   const deletedCount = Number(queue.deleted);
   const heldMs = Number(queue.retentionHeldMs);
   const ageMs = Number(queue.oldestMs);
+  // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
+  const isRateLimited = queue.isThrottled && !queue.limits?.runningMax;
   const problems: (Problem | false)[] = [
     queue.unwrittenLetters > 0 && {
       kind: "unwritten_letters",
@@ -180,7 +182,7 @@ export function findProblems(queue: Queue): Problem[] {
         "Later jobs are not dispatched. Move jobs with long delays to a separate log.",
       target: "open",
     },
-    !isPaused && ageMs > JOB_AGE_MAX_MS && {
+    !isPaused && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
       text: `has a job that has been due for ${formatDuration(ageMs)}`,
       remedy: workers === 0

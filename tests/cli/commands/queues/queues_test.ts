@@ -193,6 +193,10 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
     [{ oldest: old }, /job 7 has been due for 60 min and is running on w1/],
   ] as const;
   assert.deepEqual(findQueueProblems(healthy), []);
+  const findThrottled = (limits) =>
+    findQueueProblems({ ...healthy, oldest: old, isThrottled: true, limits });
+  assert.deepEqual(findThrottled({ rateMax: 1 }), []);
+  assert.match(findThrottled({ runningMax: 1 })[0].remedy, /raise the queue's/);
   for (const [change, problem] of rows) {
     const found = findQueueProblems({ ...healthy, ...change });
     assert.equal(found.length, 1);

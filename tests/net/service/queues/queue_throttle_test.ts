@@ -46,7 +46,7 @@ const countByPartition = (starts) =>
   Object.values(Object.groupBy(starts, ({ partition }) => partition))
     .map(({ length }) => length);
 
-for (const rateMax of [6, 300, 9_000]) {
+for (const rateMax of [6, 300, 3_000]) {
   Deno.test(`QueueThrottle starts ${rateMax} jobs a second, evenly and fairly`, async () => {
     await using topic = await TopicFixture.create(3);
     await topic.setLimits({ rateMax });

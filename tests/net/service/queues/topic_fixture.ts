@@ -60,6 +60,7 @@ export class TopicFixture {
     this.queues = new LeaderQueues({
       ...timers,
       replica,
+      ledgers: { has: () => false },
       timeSlicer: new TimeSlicer(timers),
       log: (name) => this.log.findLog(name),
     });

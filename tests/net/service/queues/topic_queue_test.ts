@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { GRANTS_ONLY } from "../../../../core/cluster/access/types.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { TestCluster } from "../../../cli/support/cluster.ts";
-import { call, produce } from "../../../support/queue_fixture.ts";
+import { call, produce, TestWorker } from "../../../support/queue_fixture.ts";
 import { callAs, put } from "../access/changes.ts";
 import { setGrants } from "../access/grants.ts";
 import { startCluster } from "../access/operation.ts";
@@ -127,3 +127,65 @@ for (const isGrantsOnly of [false, true]) {
     });
   }
 }
+
+Deno.test("the limit on running jobs covers the polls of all partitions", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  await client.topics.create("mail", { partitionCount: 2 });
+  await open(client, { limits: { runningMax: 2 } });
+  for (const log of ["mail", "mail/1"]) {
+    await produce(client, ["a", "b", "c"], log);
+  }
+  const poll = async (log, waitMs) => {
+    const options = { ...OPTIONS, log };
+    const request = { options, worker: "w1", count: 9, waitMs };
+    return (await call(client, "takeJobs", request)).jobs;
+  };
+  const jobs = await poll("mail", 0);
+  assert.deepEqual([jobs.length, await poll("mail/1", 0)], [2, []]);
+  assert.ok((await list(client)).every(({ isThrottled }) => isThrottled));
+  const waiting = poll("mail/1", 20_000);
+  await new TestWorker(client, OPTIONS).settle([jobs[0]], "DONE");
+  assert.partialDeepStrictEqual(await waiting, [{ offset: 0n, attempt: 1 }]);
+  await open(client, { limits: { runningMax: 0 } });
+  assert.equal((await poll("mail/1", 0)).length, 2);
+});
+
+Deno.test("the limits of a queue last until it is deleted", async () => {
+  await using cluster = await TestCluster.start();
+  await using other = await TestCluster.start();
+  const { client, directory } = cluster;
+  const run = async (line, target = cluster) => {
+    const { code, err } = await target.run(line.split(" "));
+    assert.equal(code, 0, err);
+  };
+  const listLimited = async (target = cluster) =>
+    (await list(target.client))
+      .filter(({ limits }) =>
+        limits?.rateMax === 5 && limits.resultTtlMs === 60_000n
+      )
+      .map(({ log }) => log);
+  await open(client, { limits: { rateMax: 5, resultTtlMs: 60_000n } });
+  await produce(client, ["a"], "mail");
+  await run("cursors reset workers --log mail --to earliest --yes");
+  await run("logs rename mail post");
+  await run("topics grow post --partitions 2 --yes");
+  await client.queues.put({ ...OPTIONS, log: "post/1" });
+  await cluster.stop();
+  await cluster.resume();
+  assert.deepEqual(await listLimited(), ["post", "post/1"]);
+
+  await run(`backup ${directory}/all`);
+  await run(`restore ${directory}/all`, other);
+  await run(`restore ${directory}/all --topic post=copy`, other);
+  assert.deepEqual(
+    await listLimited(other),
+    ["copy", "copy/1", "post", "post/1"],
+  );
+
+  await run("cursors delete workers --log post --yes");
+  assert.deepEqual(await listLimited(), ["post/1"]);
+  await run("cursors delete workers --log post/1 --yes");
+  await open(client, { options: { log: "post" } });
+  assert.deepEqual(await listLimited(), []);
+});

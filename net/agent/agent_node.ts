@@ -28,7 +28,7 @@ import {
 import { LedgerSweeper } from "../service/ledger/sweeper.ts";
 import { ENTRY_KINDS } from "../service/ledger/types.ts";
 import { resolveIdEntry } from "../service/queues/job_entries.ts";
-import { RaftGroup } from "../service/raft_group.ts";
+import { RaftGroup, type ServiceSettings } from "../service/raft_group.ts";
 import { ScheduleTimer } from "../service/schedules/schedule_timer.ts";
 import { TransactionExpiry } from "../service/kafka/transactions/expiry.ts";
 import type { Guard, GuardSource } from "../service/access/guard.ts";
@@ -88,22 +88,11 @@ export const LEADER_PUMP_LIMITS: PumpLimits = {
 };
 
 /** The dependencies and settings of an `AgentNode`. */
-export interface AgentNodeOptions extends NodeParts {
+export interface AgentNodeOptions extends NodeParts, ServiceSettings {
   readonly host: Host;
   readonly authenticator: Authenticator | undefined;
   readonly guard: GuardSource;
   readonly nodeName: string;
-  readonly recordBytesMax?: number | undefined;
-  /** Maximum size of a gRPC request. */
-  readonly messageBytesMax?: number | undefined;
-  /** Whether producing to a log that does not exist creates it. */
-  readonly createsLogs?: boolean | undefined;
-  /** The longest timeout that a transactional producer may request. */
-  readonly transactionTimeoutMaxMs?: number | undefined;
-  /** The idle time after which a transactional ID is deleted, or Infinity. */
-  readonly transactionalIdExpiryMs?: number | undefined;
-  /** The idle time after which a consumer group is deleted, or Infinity. */
-  readonly groupExpiryMs?: number | undefined;
   /** The number of idle transactional IDs that are not compacted, for simulators. */
   readonly recentIdsTarget?: number | undefined;
   /**

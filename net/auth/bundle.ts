@@ -15,6 +15,7 @@ import {
 import { readPem } from "./pem_file.ts";
 import {
   collectHosts,
+  type InitOptions,
   LOOPBACK_HOSTS,
   planKeyPairFiles,
   readCa,
@@ -29,7 +30,7 @@ import {
 } from "./security_files.ts";
 
 /** The options of {@link writeBundle}. */
-export interface BundleOptions {
+export interface BundleOptions extends InitOptions {
   /** The directory that holds the CA certificate and its key. */
   readonly directory: string;
   /**
@@ -38,13 +39,6 @@ export interface BundleOptions {
   readonly out: string;
   /** The host names and IP addresses at which the machine is reached. */
   readonly hosts: readonly string[];
-  readonly validityDays?: number;
-  /**
-   * The action to take if an output file already exists. By default, the call
-   * fails.
-   */
-  readonly existing?: "fail" | "replace";
-  readonly nowMs?: number;
 }
 
 /**

@@ -36,8 +36,24 @@ import { TransactionCoordinator } from "./kafka/transactions/coordinator.ts";
 import type { FencedGroup } from "./kafka/transactions/recovery_fence.ts";
 import type { LetterErrorListener } from "./queues/dead_letter_writer.ts";
 
+/** The settings of an agent that the service applies. */
+export interface ServiceSettings {
+  /** Maximum size of a record, including its tag and length. */
+  readonly recordBytesMax?: number | undefined;
+  /** Maximum size of a gRPC request. The default is no limit. */
+  readonly messageBytesMax?: number | undefined;
+  /** Whether producing to a log that does not exist creates it. */
+  readonly createsLogs?: boolean | undefined;
+  /** The longest timeout that a transactional producer may request. */
+  readonly transactionTimeoutMaxMs?: number | undefined;
+  /** The idle time after which a transactional ID is deleted, or Infinity. */
+  readonly transactionalIdExpiryMs?: number | undefined;
+  /** The idle time after which a consumer group is deleted, or Infinity. */
+  readonly groupExpiryMs?: number | undefined;
+}
+
 /** The dependencies and settings of a `RaftGroup`. */
-export interface RaftGroupOptions {
+export interface RaftGroupOptions extends ServiceSettings {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
@@ -53,21 +69,9 @@ export interface RaftGroupOptions {
   readonly random: Random;
   /** The memory budget of the node. By default, memory is ample. */
   readonly nodeBudget?: NodeBudget | undefined;
-  /** Maximum size of a record, including its tag and length. */
-  readonly recordBytesMax?: number | undefined;
-  /** Maximum size of a gRPC request. The default is no limit. */
-  readonly messageBytesMax?: number | undefined;
   /** Logs a warning for the operator. */
   readonly warn?: FencedGroup["warn"];
   readonly onLetterError?: LetterErrorListener | undefined;
-  /** Whether producing to a log that does not exist creates it. */
-  readonly createsLogs?: boolean | undefined;
-  /** The longest timeout that a transactional producer may request. */
-  readonly transactionTimeoutMaxMs?: number | undefined;
-  /** The idle time after which a transactional ID is deleted, or Infinity. */
-  readonly transactionalIdExpiryMs?: number | undefined;
-  /** The idle time after which a consumer group is deleted, or Infinity. */
-  readonly groupExpiryMs?: number | undefined;
 }
 
 /**

@@ -6,6 +6,8 @@
 import type { AccessView } from "../../../core/cluster/access/types.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
+import { type CredentialUse as CredentialUseMessage } from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import { type Plain } from "../../rpc/types.ts";
 import {
   type FileTokens,
   findRejection,
@@ -32,17 +34,8 @@ const CREDENTIALS_MAX = 20_000;
 const SUBJECT_CREDENTIALS_MAX = 16;
 
 /** A credential and its use. Times are in milliseconds since the epoch. */
-export interface CredentialUse {
+export interface CredentialUse extends Plain<CredentialUseMessage> {
   readonly kind: keyof typeof NOTICE_MS;
-  /** The hash of a token, or the key ID of a certificate. */
-  readonly id: string;
-  readonly subject: string;
-  /** The earliest time at which the credential is known to have been valid. */
-  readonly fromMs: number;
-  readonly untilMs: number;
-  /** The times of the first and the last use. Both are 0 if no use was seen. */
-  readonly firstUsedMs: number;
-  readonly lastUsedMs: number;
 }
 
 /** A credential that is in use, expires soon or has expired, and has no successor. */

@@ -20,20 +20,21 @@ import type {
   AcceptLossOptions,
   LostRecords,
 } from "../../../core/replica/packs/types.ts";
-import type { DiscardedEntries } from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type {
+  DiscardedEntries,
+  EvictionBound,
+  KafkaStatus,
+  MemoryBudget,
+  RateSample as RateSampleMessage,
+  TableUsage,
+} from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type {
   ClaimArchiveResponse,
   ForkArchiveResponse,
   ResetBackupResponse,
   StorageStatus,
 } from "../../rpc/gen/proglog/v1/storage_pb.ts";
-import type { Fields } from "../../rpc/types.ts";
-import type {
-  EvictionBound,
-  KafkaStatus,
-  MemoryBudget,
-  TableUsage,
-} from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import { type Fields, type Plain } from "../../rpc/types.ts";
 
 /** The process that runs a node. Tests may leave out the optional parts. */
 export interface AgentProcess {
@@ -164,18 +165,7 @@ export interface LogMeasures {
 }
 
 /** The activity of a node in an interval of a few seconds. A latency without samples is 0. */
-export interface RateSample {
-  /** The end of the interval, on the node's clock. */
-  readonly timeMs: number;
-  readonly intervalMs: number;
-  readonly proposedRecords: number;
-  readonly writtenBytes: number;
-  readonly readBytes: number;
-  readonly commitP50Ms: number;
-  readonly commitP99Ms: number;
-  readonly syncP50Ms: number;
-  readonly syncP99Ms: number;
-}
+export type RateSample = Plain<RateSampleMessage>;
 
 /** The recent diagnostic output of the process, and its logging level. */
 export interface LogLines {

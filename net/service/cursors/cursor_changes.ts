@@ -16,16 +16,17 @@ import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type {
-  Cursor,
-  DeleteCursorRequest,
-  DeleteCursorResponse,
-  PutCursorRequest,
-  ResetRequest,
-  ResetResponse,
-  ShiftRequest,
+import {
+  type CommitRequest as CommitMessage,
+  type Cursor,
+  type DeleteCursorRequest,
+  type DeleteCursorResponse,
+  type PutCursorRequest,
+  type ResetRequest,
+  type ResetResponse,
+  type ShiftRequest,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
-import type { Fields, Plain } from "../../rpc/types.ts";
+import { type Fields, type Plain } from "../../rpc/types.ts";
 import {
   checkNoGroupMembers,
   checkNoPendingOffset,
@@ -59,16 +60,7 @@ import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
 export type CursorInfo = Plain<Cursor>;
 
 /** A request to commit the position of a cursor. */
-export interface CommitRequest {
-  readonly log: string;
-  readonly name: string;
-  /** The offset after the last record that was processed. */
-  readonly nextOffset: number;
-  /** The epoch of the caller's lease, or 0 if it has none. */
-  readonly epoch: number;
-  /** Whether to respond only once the commit is durable. */
-  readonly durable: boolean;
-}
+export type CommitRequest = Plain<CommitMessage>;
 
 /**
  * Creates a cursor if it does not exist, and sets its retention hold: the

@@ -1,5 +1,7 @@
 /** Describes open transactions for operators: in the listing, the status and the metrics. */
 import type { Transaction } from "../../../../core/cluster/transactions/types.ts";
+import { type OpenTransaction } from "../../../rpc/gen/proglog/v1/transactions_pb.ts";
+import { type Plain } from "../../../rpc/types.ts";
 import type { GroupReplica } from "../../replica.ts";
 
 /** Maximum number of logs, and of groups, that a report names. */
@@ -8,16 +10,7 @@ const NAMES_MAX = 10;
 type ReportSource = Pick<GroupReplica, "logs" | "transactions">;
 
 /** The fields of the message OpenTransaction, which transactions.proto documents. */
-export interface TransactionReport
-  extends Pick<Transaction, "id" | "owner" | "openedIndex" | "timeoutMs"> {
-  readonly ageMs: number;
-  readonly records: number;
-  readonly withheldRecords: number;
-  readonly logs: string[];
-  readonly logCount: number;
-  readonly groups: string[];
-  readonly groupCount: number;
-}
+export type TransactionReport = Plain<OpenTransaction>;
 
 /** Describes an open transaction. */
 export function reportTransaction(

@@ -12,8 +12,6 @@ import type { NodeManifest } from "./survey.ts";
 export interface ArchiveCounters {
   /** The number of tail objects that this node has uploaded. */
   tails: number;
-  /** The number of restore points that this node has uploaded. */
-  restorePoints: number;
   /** The size of those tail objects and restore points. */
   uploadedBytes: number;
   /** The number of completed sweeps. */

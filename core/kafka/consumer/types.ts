@@ -10,8 +10,6 @@ export type * from "./description.ts";
 
 /** The member epoch with which a client joins. */
 export const JOIN_EPOCH = 0;
-/** The member epoch with which a member leaves. */
-export const LEAVE_EPOCH = -1;
 /** The member epoch of a static member that has stopped and keeps its partitions. */
 export const STATIC_LEAVE_EPOCH = -2;
 

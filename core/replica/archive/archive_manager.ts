@@ -41,7 +41,6 @@ export class ArchiveManager {
   readonly #parts: ArchiveManagerParts;
   readonly #counters: ArchiveCounters = {
     tails: 0,
-    restorePoints: 0,
     uploadedBytes: 0,
     sweeps: 0,
     deletedObjects: 0,

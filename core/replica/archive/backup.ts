@@ -322,7 +322,7 @@ export class Backup {
     { point, bytes, stored, isManifestUploaded }: Draft,
     repair: Repair | undefined,
   ): Promise<void> {
-    const { term, counters } = this.#parts;
+    const { term } = this.#parts;
     assert(
       !stored.manifest.hasLocalPacks,
       "A restore point must not depend on local packs",
@@ -340,7 +340,6 @@ export class Backup {
     this.#needsListing = true;
     await this.#put(point, bytes);
     this.#needsListing = this.#repair !== repair;
-    counters.restorePoints += 1;
     this.pointCount += 1;
     this.revision += 1;
     this.#written = { point, atMs: term.nowMs };

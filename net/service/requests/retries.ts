@@ -60,12 +60,6 @@ export class RetryState {
       environment.clock.monotonicMs() + TIMEOUT_DEFAULT_MS;
   }
 
-  /** Whether the caller has cancelled the request or its deadline has passed. */
-  get isExpired(): boolean {
-    return this.#signal.aborted ||
-      this.#environment.clock.monotonicMs() >= this.deadlineMs;
-  }
-
   /** Waits until the next attempt is due, or throws the error for the caller. */
   async waitAfterFailure(
     error: ProglogError,

@@ -79,12 +79,56 @@ async function generate(outputDirectory: string): Promise<void> {
     await Deno.writeTextFile(
       join(outputDirectory, path),
       // The v1alpha reflection service reuses the messages of v1.
-      path.includes("/v1alpha/") ? keepFileDescriptor(code) : code,
+      path.includes("/v1alpha/")
+        ? keepFileDescriptor(code)
+        : removeNestedSchemas(code),
     );
   }
   await Deno.writeTextFile(
     join(outputDirectory, "files.ts"),
     renderFileList(paths),
+  );
+}
+
+/**
+ * The messages that code encodes or decodes on their own, although they are not the
+ * request or response of a method in their file.
+ */
+const STANDALONE_MESSAGES = [
+  "ErrorInfo",
+  "Header",
+  "Job",
+  "JobResult",
+  "LocalizedMessage",
+  "LogStatus",
+  "Plan",
+  "QueueOptions",
+  "Record",
+  "RetryInfo",
+  "Schedule",
+  "Status",
+  "StorageStatus",
+  "WorkRequest_Open",
+];
+
+/**
+ * Removes the schemas of enums, and of messages that only occur as fields. Their
+ * types remain, and the schema of the enclosing message describes them.
+ */
+function removeNestedSchemas(code: string): string {
+  const pattern =
+    /^(?:\/\*\*(?:(?!\*\/)[^])*\*\/\n)?export const (\w+)Schema: .*\n.*\n\n/gm;
+  const result = code.replaceAll(
+    pattern,
+    (schema, name: string) =>
+      code.includes(`typeof ${name}Schema;`) ||
+        STANDALONE_MESSAGES.includes(name)
+        ? schema
+        : "",
+  );
+  return result.replace(/\bGenEnum, /, "").replace(/\benumDesc, /, "").replace(
+    /\n\n$/,
+    "\n",
   );
 }
 

@@ -34,4 +34,3 @@ export type RetryInfo = Message<"google.rpc.RetryInfo"> & {
 
 export const RetryInfoSchema: GenMessage<RetryInfo> = /*@__PURE__*/
   messageDesc(file_google_rpc_error_details, 2);
-

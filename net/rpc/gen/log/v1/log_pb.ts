@@ -2,8 +2,8 @@
 // @generated from file log/v1/log.proto (package log.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_log_v1_log: GenFile = /*@__PURE__*/
@@ -132,9 +132,6 @@ export type KafkaImport = Message<"log.v1.KafkaImport"> & {
   /** The end of the range. The offsets before it need not have a record. */
   nextOffset: bigint;
 };
-
-export const KafkaImportSchema: GenMessage<KafkaImport> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 3);
 
 export type ProduceResponse = Message<"log.v1.ProduceResponse"> & {
   /** Offset of the (first) record. */
@@ -280,9 +277,6 @@ export type Withheld = Message<"log.v1.Withheld"> & {
   endOffset: bigint;
 };
 
-export const WithheldSchema: GenMessage<Withheld> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 9);
-
 export type GetServersRequest = Message<"log.v1.GetServersRequest"> & {
 };
 
@@ -310,9 +304,6 @@ export type Server = Message<"log.v1.Server"> & {
   isLeader: boolean;
 };
 
-export const ServerSchema: GenMessage<Server> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 12);
-
 export enum AtEnd {
   /** Consume: OUT_OF_RANGE. ConsumeStream: wait for more. */
   DEFAULT = 0,
@@ -322,9 +313,6 @@ export enum AtEnd {
    */
   STOP = 1,
 }
-
-export const AtEndSchema: GenEnum<AtEnd> = /*@__PURE__*/
-  enumDesc(file_log_v1_log, 0);
 
 export enum Start {
   /** `offset` is the first offset. */
@@ -338,9 +326,6 @@ export enum Start {
   /** The first entry appended at or after `offset` milliseconds since the epoch. */
   TIME = 4,
 }
-
-export const StartSchema: GenEnum<Start> = /*@__PURE__*/
-  enumDesc(file_log_v1_log, 1);
 
 export enum Consistency {
   /** Reads the local copy, which may lack the newest records. */
@@ -356,9 +341,6 @@ export enum Consistency {
    */
   LINEARIZABLE = 2,
 }
-
-export const ConsistencySchema: GenEnum<Consistency> = /*@__PURE__*/
-  enumDesc(file_log_v1_log, 2);
 
 export const Log: GenService<{
   /** Appends one record, or many as one atomic batch. Responds when they are durable. */
@@ -412,4 +394,3 @@ export const Log: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_log_v1_log, 0);
-

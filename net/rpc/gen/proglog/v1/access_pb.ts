@@ -37,16 +37,10 @@ export type AccessEntry = Message<"proglog.v1.AccessEntry"> & {
   max?: number | undefined;
 };
 
-export const AccessEntrySchema: GenMessage<AccessEntry> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 0);
-
 export type AccessPrincipal = Message<"proglog.v1.AccessPrincipal"> & {
   kind: string;
   name: string;
 };
-
-export const AccessPrincipalSchema: GenMessage<AccessPrincipal> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 1);
 
 export type AccessResource = Message<"proglog.v1.AccessResource"> & {
   kind: string;
@@ -55,16 +49,10 @@ export type AccessResource = Message<"proglog.v1.AccessResource"> & {
   log?: AccessResource_Pattern | undefined;
 };
 
-export const AccessResourceSchema: GenMessage<AccessResource> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 2);
-
 export type AccessResource_Pattern = Message<"proglog.v1.AccessResource.Pattern"> & {
   name: string;
   isPrefix: boolean;
 };
-
-export const AccessResource_PatternSchema: GenMessage<AccessResource_Pattern> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 2, 0);
 
 export type ListAccessRequest = Message<"proglog.v1.ListAccessRequest"> & {
   kinds: string[];
@@ -105,9 +93,6 @@ export type ChangeAccessRequest_Change = Message<"proglog.v1.ChangeAccessRequest
   entry?: AccessEntry | undefined;
 };
 
-export const ChangeAccessRequest_ChangeSchema: GenMessage<ChangeAccessRequest_Change> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 5, 0);
-
 export type ChangeAccessResponse = Message<"proglog.v1.ChangeAccessResponse"> & {
   results: ChangeAccessResponse_Result[];
   revision: bigint;
@@ -124,9 +109,6 @@ export type ChangeAccessResponse_Result = Message<"proglog.v1.ChangeAccessRespon
   outcome: string;
   entry?: AccessEntry | undefined;
 };
-
-export const ChangeAccessResponse_ResultSchema: GenMessage<ChangeAccessResponse_Result> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 6, 0);
 
 export type ExplainAccessRequest = Message<"proglog.v1.ExplainAccessRequest"> & {
   subject: string;
@@ -156,9 +138,6 @@ export type ExplainAccessResponse_Holder = Message<"proglog.v1.ExplainAccessResp
   isAllowed: boolean;
   reason: string;
 };
-
-export const ExplainAccessResponse_HolderSchema: GenMessage<ExplainAccessResponse_Holder> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_access, 8, 0);
 
 export type RecoverAccessRequest = Message<"proglog.v1.RecoverAccessRequest"> & {
   subject: string;
@@ -192,4 +171,3 @@ export const Access: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_access, 0);
-

@@ -2,8 +2,8 @@
 // @generated from file proglog/v1/admin.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
 import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { StorageStatus } from "./storage_pb.ts";
@@ -96,9 +96,6 @@ export type ExpiringCredential = Message<"proglog.v1.ExpiringCredential"> & {
   isUrgent: boolean;
 };
 
-export const ExpiringCredentialSchema: GenMessage<ExpiringCredential> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 2);
-
 /** The memory from which the limits of a node's caches, queues and buffers follow. */
 export type MemoryBudget = Message<"proglog.v1.MemoryBudget"> & {
   /** The size of the budget. */
@@ -111,9 +108,6 @@ export type MemoryBudget = Message<"proglog.v1.MemoryBudget"> & {
   pools: MemoryPool[];
 };
 
-export const MemoryBudgetSchema: GenMessage<MemoryBudget> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 3);
-
 /** A cache, queue or buffer that the memory budget limits. */
 export type MemoryPool = Message<"proglog.v1.MemoryPool"> & {
   /** The name of the pool, such as "jobs". */
@@ -123,9 +117,6 @@ export type MemoryPool = Message<"proglog.v1.MemoryPool"> & {
   /** The size at which the node evicts, delays or rejects. */
   limitBytes: bigint;
 };
-
-export const MemoryPoolSchema: GenMessage<MemoryPool> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 4);
 
 /** The status of a node's Kafka listeners. */
 export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
@@ -139,9 +130,6 @@ export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
   anonymousGrants: string[];
 };
 
-export const KafkaStatusSchema: GenMessage<KafkaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 5);
-
 /** A port on which a node serves Kafka clients. */
 export type KafkaListener = Message<"proglog.v1.KafkaListener"> & {
   name: string;
@@ -152,9 +140,6 @@ export type KafkaListener = Message<"proglog.v1.KafkaListener"> & {
   /** Whether the gossip tag kafka_addr names it. */
   isPrimary: boolean;
 };
-
-export const KafkaListenerSchema: GenMessage<KafkaListener> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
 
 /** The wait of a Kafka client for a missing topic or a long transaction. */
 export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
@@ -170,9 +155,6 @@ export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
   needsDefaults: boolean;
 };
 
-export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
-
 /** The usage of a limit that evicts old entries instead of rejecting new ones. */
 export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
   /**
@@ -185,9 +167,6 @@ export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
   /** Number of entries that the node has evicted before their expiry since it started. */
   evictions: bigint;
 };
-
-export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
 
 /** The usage of a table that all subjects share. */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
@@ -210,9 +189,6 @@ export type TableUsage = Message<"proglog.v1.TableUsage"> & {
   omittedHolders: number;
 };
 
-export const TableUsageSchema: GenMessage<TableUsage> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
-
 /** The entries of one subject in a shared table. */
 export type TableHolder = Message<"proglog.v1.TableHolder"> & {
   /** Empty for anonymous callers, and for connections without a certificate. */
@@ -221,9 +197,6 @@ export type TableHolder = Message<"proglog.v1.TableHolder"> & {
   /** Maximum number of its entries; 0 if only the table's limit applies. */
   quota: number;
 };
-
-export const TableHolderSchema: GenMessage<TableHolder> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
 
 /** The feature level of the cluster, as the responding node has applied it. */
 export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
@@ -245,17 +218,11 @@ export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
   pinnedBy: string[];
 };
 
-export const FeatureLevelSchema: GenMessage<FeatureLevel> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
-
 /** A check of /readyz that fails. */
 export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
   name: string;
   problem: string;
 };
-
-export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
 
 /** One log of the responding node. */
 export type LogStatus = Message<"proglog.v1.LogStatus"> & {
@@ -300,9 +267,6 @@ export type TaskPass = Message<"proglog.v1.TaskPass"> & {
   hasCompleted: boolean;
 };
 
-export const TaskPassSchema: GenMessage<TaskPass> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
-
 /**
  * Entries that may have been acknowledged, but that the cluster lost in an election without
  * this node. The node keeps a copy until an operator deletes it.
@@ -311,9 +275,6 @@ export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
   entryCount: bigint;
   recordCount: bigint;
 };
-
-export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
 
 /** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -328,9 +289,6 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
   syncs?: Durations | undefined;
 };
 
-export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
-
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
   /** Upper bounds of the buckets. */
@@ -338,9 +296,6 @@ export type Durations = Message<"proglog.v1.Durations"> & {
   /** One count for each bound, and one for longer durations. */
   counts: bigint[];
 };
-
-export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -351,9 +306,6 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
   lastIndex: bigint;
   reason: string;
 };
-
-export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
 
 /** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -385,9 +337,6 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
   forcedTerm: bigint;
 };
 
-export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
-
 /**
  * An election that a connected majority cannot decide, because it includes voters that may
  * have lost entries. It ends when the absent voters return, or with ForceElection.
@@ -400,9 +349,6 @@ export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
   /** The last entry that a forced election would keep. */
   lastIndex: bigint;
 };
-
-export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
 
 /** The forced elections that no operator has dismissed. */
 export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
@@ -418,9 +364,6 @@ export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
    */
   absent: string[];
 };
-
-export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -449,9 +392,6 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
    */
   lostIndex: bigint;
 };
-
-export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -508,9 +448,6 @@ export type Member = Message<"proglog.v1.Member"> & {
   /** How long the status has lasted. */
   sinceMs: bigint;
 };
-
-export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -649,17 +586,11 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
   primaryCount: number;
 };
 
-export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
-
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
   node: string;
   message: string;
 };
-
-export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
@@ -684,9 +615,6 @@ export type Event = Message<"proglog.v1.Event"> & {
   /** The fields of the line, as a JSON object. */
   fields: string;
 };
-
-export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 46);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
@@ -718,9 +646,6 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
   syncP50Ms: number;
   syncP99Ms: number;
 };
-
-export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 49);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -821,9 +746,6 @@ export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
   lastUsedMs: bigint;
 };
 
-export const CredentialUseSchema: GenMessage<CredentialUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 60);
-
 export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & {
 };
 
@@ -847,9 +769,6 @@ export enum KeyOperation {
   USE = 2,
   REMOVE = 3,
 }
-
-export const KeyOperationSchema: GenEnum<KeyOperation> = /*@__PURE__*/
-  enumDesc(file_proglog_v1_admin, 0);
 
 export const Admin: GenService<{
   getStatus: {
@@ -983,4 +902,3 @@ export const Admin: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_admin, 0);
-

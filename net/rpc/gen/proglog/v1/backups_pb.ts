@@ -30,9 +30,6 @@ export type StatePart_Origin = Message<"proglog.v1.StatePart.Origin"> & {
   version: string;
 };
 
-export const StatePart_OriginSchema: GenMessage<StatePart_Origin> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 1, 0);
-
 export type ReadRecordsRequest = Message<"proglog.v1.ReadRecordsRequest"> & {
   ranges: ReadRecordsRequest_Range[];
 };
@@ -48,16 +45,10 @@ export type ReadRecordsRequest_Range = Message<"proglog.v1.ReadRecordsRequest.Ra
   transactions?: ReadRecordsRequest_SavedTransactions | undefined;
 };
 
-export const ReadRecordsRequest_RangeSchema: GenMessage<ReadRecordsRequest_Range> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 2, 0);
-
 export type ReadRecordsRequest_SavedTransactions = Message<"proglog.v1.ReadRecordsRequest.SavedTransactions"> & {
   stableOffset: bigint;
   isLastAborted: boolean;
 };
-
-export const ReadRecordsRequest_SavedTransactionsSchema: GenMessage<ReadRecordsRequest_SavedTransactions> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 2, 1);
 
 export type LogRecords = Message<"proglog.v1.LogRecords"> & {
   logId: number;
@@ -74,9 +65,6 @@ export type LogRecords_Append = Message<"proglog.v1.LogRecords.Append"> & {
   timeMs: bigint;
   skipCount: bigint;
 };
-
-export const LogRecords_AppendSchema: GenMessage<LogRecords_Append> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 3, 0);
 
 export type LoadStateRequest = Message<"proglog.v1.LoadStateRequest"> & {
   backupId: string;
@@ -168,4 +156,3 @@ export const Backups: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_backups, 0);
-

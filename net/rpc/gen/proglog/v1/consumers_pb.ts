@@ -154,16 +154,10 @@ export type SubscribeRequest_Open = Message<"proglog.v1.SubscribeRequest.Open"> 
   group: string;
 };
 
-export const SubscribeRequest_OpenSchema: GenMessage<SubscribeRequest_Open> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 12, 0);
-
 export type SubscribeRequest_CommitPlace = Message<"proglog.v1.SubscribeRequest.CommitPlace"> & {
   nextOffset: bigint;
   durable: boolean;
 };
-
-export const SubscribeRequest_CommitPlaceSchema: GenMessage<SubscribeRequest_CommitPlace> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 12, 1);
 
 export type SubscribeResponse = Message<"proglog.v1.SubscribeResponse"> & {
   waiting?: SubscribeResponse_Waiting | undefined;
@@ -186,17 +180,11 @@ export type SubscribeResponse_Waiting = Message<"proglog.v1.SubscribeResponse.Wa
   holder: string;
 };
 
-export const SubscribeResponse_WaitingSchema: GenMessage<SubscribeResponse_Waiting> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 13, 0);
-
 export type SubscribeResponse_Lease = Message<"proglog.v1.SubscribeResponse.Lease"> & {
   epoch: bigint;
   nextOffset: bigint;
   lostRecords: bigint;
 };
-
-export const SubscribeResponse_LeaseSchema: GenMessage<SubscribeResponse_Lease> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 13, 1);
 
 export const Consumers: GenService<{
   putCursor: {
@@ -241,4 +229,3 @@ export const Consumers: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_consumers, 0);
-

@@ -38,9 +38,6 @@ export type Lag = Message<"proglog.v1.Lag"> & {
   lostRecords: bigint;
 };
 
-export const LagSchema: GenMessage<Lag> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 1);
-
 export type GroupTopic = Message<"proglog.v1.GroupTopic"> & {
   topic: string;
   lag?: Lag | undefined;
@@ -48,9 +45,6 @@ export type GroupTopic = Message<"proglog.v1.GroupTopic"> & {
   uncommittedCount: number;
   uncommittedLag?: Lag | undefined;
 };
-
-export const GroupTopicSchema: GenMessage<GroupTopic> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 2);
 
 export type GroupPartition = Message<"proglog.v1.GroupPartition"> & {
   partition: number;
@@ -61,9 +55,6 @@ export type GroupPartition = Message<"proglog.v1.GroupPartition"> & {
   uncommittedLag?: Lag | undefined;
 };
 
-export const GroupPartitionSchema: GenMessage<GroupPartition> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 3);
-
 export type GroupMember = Message<"proglog.v1.GroupMember"> & {
   id: string;
   instanceId: string;
@@ -73,16 +64,10 @@ export type GroupMember = Message<"proglog.v1.GroupMember"> & {
   targetAssignments: GroupMember_Assignment[];
 };
 
-export const GroupMemberSchema: GenMessage<GroupMember> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 4);
-
 export type GroupMember_Assignment = Message<"proglog.v1.GroupMember.Assignment"> & {
   topic: string;
   partitions: number[];
 };
-
-export const GroupMember_AssignmentSchema: GenMessage<GroupMember_Assignment> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 4, 0);
 
 export type GroupFilter = Message<"proglog.v1.GroupFilter"> & {
   names: string[];
@@ -91,9 +76,6 @@ export type GroupFilter = Message<"proglog.v1.GroupFilter"> & {
   idleMs: bigint;
   topic: string;
 };
-
-export const GroupFilterSchema: GenMessage<GroupFilter> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 5);
 
 export type ListGroupsRequest = Message<"proglog.v1.ListGroupsRequest"> & {
   filter?: GroupFilter | undefined;
@@ -159,9 +141,6 @@ export type OffsetMove = Message<"proglog.v1.OffsetMove"> & {
   toOffset: bigint;
 };
 
-export const OffsetMoveSchema: GenMessage<OffsetMove> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 12);
-
 export type DeleteGroupsRequest = Message<"proglog.v1.DeleteGroupsRequest"> & {
   filter?: GroupFilter | undefined;
   dryRun: boolean;
@@ -193,18 +172,12 @@ export type ImportOffsetsRequest_Group = Message<"proglog.v1.ImportOffsetsReques
   offsets: ImportOffsetsRequest_Offset[];
 };
 
-export const ImportOffsetsRequest_GroupSchema: GenMessage<ImportOffsetsRequest_Group> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 15, 0);
-
 export type ImportOffsetsRequest_Offset = Message<"proglog.v1.ImportOffsetsRequest.Offset"> & {
   topic: string;
   partition: number;
   offset: bigint;
   metadata: string;
 };
-
-export const ImportOffsetsRequest_OffsetSchema: GenMessage<ImportOffsetsRequest_Offset> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 15, 1);
 
 export type ImportOffsetsResponse = Message<"proglog.v1.ImportOffsetsResponse"> & {
   results: ImportOffsetsResponse_Result[];
@@ -218,9 +191,6 @@ export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResp
   wasBehind: boolean;
   error: string;
 };
-
-export const ImportOffsetsResponse_ResultSchema: GenMessage<ImportOffsetsResponse_Result> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 16, 0);
 
 export const Groups: GenService<{
   list: {
@@ -255,4 +225,3 @@ export const Groups: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_groups, 0);
-

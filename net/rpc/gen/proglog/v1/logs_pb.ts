@@ -2,8 +2,8 @@
 // @generated from file proglog/v1/logs.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
 import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
@@ -39,17 +39,11 @@ export type LogSettings = Message<"proglog.v1.LogSettings"> & {
   compaction?: Compaction | undefined;
 };
 
-export const LogSettingsSchema: GenMessage<LogSettings> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 1);
-
 export type Compaction = Message<"proglog.v1.Compaction"> & {
   enabled?: boolean | undefined;
   tombstoneAgeMs?: bigint | undefined;
   lagMs?: bigint | undefined;
 };
-
-export const CompactionSchema: GenMessage<Compaction> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 2);
 
 export type CreateLogRequest = Message<"proglog.v1.CreateLogRequest"> & {
   name: string;
@@ -150,25 +144,16 @@ export type AppendToStreamRequest_Position = Message<"proglog.v1.AppendToStreamR
   offset: bigint;
 };
 
-export const AppendToStreamRequest_PositionSchema: GenMessage<AppendToStreamRequest_Position> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 11, 0);
-
 export type AppendToStreamRequest_Producer = Message<"proglog.v1.AppendToStreamRequest.Producer"> & {
   id: string;
   epoch: bigint;
   sequence: bigint;
 };
 
-export const AppendToStreamRequest_ProducerSchema: GenMessage<AppendToStreamRequest_Producer> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 11, 1);
-
 export type AppendToStreamRequest_Outcome = Message<"proglog.v1.AppendToStreamRequest.Outcome"> & {
   status: string;
   message: string;
 };
-
-export const AppendToStreamRequest_OutcomeSchema: GenMessage<AppendToStreamRequest_Outcome> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 11, 2);
 
 export type AppendToStreamResponse = Message<"proglog.v1.AppendToStreamResponse"> & {
   result: string;
@@ -189,9 +174,6 @@ export enum LogOrder {
   SIZE = 1,
   APPENDED = 2,
 }
-
-export const LogOrderSchema: GenEnum<LogOrder> = /*@__PURE__*/
-  enumDesc(file_proglog_v1_logs, 0);
 
 export const Logs: GenService<{
   create: {
@@ -231,4 +213,3 @@ export const Logs: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_logs, 0);
-

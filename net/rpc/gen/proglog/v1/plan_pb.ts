@@ -49,9 +49,6 @@ export type VoterSet = Message<"proglog.v1.VoterSet"> & {
   faultToleranceLeft: number;
 };
 
-export const VoterSetSchema: GenMessage<VoterSet> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_plan, 1);
-
 /**
  * A cursor that a change moves. For a deleted cursor or log, `to_offset` is the end of
  * the log.
@@ -67,7 +64,3 @@ export type AffectedCursor = Message<"proglog.v1.AffectedCursor"> & {
   skipped: bigint;
   repeatedRecords: bigint;
 };
-
-export const AffectedCursorSchema: GenMessage<AffectedCursor> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_plan, 2);
-

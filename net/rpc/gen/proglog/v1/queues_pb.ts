@@ -2,8 +2,8 @@
 // @generated from file proglog/v1/queues.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Record, Start } from "../../log/v1/log_pb.ts";
 import { file_log_v1_log } from "../../log/v1/log_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
@@ -58,15 +58,9 @@ export enum JobResult_Outcome {
   RELEASED = 4,
 }
 
-export const JobResult_OutcomeSchema: GenEnum<JobResult_Outcome> = /*@__PURE__*/
-  enumDesc(file_proglog_v1_queues, 2, 0);
-
 export type Holding = Message<"proglog.v1.Holding"> & {
   jobs: JobResult[];
 };
-
-export const HoldingSchema: GenMessage<Holding> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 3);
 
 export type WorkRequest = Message<"proglog.v1.WorkRequest"> & {
   open?: WorkRequest_Open | undefined;
@@ -158,9 +152,6 @@ export type PutQueueRequest_Range = Message<"proglog.v1.PutQueueRequest.Range"> 
   count: bigint;
 };
 
-export const PutQueueRequest_RangeSchema: GenMessage<PutQueueRequest_Range> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 10, 0);
-
 export type PutQueueRequest_Failure = Message<"proglog.v1.PutQueueRequest.Failure"> & {
   offset: bigint;
   attempts: number;
@@ -168,9 +159,6 @@ export type PutQueueRequest_Failure = Message<"proglog.v1.PutQueueRequest.Failur
   reason: string;
   isDead: boolean;
 };
-
-export const PutQueueRequest_FailureSchema: GenMessage<PutQueueRequest_Failure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 10, 1);
 
 export type PutQueueResponse = Message<"proglog.v1.PutQueueResponse"> & {
   partitions: number;
@@ -185,9 +173,6 @@ export type QueueLimits = Message<"proglog.v1.QueueLimits"> & {
   runningMax?: number | undefined;
   resultTtlMs?: bigint | undefined;
 };
-
-export const QueueLimitsSchema: GenMessage<QueueLimits> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 12);
 
 export type PauseQueueRequest = Message<"proglog.v1.PauseQueueRequest"> & {
   log: string;
@@ -249,9 +234,6 @@ export type Queue = Message<"proglog.v1.Queue"> & {
   limits?: QueueLimits | undefined;
   isThrottled: boolean;
 };
-
-export const QueueSchema: GenMessage<Queue> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 17);
 
 export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   offset: bigint;
@@ -336,9 +318,6 @@ export type SkippedJob = Message<"proglog.v1.SkippedJob"> & {
   id: string;
 };
 
-export const SkippedJobSchema: GenMessage<SkippedJob> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 24);
-
 export type RequeueLettersRequest = Message<"proglog.v1.RequeueLettersRequest"> & {
   log: string;
   page: string;
@@ -374,9 +353,6 @@ export enum Schedule_Missed {
   SKIP = 2,
   ALL = 3,
 }
-
-export const Schedule_MissedSchema: GenEnum<Schedule_Missed> = /*@__PURE__*/
-  enumDesc(file_proglog_v1_queues, 27, 0);
 
 export type PutScheduleRequest = Message<"proglog.v1.PutScheduleRequest"> & {
   topic: string;
@@ -419,9 +395,6 @@ export type ScheduleInfo = Message<"proglog.v1.ScheduleInfo"> & {
   error: string;
 };
 
-export const ScheduleInfoSchema: GenMessage<ScheduleInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 32);
-
 export enum JobState {
   UNSPECIFIED = 0,
   READY = 1,
@@ -433,9 +406,6 @@ export enum JobState {
   RESOLVED = 7,
   DONE = 8,
 }
-
-export const JobStateSchema: GenEnum<JobState> = /*@__PURE__*/
-  enumDesc(file_proglog_v1_queues, 0);
 
 export const Queues: GenService<{
   work: {
@@ -510,4 +480,3 @@ export const Queues: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_queues, 0);
-

@@ -19,9 +19,6 @@ export type ArchiveAddress = Message<"proglog.v1.ArchiveAddress"> & {
   region: string;
 };
 
-export const ArchiveAddressSchema: GenMessage<ArchiveAddress> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 0);
-
 /** The storage settings of a cluster. */
 export type StorageSettings = Message<"proglog.v1.StorageSettings"> & {
   /** The interval at which new entries are uploaded to the archive. */
@@ -31,9 +28,6 @@ export type StorageSettings = Message<"proglog.v1.StorageSettings"> & {
   /** The time within which deleted records leave all disks. */
   eraseWithinMs?: bigint | undefined;
 };
-
-export const StorageSettingsSchema: GenMessage<StorageSettings> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 1);
 
 export type EnableArchiveRequest = Message<"proglog.v1.EnableArchiveRequest"> & {
   archive?: ArchiveAddress | undefined;
@@ -144,9 +138,6 @@ export type ArchiveHold = Message<"proglog.v1.ArchiveHold"> & {
   sinceMs: bigint;
 };
 
-export const ArchiveHoldSchema: GenMessage<ArchiveHold> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 14);
-
 export type ResetBackupRequest = Message<"proglog.v1.ResetBackupRequest"> & {
   /** Whether to return what would be deleted, without changing anything. */
   dryRun: boolean;
@@ -210,9 +201,6 @@ export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
   totalBytes: bigint;
 };
 
-export const ArchiveProgressSchema: GenMessage<ArchiveProgress> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 21);
-
 /** The result of a check. */
 export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
   /** The number of problems; 0 if the archive is intact. */
@@ -234,9 +222,6 @@ export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
   restorableToMs: bigint;
 };
 
-export const ArchiveReportSchema: GenMessage<ArchiveReport> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 22);
-
 /** A defect in an archive. */
 export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
   /**
@@ -253,9 +238,6 @@ export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
   lost: LostRange[];
 };
 
-export const ArchiveProblemSchema: GenMessage<ArchiveProblem> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 23);
-
 /** Offsets whose records cannot be read from their pack. */
 export type LostRange = Message<"proglog.v1.LostRange"> & {
   /** The name of the log; empty if it has been deleted. */
@@ -265,9 +247,6 @@ export type LostRange = Message<"proglog.v1.LostRange"> & {
   /** The offset after the last lost record. */
   endOffset: bigint;
 };
-
-export const LostRangeSchema: GenMessage<LostRange> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 24);
 
 /** The packs and the archive, as the responding node sees them. */
 export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
@@ -385,9 +364,6 @@ export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
   omittedHoldCount: number;
 };
 
-export const BackupStatusSchema: GenMessage<BackupStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 26);
-
 export const Storage: GenService<{
   /**
    * Checks that every member can use an archive, then makes it the cluster's archive. It is
@@ -479,4 +455,3 @@ export const Storage: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_storage, 0);
-

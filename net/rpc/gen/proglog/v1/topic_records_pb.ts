@@ -18,9 +18,6 @@ export type PartitionOffset = Message<"proglog.v1.PartitionOffset"> & {
   offset: bigint;
 };
 
-export const PartitionOffsetSchema: GenMessage<PartitionOffset> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topic_records, 0);
-
 export type ProduceToTopicRequest = Message<"proglog.v1.ProduceToTopicRequest"> & {
   topic: string;
   records: Record[];
@@ -82,9 +79,6 @@ export type TopicRecord = Message<"proglog.v1.TopicRecord"> & {
   appendTimeMs: bigint;
 };
 
-export const TopicRecordSchema: GenMessage<TopicRecord> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topic_records, 5);
-
 export type TrimTopicRequest = Message<"proglog.v1.TrimTopicRequest"> & {
   topic: string;
   beforeTimeMs: bigint;
@@ -121,4 +115,3 @@ export const TopicRecords: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_topic_records, 0);
-

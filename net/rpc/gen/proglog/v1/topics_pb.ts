@@ -2,8 +2,8 @@
 // @generated from file proglog/v1/topics.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
 import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
@@ -38,9 +38,6 @@ export type PartitionInfo = Message<"proglog.v1.PartitionInfo"> & {
   appendedMs: bigint;
   withheldCount: bigint;
 };
-
-export const PartitionInfoSchema: GenMessage<PartitionInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 1);
 
 export type ListTopicsRequest = Message<"proglog.v1.ListTopicsRequest"> & {
   prefix: string;
@@ -101,9 +98,6 @@ export type ConfigChange = Message<"proglog.v1.ConfigChange"> & {
   value: string;
 };
 
-export const ConfigChangeSchema: GenMessage<ConfigChange> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 8);
-
 export type ConfigureTopicRequest = Message<"proglog.v1.ConfigureTopicRequest"> & {
   name: string;
   changes: ConfigChange[];
@@ -130,9 +124,6 @@ export enum ConfigOperation {
   APPEND = 2,
   SUBTRACT = 3,
 }
-
-export const ConfigOperationSchema: GenEnum<ConfigOperation> = /*@__PURE__*/
-  enumDesc(file_proglog_v1_topics, 0);
 
 export const Topics: GenService<{
   create: {
@@ -172,4 +163,3 @@ export const Topics: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_topics, 0);
-

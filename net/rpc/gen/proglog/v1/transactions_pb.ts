@@ -62,9 +62,6 @@ export type TransactRequest_KeyCondition = Message<"proglog.v1.TransactRequest.K
   absent: boolean;
 };
 
-export const TransactRequest_KeyConditionSchema: GenMessage<TransactRequest_KeyCondition> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 0);
-
 /**
  * A job to add. If its topic already has a job with this ID, it is skipped, and the
  * rest of the request is applied.
@@ -76,9 +73,6 @@ export type TransactRequest_NewJob = Message<"proglog.v1.TransactRequest.NewJob"
   delayMs: bigint;
   record?: Record | undefined;
 };
-
-export const TransactRequest_NewJobSchema: GenMessage<TransactRequest_NewJob> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 1);
 
 /** Records for one log or topic, conditions on it, or both. */
 export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"> & {
@@ -109,9 +103,6 @@ export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"
   records: Record[];
 };
 
-export const TransactRequest_AppendSchema: GenMessage<TransactRequest_Append> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 2);
-
 /** Advances an existing cursor. */
 export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"> & {
   /** Log name; empty means "default". */
@@ -128,9 +119,6 @@ export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"
   epoch: bigint;
 };
 
-export const TransactRequest_CommitSchema: GenMessage<TransactRequest_Commit> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 3);
-
 /**
  * Completes a job. The request fails with FAILED_PRECONDITION (reason FENCED) if the job
  * is finished or another worker holds it.
@@ -146,9 +134,6 @@ export type TransactRequest_Job = Message<"proglog.v1.TransactRequest.Job"> & {
   /** For TransactJobs: the result, as in JobResult. */
   result?: Uint8Array | undefined;
 };
-
-export const TransactRequest_JobSchema: GenMessage<TransactRequest_Job> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 4);
 
 export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
   /**
@@ -214,9 +199,6 @@ export type OpenTransaction = Message<"proglog.v1.OpenTransaction"> & {
   groupCount: number;
 };
 
-export const OpenTransactionSchema: GenMessage<OpenTransaction> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 4);
-
 export type AbortTransactionRequest = Message<"proglog.v1.AbortTransactionRequest"> & {
   /** The producer's transactional.id. */
   id: string;
@@ -266,9 +248,6 @@ export type RelayProducerRequest_Offsets = Message<"proglog.v1.RelayProducerRequ
   partitions: RelayProducerRequest_Partition[];
 };
 
-export const RelayProducerRequest_OffsetsSchema: GenMessage<RelayProducerRequest_Offsets> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 7, 0);
-
 /** The position of the group in one partition. */
 export type RelayProducerRequest_Partition = Message<"proglog.v1.RelayProducerRequest.Partition"> & {
   topic: string;
@@ -278,9 +257,6 @@ export type RelayProducerRequest_Partition = Message<"proglog.v1.RelayProducerRe
   /** The leader epoch that the consumer has reported. */
   epoch?: number | undefined;
 };
-
-export const RelayProducerRequest_PartitionSchema: GenMessage<RelayProducerRequest_Partition> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 7, 1);
 
 export type RelayProducerResponse = Message<"proglog.v1.RelayProducerResponse"> & {
   /** Whether the request has succeeded in full. If not, the producer must repeat it. */
@@ -357,4 +333,3 @@ export const Transactions: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_transactions, 0);
-

@@ -2,8 +2,8 @@
 // @generated from file grpc/health/v1/health.proto (package grpc.health.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_grpc_health_v1_health: GenFile = /*@__PURE__*/
@@ -30,9 +30,6 @@ export enum HealthCheckResponse_ServingStatus {
   SERVICE_UNKNOWN = 3,
 }
 
-export const HealthCheckResponse_ServingStatusSchema: GenEnum<HealthCheckResponse_ServingStatus> = /*@__PURE__*/
-  enumDesc(file_grpc_health_v1_health, 1, 0);
-
 export const Health: GenService<{
   check: {
     methodKind: "unary";
@@ -46,4 +43,3 @@ export const Health: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_grpc_health_v1_health, 0);
-

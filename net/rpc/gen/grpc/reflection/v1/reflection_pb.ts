@@ -37,9 +37,6 @@ export type ExtensionRequest = Message<"grpc.reflection.v1.ExtensionRequest"> & 
   extensionNumber: number;
 };
 
-export const ExtensionRequestSchema: GenMessage<ExtensionRequest> = /*@__PURE__*/
-  messageDesc(file_grpc_reflection_v1_reflection, 1);
-
 export type ServerReflectionResponse = Message<"grpc.reflection.v1.ServerReflectionResponse"> & {
   validHost: string;
   originalRequest?: ServerReflectionRequest | undefined;
@@ -65,38 +62,23 @@ export type FileDescriptorResponse = Message<"grpc.reflection.v1.FileDescriptorR
   fileDescriptorProto: Uint8Array[];
 };
 
-export const FileDescriptorResponseSchema: GenMessage<FileDescriptorResponse> = /*@__PURE__*/
-  messageDesc(file_grpc_reflection_v1_reflection, 3);
-
 export type ExtensionNumberResponse = Message<"grpc.reflection.v1.ExtensionNumberResponse"> & {
   baseTypeName: string;
   extensionNumber: number[];
 };
 
-export const ExtensionNumberResponseSchema: GenMessage<ExtensionNumberResponse> = /*@__PURE__*/
-  messageDesc(file_grpc_reflection_v1_reflection, 4);
-
 export type ListServiceResponse = Message<"grpc.reflection.v1.ListServiceResponse"> & {
   service: ServiceResponse[];
 };
-
-export const ListServiceResponseSchema: GenMessage<ListServiceResponse> = /*@__PURE__*/
-  messageDesc(file_grpc_reflection_v1_reflection, 5);
 
 export type ServiceResponse = Message<"grpc.reflection.v1.ServiceResponse"> & {
   name: string;
 };
 
-export const ServiceResponseSchema: GenMessage<ServiceResponse> = /*@__PURE__*/
-  messageDesc(file_grpc_reflection_v1_reflection, 6);
-
 export type ErrorResponse = Message<"grpc.reflection.v1.ErrorResponse"> & {
   errorCode: number;
   errorMessage: string;
 };
-
-export const ErrorResponseSchema: GenMessage<ErrorResponse> = /*@__PURE__*/
-  messageDesc(file_grpc_reflection_v1_reflection, 7);
 
 export const ServerReflection: GenService<{
   serverReflectionInfo: {
@@ -106,4 +88,3 @@ export const ServerReflection: GenService<{
   },
 }> = /*@__PURE__*/
   serviceDesc(file_grpc_reflection_v1_reflection, 0);
-

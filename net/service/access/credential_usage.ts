@@ -6,8 +6,8 @@
 import type { AccessView } from "../../../core/cluster/access/types.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
-import { type CredentialUse as CredentialUseMessage } from "../../rpc/gen/proglog/v1/admin_pb.ts";
-import { type Plain } from "../../rpc/types.ts";
+import type { CredentialUse as CredentialUseMessage } from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
 import {
   type FileTokens,
   findRejection,

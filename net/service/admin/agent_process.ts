@@ -34,7 +34,7 @@ import type {
   ResetBackupResponse,
   StorageStatus,
 } from "../../rpc/gen/proglog/v1/storage_pb.ts";
-import { type Fields, type Plain } from "../../rpc/types.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
 
 /** The process that runs a node. Tests may leave out the optional parts. */
 export interface AgentProcess {

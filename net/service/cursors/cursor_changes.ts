@@ -16,17 +16,17 @@ import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import {
-  type CommitRequest as CommitMessage,
-  type Cursor,
-  type DeleteCursorRequest,
-  type DeleteCursorResponse,
-  type PutCursorRequest,
-  type ResetRequest,
-  type ResetResponse,
-  type ShiftRequest,
+import type {
+  CommitRequest as CommitMessage,
+  Cursor,
+  DeleteCursorRequest,
+  DeleteCursorResponse,
+  PutCursorRequest,
+  ResetRequest,
+  ResetResponse,
+  ShiftRequest,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
-import { type Fields, type Plain } from "../../rpc/types.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
 import {
   checkNoGroupMembers,
   checkNoPendingOffset,

@@ -1,7 +1,7 @@
 /** Describes open transactions for operators: in the listing, the status and the metrics. */
 import type { Transaction } from "../../../../core/cluster/transactions/types.ts";
-import { type OpenTransaction } from "../../../rpc/gen/proglog/v1/transactions_pb.ts";
-import { type Plain } from "../../../rpc/types.ts";
+import type { OpenTransaction } from "../../../rpc/gen/proglog/v1/transactions_pb.ts";
+import type { Plain } from "../../../rpc/types.ts";
 import type { GroupReplica } from "../../replica.ts";
 
 /** Maximum number of logs, and of groups, that a report names. */

@@ -56,6 +56,8 @@ export class QueueThrottle {
   #lastStartMs = -Infinity;
   /** The latest time at which an earlier leader may have started a job (rule 2). */
   #inheritedStartMs: number;
+  /** The number of jobs that each partition may start, during a round of turns. */
+  #roundShare: number | undefined;
   #cancelTimer: () => void = () => undefined;
 
   constructor(options: QueueThrottleOptions) {
@@ -72,8 +74,8 @@ export class QueueThrottle {
   countAllowed(partition: ThrottledPartition): number {
     const next = this.#findNext() ?? partition;
     if (next !== partition) return 0;
-    const shareCount = Math.max(1, this.#waiting.size);
-    return Math.ceil(this.#findCapacity().count / shareCount);
+    const { count } = this.#findCapacity();
+    return Math.min(count, this.#roundShare ?? this.#toShare(count));
   }
 
   /** Records the jobs that a partition has started, which ends its turn. */
@@ -138,10 +140,17 @@ export class QueueThrottle {
 
   /** Gives each waiting partition at most one turn, while there is capacity. */
   #runTurns(): void {
+    this.#roundShare = this.#toShare(this.#findCapacity().count);
     for (let remaining = this.#waiting.size; remaining > 0; remaining--) {
       this.#findNext()?.runOrFail();
-      if (this.#findCapacity().count === 0) return;
+      if (this.#findCapacity().count === 0) break;
     }
+    this.#roundShare = undefined;
+  }
+
+  /** Returns the part of a capacity that one waiting partition gets. */
+  #toShare(count: number): number {
+    return Math.max(1, Math.floor(count / Math.max(1, this.#waiting.size)));
   }
 
   /**

@@ -449,6 +449,18 @@ function queueOperations(): Operation[] {
       { variant: "of another subject's dead jobs" },
     ),
     row(
+      rpc(method.requeueLetters, { log: "orders.dead" }),
+      allOf(has("consume", "orders.dead"), PRODUCE),
+      "leader",
+    ),
+  ].map((operation) => ({ ...operation, setup: withQueues }));
+}
+
+/** Schedules belong to their topic, so the rules for its queues do not apply. */
+function scheduleOperations(): Operation[] {
+  const { method } = Queues;
+  return [
+    row(
       rpc(method.putSchedule, {
         topic: log,
         id: "report",
@@ -458,12 +470,7 @@ function queueOperations(): Operation[] {
       "leader",
     ),
     row(rpc(method.listSchedules, { topic: log }), CONSUME, "leader"),
-    row(
-      rpc(method.requeueLetters, { log: "orders.dead" }),
-      allOf(has("consume", "orders.dead"), PRODUCE),
-      "leader",
-    ),
-  ].map((operation) => ({ ...operation, setup: withQueues }));
+  ];
 }
 
 function adminOperations(): Operation[] {
@@ -651,6 +658,7 @@ export const RPC_OPERATIONS: readonly Operation[] = [
   ...cursorOperations(),
   ...indirectCursorOperations(),
   ...queueOperations(),
+  ...scheduleOperations(),
   ...adminOperations(),
   ...OPEN_TRANSACTION_OPERATIONS,
   ...backupOperations(),

@@ -23,11 +23,12 @@ Deno.test("PutSchedule rejects a malformed request, and names the cause", async 
   ];
   for (const [fields, message] of cases) {
     const request = { topic: "default", id: "a", ...fields };
-    const { forms: [form] } = rpc(Queues.method.putSchedule, request);
+    const { forms } = rpc(Queues.method.putSchedule, request);
+    const form = forms.find(({ name }) => name === "application/json");
     const { status, body } = await cluster.settled(
       form.send(cluster.leader, "bob"),
     );
-    assert.equal(status, "INVALID_ARGUMENT");
+    assert.equal(status, "INVALID_ARGUMENT", body);
     assert.match(body, message);
   }
   await cluster.stop();

@@ -19,6 +19,7 @@ import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { IMPORT_MUTANTS } from "./import_mutants.ts";
+import { JOB_MODEL_MUTANTS } from "./job_model_mutants.ts";
 import { INPUT_MUTANTS } from "./input_mutants.ts";
 import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_ACL_MUTANTS } from "./kafka_acls.ts";
@@ -123,6 +124,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_STORAGE_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...TABLE_MUTANTS,
+  ...JOB_MODEL_MUTANTS,
   ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,

@@ -21,6 +21,8 @@ export interface SharedCapacityOptions {
   /** Maximum number of running jobs in all partitions. */
   readonly limit: number;
   readonly scheduler: Scheduler;
+  /** Returns the current number of partitions. */
+  readonly countPartitions: () => number;
   /** Sets the number of jobs of a partition that the worker can hold. */
   readonly setCapacity: (partition: number, capacity: number) => void;
 }
@@ -95,10 +97,16 @@ export class SharedCapacity {
     this.#freeCount -= change;
   }
 
-  /** Opens a partition. While slots are free, its jobs double with each round trip. */
+  /**
+   * Opens a partition. It gets its share of the free slots, so that short jobs arrive in
+   * batches. Beyond that share, its jobs double with each round trip.
+   */
   #open(partition: number): void {
+    const partitionCount = this.#options.countPartitions();
+    if (partitionCount === 1) return this.#request(partition, this.#freeCount);
+    const share = Math.floor(this.#freeCount / partitionCount);
     const count = Math.min(this.#getRunningCount(partition), this.#freeCount);
-    this.#request(partition, Math.max(count, 1));
+    this.#request(partition, Math.max(count, share, 1));
   }
 
   #pause(partition: number): void {

@@ -78,6 +78,7 @@ export class TopicWorkSession implements JobSource {
     this.#capacity = new SharedCapacity({
       limit: Math.min(options.capacity, QUEUE_JOBS_PER_WORKER_MAX),
       scheduler: deps.scheduler,
+      countPartitions: () => this.#sessions.length,
       setCapacity: (partition, capacity) =>
         this.#sessions[partition]!.setCapacity(capacity),
     });

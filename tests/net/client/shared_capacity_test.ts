@@ -25,6 +25,7 @@ class Model {
     this.#slots = new SharedCapacity({
       limit,
       scheduler: this.time,
+      countPartitions: () => backlogs.length,
       setCapacity: (partition, capacity) =>
         this.#send(
           partition,
@@ -110,4 +111,14 @@ Deno.test("SharedCapacity lets a new job interrupt the backlog of another partit
   model.add(1, 1);
   await model.time.until(() => model.started.includes(1));
   assert.ok(model.started.length - startedCount <= 12);
+});
+
+Deno.test("SharedCapacity fetches short jobs in batches", async () => {
+  for (const backlogs of [[640], [320, 320]]) {
+    const model = new Model(backlogs, { limit: 64, jobMs: 0 });
+    let isLate = false;
+    model.time.after(100 * LATENCY_MS, () => isLate = true);
+    await model.time.until(() => isLate || model.doneCount === 640);
+    assert.equal(model.doneCount, 640);
+  }
 });

@@ -2,10 +2,10 @@
  * The limits of a work queue. They apply to the queues with one name in all partitions
  * of a topic, and are stored as the named settings of partition 0 and that name.
  */
+import type { LogId } from "../../ids.ts";
 import { DAY_MS } from "../../timing/time.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { NamedSettings } from "../named_settings.ts";
-import type { Topics } from "../topics/topics.ts";
 
 /**
  * The limits of a queue, as in QueueLimits in queues.proto. The names are the keys of the
@@ -26,7 +26,9 @@ export type QueueLimits = Partial<
 /** The sections from which limits are read. */
 export interface LimitSources {
   readonly namedSettings: NamedSettings;
-  readonly topics: Topics;
+  readonly topics: {
+    findByLog(id: LogId): { topic: { logIds: readonly LogId[] } } | undefined;
+  };
 }
 
 /** Returns the row that stores the limits of a queue in any partition. */

@@ -3,10 +3,14 @@
  * idempotent, so a repeated request completes one that was interrupted.
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { encodeSettingsChange } from "../../../core/cluster/named_settings.ts";
+import {
+  encodeSettingsChange,
+  type SettingsRow,
+} from "../../../core/cluster/named_settings.ts";
 import {
   findQueueLimits,
   QUEUE_LIMIT_NAMES,
+  type QueueLimits,
 } from "../../../core/cluster/queues/queue_limits.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
@@ -16,7 +20,10 @@ import { QUEUE_RESULT_TTL_MAX_MS } from "../../../core/limits.ts";
 import type { PutQueueRequest } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { parseLogName } from "../access/guard.ts";
-import { authorizeCursor } from "../cursors/cursor_access.ts";
+import {
+  authorizeCursor,
+  authorizeNewQueue,
+} from "../cursors/cursor_access.ts";
 import { checkCursorName, openLog } from "../cursors/open_cursor.ts";
 import { findLiveTopic, requireTopic } from "../logs/live_topics.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -38,7 +45,9 @@ export async function putTopicQueue(
   checkRequest(request);
   const [name, queue] = [parseLogName(options.log), options.queue];
   const found = findLiveTopic(raftGroup, name);
+  // A request that is denied must not raise the feature level.
   if (found === undefined) raftGroup.guard.authorize(call.peer, name, "create");
+  else planLimits(raftGroup, call, { topic: found, request });
   checkRoom(raftGroup, call, { topic: found, queue });
   await raiseForRequest({ replica, call }, FEATURES.ledgers);
   const topic = found ?? await ensureTopic(raftGroup, call, name);
@@ -61,7 +70,11 @@ export async function putTopicQueue(
   const opened = await Promise.all(topic.logIds.map((_, index) => open(index)));
   const cold = opened.find(isCold);
   if (cold !== undefined) return cold;
-  await changeLimits(raftGroup, call, { topic, queue, limits: request.limits });
+  const change = planLimits(raftGroup, call, { topic, request });
+  if (change.settings.size > 0) {
+    await executeChange({ replica, call }, encodeSettingsChange(change));
+    raftGroup.consumers.queues.limitsChanged(change, change.previous);
+  }
   return { partitions: topic.logIds.length };
 }
 
@@ -119,30 +132,29 @@ async function ensureTopic(
   return requireTopic(raftGroup, name);
 }
 
-/** Stores the requested limits that differ from the current ones. */
-async function changeLimits(
+/**
+ * Returns the change of settings that a request's limits amount to, and the current limits.
+ * Throws `permission_denied` unless the caller may use the queue, or make that change.
+ */
+function planLimits(
   raftGroup: RaftGroup,
-  call: Call,
-  { topic, queue: name, limits }: Pick<Request, "limits"> & {
-    readonly topic: Topic;
-    readonly queue: string;
-  },
-): Promise<void> {
+  { peer }: Call,
+  { topic, request }: { readonly topic: Topic; readonly request: Request },
+): SettingsRow & { readonly previous: QueueLimits } {
   const { replica } = raftGroup;
+  const name = requireOptions(request).queue;
   const row = { logId: topic.logIds[0]!, name };
   const previous = findQueueLimits(replica, row) ?? {};
   const settings = new Map<string, string>();
   for (const key of QUEUE_LIMIT_NAMES) {
-    const value = limits?.[key];
+    const value = request.limits?.[key];
     if (value === undefined || value === (previous[key] ?? 0)) continue;
     settings.set(key, value === 0 ? "" : String(value));
   }
-  if (settings.size === 0) return;
-  for (const logId of topic.logIds) {
-    const cursor = { logId, name };
-    authorizeCursor(raftGroup, call.peer, { cursor, access: "manage" });
+  const access = settings.size === 0 ? "use" : "manage";
+  for (const cursor of topic.logIds.map((logId) => ({ logId, name }))) {
+    if (!replica.queues.get(cursor)) authorizeNewQueue(raftGroup, peer, cursor);
+    else authorizeCursor(raftGroup, peer, { cursor, access });
   }
-  const command = encodeSettingsChange({ ...row, settings });
-  await executeChange({ replica, call }, command);
-  raftGroup.consumers.queues.limitsChanged(row, previous);
+  return { ...row, settings, previous };
 }

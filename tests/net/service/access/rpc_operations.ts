@@ -399,6 +399,14 @@ function queueOperations(): Operation[] {
     ...byOwner(method.putQueue, (queue) => ({
       options: { ...queue, attemptsMax: 9 },
     })),
+    ...byOwner(method.putQueue, (options) => ({
+      options,
+      isTopic: true,
+      limits: { runningMax: 9 },
+    })).map((operation) => ({
+      ...operation,
+      variant: `${operation.variant}, with limits`,
+    })),
     ...byOwner(method.pauseQueue, (queue) => queue),
     ...byOwner(method.resumeQueue, (queue) => queue),
     row(rpc(method.listJobs, foreign), CONSUME, "leader"),

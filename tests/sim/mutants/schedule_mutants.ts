@@ -14,7 +14,7 @@ export const SCHEDULE_MUTANTS: readonly Mutant[] = [
     killers: [{
       kind: "seeds",
       simulator: "node",
-      seedsMax: 2_060,
+      seedsMax: 1_100,
       workload: "schedules",
     }],
   },

@@ -71,16 +71,13 @@ export type WorkloadName =
  */
 const TRANSACTION_SEED_MIN = 101;
 
-/** The seed from which a quarter of the runs import. Lower seeds kill other mutants. */
-const IMPORT_SEED_MIN = 1_001;
-
-/** The seed from which a quarter of the runs have schedules. Lower seeds are pinned. */
-const SCHEDULE_SEED_MIN = 2_001;
+/** The seed from which runs have a rotating workload. Lower seeds kill other mutants. */
+const ROTATION_SEED_MIN = 1_001;
+/** The workloads that take turns, by the remainder of the seed. */
+const ROTATION = [[], ["importer"], ["jobs"], ["schedules"]] as const;
 
 /** The probability that a seed selects a workload. */
 const WORKLOAD_CHANCE = 0.45;
-/** The seed from which a quarter of the runs have jobs with IDs. Lower seeds kill other mutants. */
-const JOB_SEED_MIN = 1_001;
 /** Only one in this many seeds selects "topic_settings", which prolongs a run. */
 const TOPIC_SETTINGS_PERIOD = 6;
 
@@ -224,9 +221,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
           : random.chance(WORKLOAD_CHANCE)
       ),
     ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : [])
-      .concat(seed >= JOB_SEED_MIN && seed % 4 === 2 ? ["jobs"] : [])
-      .concat(seed >= IMPORT_SEED_MIN && seed % 4 === 1 ? ["importer"] : [])
-      .concat(seed >= SCHEDULE_SEED_MIN && seed % 4 === 3 ? ["schedules"] : []),
+      .concat(seed >= ROTATION_SEED_MIN ? ROTATION[seed % 4] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     hasSmallBudgets: new SeededRandom(seed ^ 0xb0d6e7).chance(0.3),
     compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),

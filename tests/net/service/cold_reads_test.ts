@@ -193,7 +193,13 @@ const REQUESTS = {
   subscribe: (f) => f.subscribe({ start: Start.EARLIEST }).ended,
   "subscribe by time": (f) => f.subscribe().ended,
   getJob: (f) =>
-    f.start(f.service.queues.getJob, { log: LOG, queue: "q", offset: 0 }),
+    f.start(f.service.queues.getJob, {
+      log: LOG,
+      queue: "q",
+      offset: 0,
+      id: "",
+      waitMs: 0,
+    }),
   listJobs: (f) =>
     f.start(f.service.queues.listJobs, {
       log: LOG,
@@ -339,6 +345,8 @@ testCold(
     resume();
     await f.time.run(100);
     const dead = await f.run(queues.getJob, {
+      id: "",
+      waitMs: 0,
       log: LOG,
       queue: "q",
       offset: 0,
@@ -683,6 +691,7 @@ for (const { operation, isLetter, permission } of JOB_CHANGES) {
         log: LOG,
         queue: "q",
         offsets: [0],
+        ids: [],
         isLetter,
         state: JobState.UNSPECIFIED,
       }, { peer });

@@ -22,6 +22,9 @@ Deno.test("startTestAgent()", async (t) => {
     await t.step("starts an agent, and stop() removes it", async () => {
       await using agent = await startTestAgent({ executable });
       assert.equal((await agent.client.produce("x")).offset, 0);
+      const queue = agent.client.queue("mail");
+      queue.work(({ data }) => data + 1);
+      assert.equal(await queue.waitFor(await queue.add(1)), 2);
       const [hostname, port] = agent.kafkaAddr.split(":");
       using kafka = await Deno.connect({ hostname, port: Number(port) });
       // ApiVersions, with the correlation ID 7.

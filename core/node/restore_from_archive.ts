@@ -25,8 +25,12 @@ import {
 } from "../cluster/node_identity.ts";
 import { FEATURES } from "../cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../cluster/features/feature_state.ts";
+import type { LogState } from "../cluster/logs/logs.ts";
 import { splitSections } from "../cluster/section_codec.ts";
-import type { RetentionRisk } from "../cluster/retention/retention_forecast.ts";
+import {
+  forecastRetention,
+  type RetentionRisk,
+} from "../cluster/retention/retention_forecast.ts";
 import {
   createPauseCommand,
   getClusterPause,
@@ -77,7 +81,6 @@ import {
   RestoredPacks,
   type RestoredPacksOptions,
 } from "./restored_packs.ts";
-import { forecastRestoredNode } from "./restored_retention.ts";
 import {
   appendCommands,
   appendFenceRequest,
@@ -85,6 +88,7 @@ import {
   isTransactionEntry,
 } from "./restored_transactions.ts";
 import { TRANSACTIONS } from "../cluster/section_tags.ts";
+import { listUnpackedSpans } from "../replica/reads/reader.ts";
 
 /** The name of the only member until its agent starts and corrects it. */
 const PLACEHOLDER_NAME = "restored";
@@ -418,4 +422,51 @@ async function removeFiles(disk: Disk, directory: string): Promise<void> {
     else disk.remove(path);
   }
   await disk.syncDirectory(directory);
+}
+
+/** The contents of a restored node. */
+interface RestoredNode {
+  readonly log: Log;
+  readonly sections: Sections;
+  readonly manifest: Manifest;
+}
+
+/**
+ * Estimates what retention would delete from a restored data directory. It reads
+ * no pack. It applies only the settings of the logs, because the limits of the
+ * future agents are not known yet.
+ */
+function forecastRestoredNode(
+  { log, sections, manifest }: RestoredNode,
+  nowMs: number,
+): Promise<RetentionRisk[]> {
+  const { logs } = sections;
+  return forecastRetention(logs.ids().map((id) => logs.get(id)!), {
+    sections,
+    defaults: { bytesMax: Infinity, ageMaxMs: Infinity },
+    nowMs,
+    offsetAtTime: (state, fromMs) => {
+      const { id: logId, nextOffset } = state;
+      const places = listUnpackedSpans(logs, manifest, logId);
+      return estimatePackedOffset(manifest, state, fromMs) ??
+        log.records.offsetAtTime({ logId, fromMs, nowMs, places }) ??
+        nextOffset;
+    },
+  });
+}
+
+/** Returns the packed offset at a time, assuming a constant rate within each extent. */
+function estimatePackedOffset(
+  manifest: Manifest,
+  { id }: LogState,
+  timeMs: number,
+): number | undefined {
+  for (const extent of manifest.logs.get(id)?.extents ?? []) {
+    const { fromOffset, endOffset, timeMinMs, timeMaxMs } = extent;
+    if (timeMaxMs < timeMs) continue;
+    if (timeMinMs >= timeMs) return fromOffset;
+    const fraction = (timeMs - timeMinMs) / (timeMaxMs - timeMinMs);
+    return fromOffset + Math.ceil(fraction * (endOffset - fromOffset));
+  }
+  return undefined;
 }

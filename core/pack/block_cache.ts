@@ -7,10 +7,10 @@
 import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { Cold } from "../cold_read.ts";
 import type { Clock } from "../env.ts";
+import type { LogId } from "../ids.ts";
 import { LruCache } from "../log/lru_cache.ts";
 import type { ByteRange } from "../object_store.ts";
 import type { RunTable } from "./block.ts";
-import { DecodedBatch } from "./decoded_batch.ts";
 import type { Pack } from "./manifest.ts";
 import {
   type Compression,
@@ -19,7 +19,7 @@ import {
   getIndexRange,
   type PackIndex,
 } from "./pack_format.ts";
-import { getRecordBytes, type Run } from "./run.ts";
+import { decodeRun, getRecordBytes, type Run, splitRun } from "./run.ts";
 import { RunSizes } from "./run_sizes.ts";
 
 /** Maximum number of loads in flight. Further loads wait. */
@@ -356,4 +356,37 @@ function getMetadataBytes(value: PackIndex | RunSizes): number {
   return value instanceof RunSizes
     ? value.sizeBytes
     : value.length * INDEX_ROW_BYTES;
+}
+
+/** The size of a part, which bounds the records that a read must skip. */
+const PART_BYTES = 32 * 1024;
+
+/**
+ * The decoded records of a packed Kafka batch, divided into short runs for readers
+ * that take a few at a time.
+ */
+class DecodedBatch implements RunTable {
+  readonly sizeBytes: number;
+  readonly #parts: Run[] = [];
+
+  /** Decodes a run that holds a batch. Throws `corrupt` if it is malformed. */
+  constructor(batch: Run) {
+    let rest: Run | undefined = decodeRun(batch);
+    this.sizeBytes = rest.records.buffer.byteLength;
+    while (rest !== undefined) {
+      const [part, tail] = splitRun(rest, PART_BYTES);
+      this.#parts.push(part);
+      rest = tail;
+    }
+  }
+
+  release(): void {
+    releaseBytes(this.#parts[0]!.records);
+  }
+
+  runs(logId: LogId, fromOffset: number): Iterable<Run> {
+    return this.#parts.filter((part) =>
+      part.logId === logId && part.baseOffset + part.count > fromOffset
+    );
+  }
 }

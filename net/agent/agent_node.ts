@@ -10,7 +10,7 @@ import {
   toNodeViews,
 } from "../../core/membership/node_view.ts";
 import { listAdvertisedMembers } from "../../core/membership/advertised_members.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type {
   KeyOperation,
   KeyReport,
@@ -43,12 +43,12 @@ import {
   CLIENT_PUMP_LIMITS,
   type PumpLimits,
 } from "../transport/socket_pump.ts";
-import { startGroupExpiry } from "./consumer_group_expiry.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Plan } from "../../core/cluster/retention/plan.ts";
 import type { RemovalPlan } from "../../core/membership/removal.ts";
 import { describeMissingQuorum } from "../../core/cluster/voter_set.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import {
   computeFaultTolerance,
   planNodeStop,
@@ -62,6 +62,7 @@ import {
   forceElection,
 } from "./cluster/forced_election.ts";
 import type { Authenticator } from "../service/access/authenticator.ts";
+import { expireGroups } from "../service/kafka/consumer_groups/deletions.ts";
 
 /**
  * The delay before a node shuts down after leaving, so that the operator
@@ -338,4 +339,29 @@ export class AgentNode implements Node, LeaderFinder {
   ): Promise<KeyReport> {
     return this.#options.gossip.changeKey(request);
   }
+}
+
+const INTERVAL_MAX_MS = 10 * MINUTE_MS;
+
+/**
+ * Starts the periodic deletion of the consumer groups that have been idle for too
+ * long, and returns a function that stops it.
+ */
+function startGroupExpiry(
+  raftGroup: RaftGroup,
+  { scheduler, logger }: Pick<Host, "scheduler" | "logger">,
+): () => void {
+  const intervalMs = Math.min(INTERVAL_MAX_MS, raftGroup.groupExpiryMs);
+  const run = async (): Promise<void> => {
+    cancel = scheduler.after(intervalMs, run);
+    try {
+      const { length: groups } = await expireGroups(raftGroup);
+      if (groups > 0) logger.info("deleted idle consumer groups", { groups });
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      logger.warn("cannot delete idle consumer groups", { error });
+    }
+  };
+  let cancel = scheduler.after(intervalMs, run);
+  return () => cancel();
 }

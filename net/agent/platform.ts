@@ -3,7 +3,9 @@
  * it for a real machine. The node simulator supplies a virtual platform, and so
  * runs the same agent.
  */
-import type { Reserve } from "../../core/disk/reserve.ts";
+import { existsSync } from "node:fs";
+import { parentDirectory } from "../../core/disk/directories.ts";
+import { Reserve } from "../../core/disk/reserve.ts";
 import { dnsResolver } from "../gossip/dns_resolver.ts";
 import { createGossipListener } from "../gossip/socket_transport.ts";
 import { createMemory, type ProcessMemory } from "../os/memory.ts";
@@ -20,7 +22,6 @@ import { PeerLinks } from "../transport/peer/peer_links.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import { type StorePlatform, SYSTEM_STORES } from "./archive_access.ts";
 import type { NodeEnvironment, RpcServerPart } from "./assemble_node.ts";
-import { openReserve } from "./disk_reserve.ts";
 import { createHost, type Host } from "./host.ts";
 import type { MemoryManager } from "./memory_manager.ts";
 import { type Security, SecurityPart } from "./security_part.ts";
@@ -30,6 +31,7 @@ import {
   NodeBudget,
   POOL_LIMITS_MAX,
 } from "../../core/node_budget.ts";
+import { createDisk } from "../os/disk.ts";
 
 /** A listening port and its connections. A simulated one has no admission control. */
 export type OpenPort =
@@ -106,5 +108,31 @@ function createBudget(options: AgentOptions): NodeBudget {
       Math.max(limits.rpc_requests, 3 * options.messageBytesMax),
       POOL_LIMITS_MAX.rpc_requests,
     ),
+  });
+}
+
+/** Maximum size of the reserve, as a fraction of the file system. */
+const DISK_FRACTION_MAX = 1 / 20;
+
+/**
+ * Returns the reserve of a data directory, which need not exist yet. The reserve
+ * is a preallocated file whose space is released when the disk is full, so that
+ * essential writes still succeed. It is sized according to the file system.
+ */
+function openReserve(directory: string): Reserve {
+  let existingAncestor = directory;
+  while (
+    !existsSync(existingAncestor) &&
+    parentDirectory(existingAncestor) !== existingAncestor
+  ) {
+    existingAncestor = parentDirectory(existingAncestor);
+  }
+  // Some network file systems report a size of 0.
+  const totalBytes = tryGetStorageSpace(existingAncestor)?.totalBytes ||
+    Infinity;
+  return new Reserve({
+    disk: createDisk(),
+    path: `${directory}/reserve`,
+    bytesMax: Math.floor(totalBytes * DISK_FRACTION_MAX),
   });
 }

@@ -4,11 +4,18 @@
  * position is in doubt, the transform subscribes again and continues from there.
  * A batch that exceeds a limit is processed again in smaller batches.
  */
+import { concatBytes } from "../../core/bytes/bytes.ts";
+import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
+import {
+  ATOMIC_WRITE_BYTES_MAX,
+  ATOMIC_WRITE_PARTS_MAX,
+} from "../../core/limits.ts";
+import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   callback,
   invalidArgumentError,
+  listOf,
   optional,
   type WholeNumber,
   wholeNumber,
@@ -16,7 +23,7 @@ import {
 import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { emitWarning } from "../os/options.ts";
-import { BatchLimit } from "./batch_limit.ts";
+import type { NewJob } from "./new_jobs.ts";
 import {
   isStoppedDuringOutage,
   type OutageOptions,
@@ -25,7 +32,7 @@ import {
   throttleWarnings,
   type WarningListener,
 } from "./outages.ts";
-import type { LogRecord } from "./records.ts";
+import type { EncodedRecords, LogRecord } from "./records.ts";
 import type { RetryEnvironment } from "./retry.ts";
 import {
   type CursorLease,
@@ -34,12 +41,14 @@ import {
   type TransformHooks,
 } from "./subscription.ts";
 import type { TopicSubscribeOptions } from "./topic_subscription.ts";
-import type {
-  Transact,
-  TransactionAppend,
-  TransactionCommit,
+import {
+  checkAppend,
+  CONDITIONS,
+  encodeAppend,
+  type Transact,
+  type TransactionAppend,
+  type TransactionCommit,
 } from "./transact.ts";
-import { mergeAppends } from "./transform_output.ts";
 
 /** The size of the keys, values and headers at which a batch is full. */
 const BATCH_BYTES_TARGET = 512 * 1024;
@@ -383,4 +392,123 @@ function isBatchRejected({ code, details }: ProglogError): boolean {
 function isLeaseLost({ code, details }: ProglogError): boolean {
   return (code === "fenced" || code === "conflict") &&
     `${details["part"]}`.startsWith("commits");
+}
+
+/** The range of the number of full batches that must commit before the limit grows. */
+const GROWTH_INTERVAL_MIN = 16;
+const GROWTH_INTERVAL_MAX = 1_024;
+
+/**
+ * The maximum number of records in a batch. It shrinks when a batch cannot commit, and
+ * doubles after a series of commits. Each failed increase wastes a call of the handler,
+ * so increases back off exponentially.
+ */
+export class BatchLimit {
+  readonly #ceiling: number;
+  #recordsMax: number;
+  #growthInterval = GROWTH_INTERVAL_MIN;
+  #commitCount = 0;
+  /** Whether the last change was an increase. */
+  #hasGrown = false;
+
+  constructor(ceiling: number) {
+    this.#ceiling = this.#recordsMax = ceiling;
+  }
+
+  /** The current limit, which is at least 1. */
+  get recordsMax(): number {
+    return this.#recordsMax;
+  }
+
+  /** Lowers the limit to `recordCount`, rounded down. */
+  shrinkTo(recordCount: number): void {
+    this.#recordsMax = Math.max(1, Math.floor(recordCount));
+    if (this.#hasGrown) {
+      this.#growthInterval = Math.min(
+        2 * this.#growthInterval,
+        GROWTH_INTERVAL_MAX,
+      );
+    }
+    this.#hasGrown = false;
+    this.#commitCount = 0;
+  }
+
+  /** Records the commit of a batch. */
+  recordCommit(recordCount: number): void {
+    if (recordCount < this.#recordsMax) return;
+    if (++this.#commitCount < this.#growthInterval) return;
+    if (this.#hasGrown) this.#growthInterval = GROWTH_INTERVAL_MIN;
+    this.#recordsMax = Math.min(2 * this.#recordsMax, this.#ceiling);
+    this.#hasGrown = true;
+    this.#commitCount = 0;
+  }
+}
+
+/** The appends to one log or topic. */
+interface AppendGroup {
+  /** The target and the conditions of the first append. */
+  readonly fields: TransactionAppend;
+  readonly batches: EncodedRecords[];
+  readonly newJobs: NewJob[];
+}
+
+/**
+ * Validates and encodes appends, and merges those to the same log or topic in order.
+ * An append with a condition is not merged into an earlier one, because the condition
+ * would ignore the earlier records. Throws `invalid_argument` or `too_large`.
+ */
+function mergeAppends(
+  appends: readonly TransactionAppend[],
+  clock: Clock,
+): TransactionAppend[] {
+  const groups: AppendGroup[] = [];
+  const groupsByTarget = new Map<string, AppendGroup>();
+  let sizeBytes = 0;
+  // A handler that lacks a return statement must not discard its input.
+  const list = listOf((append) => append)(appends, "result of the handler");
+  for (const [position, append] of list.entries()) {
+    const checked = checkAppend(append, `appends[${position}]`);
+    const batch = encodeAppend(checked, clock);
+    sizeBytes += batch.records.length;
+    if (sizeBytes > ATOMIC_WRITE_BYTES_MAX) throw outputTooLargeError();
+    const target = JSON.stringify([
+      checked.log || DEFAULT_LOG,
+      checked.topic || "",
+    ]);
+    const fields = selectFields(Object(append));
+    const { newJobs = [] }: TransactionAppend = Object(append);
+    const earlier = groupsByTarget.get(target);
+    if (earlier !== undefined && !CONDITIONS.some((name) => name in fields)) {
+      earlier.batches.push(batch);
+      earlier.newJobs.push(...newJobs);
+    } else {
+      const group = { fields, batches: [batch], newJobs: [...newJobs] };
+      groups.push(group);
+      groupsByTarget.set(target, group);
+    }
+  }
+  return groups.map(({ fields, batches, newJobs }) => ({
+    ...fields,
+    ...(newJobs.length > 0 && { newJobs }),
+    records: {
+      records: concatBytes(batches.map(({ records }) => records)),
+      count: batches.reduce((sum, { count }) => sum + count, 0),
+    },
+  }));
+}
+
+/** Returns the target and the conditions of a valid append. */
+function selectFields(append: Record<string, unknown>): TransactionAppend {
+  return Object.fromEntries(
+    ["log", "topic", ...CONDITIONS]
+      .filter((name) => append[name] !== undefined)
+      .map((name) => [name, append[name]]),
+  );
+}
+
+function outputTooLargeError(): ProglogError {
+  return new ProglogError(
+    "too_large",
+    `Cannot store the output: it exceeds a transaction's limit of ${ATOMIC_WRITE_BYTES_MAX} bytes of records`,
+  );
 }

@@ -12,13 +12,14 @@ import {
 import { isTerminal } from "../../../net/os/terminal.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { existsSync, statSync } from "node:fs";
+import { createServer } from "node:net";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { ProglogError } from "../../../core/errors.ts";
+import { TAG_KAFKA_ADDRESS } from "../../../core/membership/node_view.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { type AgentProcessSpec, DevNode, superviseNodes } from "./dev_nodes.ts";
-import { chooseKafkaPorts, describeKafkaAccess } from "./dev_kafka.ts";
 import { V8_FLAGS } from "../../shared/v8_flags.ts";
 import {
   commandLineOnly,
@@ -361,4 +362,40 @@ function waitForInterrupt(): Promise<"interrupted"> {
     // closed terminal.
     onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => resolve("interrupted"));
   });
+}
+
+/** The port that Kafka clients and their examples assume. */
+const KAFKA_PORT_DEFAULT = 9092;
+
+/**
+ * Returns a port for each of `count` agents: 9092 and the following ports if
+ * they are all free, and otherwise 0, which lets the system choose.
+ */
+async function chooseKafkaPorts(count: number): Promise<number[]> {
+  const ports = Array.from({ length: count }, (_, n) => KAFKA_PORT_DEFAULT + n);
+  const areFree = await Promise.all(ports.map(isPortFree));
+  return areFree.every(Boolean) ? ports : ports.map(() => 0);
+}
+
+function isPortFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once("error", () => resolve(false));
+    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+  });
+}
+
+/** Returns the Kafka addresses of the agents, and a command that uses them. */
+async function describeKafkaAccess(
+  client: Pick<ProglogClient, "members">,
+  tls: { certFile: string; keyFile: string; caFile: string },
+): Promise<string> {
+  const addresses = (await client.members())
+    .flatMap(({ tags }) => tags[TAG_KAFKA_ADDRESS] ?? []).sort().join(",");
+  return `Kafka clients connect to ${addresses} with TLS:
+
+  kcat -L -b ${addresses} -X security.protocol=ssl \\
+    -X ssl.ca.location=${resolve(tls.caFile)} \\
+    -X ssl.certificate.location=${resolve(tls.certFile)} \\
+    -X ssl.key.location=${resolve(tls.keyFile)}`;
 }

@@ -1,17 +1,21 @@
 /** `proglog backup enable` and `proglog backup set`: configure the archive and erasure. */
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { parseStorageSettings } from "../../../core/cluster/storage/storage_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import type { StorageSettings } from "../../../net/client/mod.ts";
 import { parseArchiveAddress } from "../../../net/store/address.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
+  type ClientOptions,
   commandLineOnly,
   defineCommand,
   readClientOptions,
   textOption,
   valueOption,
 } from "../../options/options.ts";
-import { withClient } from "../../shared/connection.ts";
+import { takeClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import { previewLevelRaise, withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,
   addPlanOptions,
@@ -26,8 +30,7 @@ import {
 } from "../../terminal/output.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
-import { describeLostHistory, previewSettings } from "./preview_settings.ts";
-import { formatSettings } from "./storage_status.ts";
+import { formatSettings, requireClusterStorage } from "./storage_status.ts";
 
 /** Creates the `proglog backup enable` command. */
 export function enableCommand(): AnyCommand {
@@ -129,4 +132,56 @@ function durationOption<Flags extends string>(
   description: string,
 ) {
   return commandLineOnly(valueOption(flags, description, parseDurationMs));
+}
+
+/** A range of times to which the archive can no longer restore after a change. */
+interface LostHistory {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** Prints the settings after a change, and the history that the archive would lose. */
+async function previewSettings(
+  options: ClientOptions,
+  change: Partial<StorageSettings>,
+): Promise<void> {
+  const snapshot = await takeClusterSnapshot(options);
+  const storage = requireClusterStorage(snapshot);
+  previewLevelRaise(snapshot, [FEATURES.packs]);
+  const settings = { ...storage.settings, ...change };
+  const lostHistory = findLostHistory(storage, change);
+  if (options.json) {
+    return printJson(toPlainJson({ ...settings, lostHistory, done: false }));
+  }
+  printLine(`would set ${formatSettings(settings)}`);
+  if (lostHistory !== undefined) printLine(formatLostHistory(lostHistory));
+}
+
+/** Returns the prompt for a change, or no lines if the archive loses no history. */
+async function describeLostHistory(
+  options: ClientOptions,
+  change: Partial<StorageSettings>,
+): Promise<string[]> {
+  if (change.archiveKeepMs === undefined) return [];
+  const storage = requireClusterStorage(await takeClusterSnapshot(options));
+  const lostHistory = findLostHistory(storage, change);
+  return lostHistory === undefined
+    ? []
+    : [formatLostHistory(lostHistory), "Change --archive-keep?"];
+}
+
+function findLostHistory(
+  { backup }: ReturnType<typeof requireClusterStorage>,
+  { archiveKeepMs = Infinity }: Partial<StorageSettings>,
+): LostHistory | undefined {
+  const fromMs = Number(backup?.restorableFromMs ?? 0);
+  const toMs = Date.now() - archiveKeepMs;
+  return fromMs > 0 && fromMs < toMs ? { fromMs, toMs } : undefined;
+}
+
+function formatLostHistory({ fromMs, toMs }: LostHistory): string {
+  const [from, to] = [fromMs, toMs].map((timeMs) =>
+    new Date(timeMs).toISOString()
+  );
+  return `would give up restores to the times from ${from} to ${to}`;
 }

@@ -7,7 +7,6 @@ import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
 import { Incident } from "./incident.ts";
 import { BusyLogs, ClusterSummary, LaggingCursors } from "./overview.ts";
-import { renderPasses } from "./pass_table.ts";
 import { mergeQueues, useQueues } from "./queue_list.ts";
 import { QueueNotices, QueueTable } from "./queues_view.ts";
 import type { Sample } from "./rates.ts";
@@ -30,7 +29,8 @@ import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
 import { OpenTransactions } from "./transaction_table.ts";
 import { renderUsage } from "./usage_table.ts";
-import type { NodeStatus } from "./messages.ts";
+import type { LogStatus, NodeStatus } from "./messages.ts";
+import { type Column, renderTable } from "./table.ts";
 
 const QUEUES_SHOWN_MAX = 6;
 const INCIDENTS_SHOWN_MAX = 3;
@@ -295,4 +295,35 @@ function formatMemory({ memoryBytes, memoryBudget }: NodeStatus): string {
   return memoryBudget
     ? `${used} of ${formatBytes(Number(memoryBudget.bytes))}`
     : used;
+}
+
+type NodePass = LogStatus["passes"][number] & { readonly node: string };
+
+const PASS_COLUMNS: readonly Column<NodePass>[] = [
+  ["Long task", "wrap", ({ task }) => task.replaceAll("_", " ")],
+  ["Node", "wrap", ({ node }) => node],
+  ["Last complete pass", "wrap", formatAge],
+];
+
+/**
+ * Renders the age of the last complete pass of each long task, such as a scrub, on
+ * each node.
+ */
+function renderPasses({ nodes }: Cluster): ComponentChild {
+  const items = nodes.flatMap(({ server, status }) =>
+    (status?.logs ?? []).flatMap(({ passes }) => passes)
+      .map((pass) => ({ ...pass, node: server.id }))
+  );
+  return items.length > 0 && renderTable({
+    label: "Long tasks",
+    noun: "task",
+    columns: PASS_COLUMNS,
+    items,
+    getKey: ({ node, task }) => `${node} ${task}`,
+  });
+}
+
+function formatAge({ ageMs, hasCompleted }: NodePass): string {
+  const age = formatDuration(Number(ageMs));
+  return hasCompleted ? `${age} ago` : `first pass started ${age} ago`;
 }

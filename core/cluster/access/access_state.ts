@@ -5,6 +5,7 @@
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { writeBytes } from "../../bytes/byte_steps.ts";
+import { equalBytes } from "../../bytes/bytes.ts";
 import { decode, encode, varint } from "../../bytes/layout.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { ACCESS_BYTES_MAX } from "../../limits.ts";
@@ -18,8 +19,6 @@ import type {
 import { Draft } from "./changes.ts";
 import { COMMAND, joinKey, readHeader, writeHeader } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
-import { applyAfterLoss } from "./lost_changes.ts";
-import { StoreCache } from "./store_cache.ts";
 import {
   type AccessChange,
   type AccessCommand,
@@ -290,4 +289,92 @@ function mapChanges<T>(
       throw new ProglogError(error.code, error.message, { details });
     }
   });
+}
+
+/**
+ * Applies a change after the lost changes that it implies, or skips it if it still
+ * fails.
+ *
+ * Damage has removed earlier changes from the state. The leader had checked this
+ * one against the complete state, so it had succeeded. Rejecting its command now
+ * would also undo the revocations in it.
+ */
+function applyAfterLoss(draft: Draft, change: AccessChange): void {
+  for (const step of [...inferLostChanges(draft, change), change]) {
+    try {
+      draft.apply(step);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+    }
+  }
+}
+
+function* inferLostChanges(
+  { store }: Draft,
+  { operation, entry }: AccessChange,
+): Generator<AccessChange> {
+  const exists = store.find(entry) !== undefined;
+  if (operation === "remove") {
+    if (exists) return;
+    // A file may also list the user or the token.
+    if (entry.kind === "user") yield { operation: "put", entry };
+    if (entry.kind === "token") {
+      yield { operation: "put", entry: { ...entry, isRevoked: true } };
+    }
+    return;
+  }
+  if (operation === "create" && exists) yield { operation: "remove", entry };
+  if (entry.kind === "membership") yield putRole(entry.role);
+  if (entry.kind === "grant" && entry.principal.kind === "role") {
+    yield putRole(entry.principal.name);
+  }
+}
+
+function putRole(name: string): AccessChange {
+  return { operation: "put", entry: { kind: "role", name } };
+}
+
+/** Maximum number of cached versions. They share their unchanged blocks. */
+const VERSIONS_MAX = 4;
+
+/**
+ * A cache of the decoded versions of the entries that a replica has used most
+ * recently. A replica decodes its base whenever it drops a segment, and decoding
+ * 100,000 grants takes several hundred milliseconds.
+ */
+class StoreCache {
+  #stores: readonly EntryStore[] = [];
+
+  /** Adds a version whose encoding is likely to be decoded again. */
+  add(store: EntryStore): void {
+    const others = this.#stores.filter((other) => other !== store);
+    this.#stores = [store, ...others].slice(0, VERSIONS_MAX);
+  }
+
+  /** Returns the version with this encoding. Throws `corrupt` if it is malformed. */
+  *decode(bytes: Uint8Array): Steps<EntryStore> {
+    const store = (yield* this.#find(bytes)) ??
+      (yield* EntryStore.decode(bytes));
+    this.add(store);
+    return store;
+  }
+
+  *#find(bytes: Uint8Array): Steps<EntryStore | undefined> {
+    for (const store of this.#stores) {
+      if (yield* hasEncoding(store, bytes)) return store;
+    }
+    return undefined;
+  }
+}
+
+function* hasEncoding(store: EntryStore, bytes: Uint8Array): Steps<boolean> {
+  let position = 0;
+  for (const block of store.encode()) {
+    if (!equalBytes(block, bytes.subarray(position, position + block.length))) {
+      return false;
+    }
+    position += block.length;
+    yield;
+  }
+  return position === bytes.length;
 }

@@ -5,8 +5,12 @@
  * readable. One positional read serves many consecutive entries.
  */
 import type { BufferSource } from "../../bytes/buffer_pool.ts";
-import type { LogIndex, Term } from "../../ids.ts";
-import { INDEX_INTERVAL_BYTES, READ_CURSORS_MAX } from "../../limits.ts";
+import type { LogIndex, LogPoint, Term } from "../../ids.ts";
+import {
+  INDEX_INTERVAL_BYTES,
+  READ_CURSORS_MAX,
+  TERMS_CACHED_MAX,
+} from "../../limits.ts";
 import { ENTRY_HEADER_BYTES } from "../entry.ts";
 import type { EntryScanner, ScanStep } from "../segment/entry_scanner.ts";
 import {
@@ -25,7 +29,6 @@ import {
 import { RecordReader } from "./record_reader.ts";
 import { getFirstIndex, type SegmentInfo } from "../segment/segment.ts";
 import type { SegmentSet } from "../segment/segment_set.ts";
-import { TermCache } from "./term_cache.ts";
 
 /** The margin that is added to the estimated size of a range of entries. */
 const ESTIMATE_MARGIN_BYTES = 64 * 1024;
@@ -251,5 +254,43 @@ export class LogReader {
       if (step.kind === "end") throw corruptEntryError(segment.path, step);
       if (step.header.index === index) return { scanner, segment, step };
     }
+  }
+}
+
+/** The lowest and highest index at which a term has been seen. */
+interface TermSpan {
+  readonly term: Term;
+  firstIndex: LogIndex;
+  lastIndex: LogIndex;
+}
+
+/**
+ * A bounded cache of the index ranges in sealed segments that are known to have
+ * one term. Terms never decrease, so if two entries have the same term, all
+ * entries between them have it too.
+ */
+class TermCache {
+  readonly #spans = new LruCache<Term, TermSpan>(TERMS_CACHED_MAX);
+
+  /** Records the term of an entry. */
+  add({ index, term }: LogPoint): void {
+    const span = this.#spans.get(term);
+    if (span === undefined) {
+      this.#spans.set(term, { term, firstIndex: index, lastIndex: index });
+    } else if (index < span.firstIndex) span.firstIndex = index;
+    else if (index > span.lastIndex) span.lastIndex = index;
+  }
+
+  /** Returns the term of the entry at `index`, if it is known. */
+  get(index: LogIndex): Term | undefined {
+    for (const { term, firstIndex, lastIndex } of this.#spans.values()) {
+      if (firstIndex <= index && index <= lastIndex) return term;
+    }
+    return undefined;
+  }
+
+  /** Empties the cache. Call it when entries are removed. */
+  clear(): void {
+    this.#spans.clear();
   }
 }

@@ -7,8 +7,10 @@ import { assert } from "../../assert.ts";
 import type { DiskFile } from "../../env.ts";
 import type { LogId, LogIndex, LogPoint } from "../../ids.ts";
 import {
+  GAPS_PER_LOG_MAX,
   INDEX_REBUILD_STEP_BYTES,
   LOG_SIZES_CACHED_MAX,
+  LOGS_WITH_GAPS_MAX,
   SEGMENT_FILES_OPEN_MAX,
 } from "../../limits.ts";
 import {
@@ -33,7 +35,6 @@ import {
 } from "../index/index_search.ts";
 import { IndexBuilder } from "./index_builder.ts";
 import { IndexStore } from "./index_store.ts";
-import { LogGaps } from "./log_gaps.ts";
 import { LruCache } from "../lru_cache.ts";
 import type { LogFile, NonBlockingDisk } from "../non_blocking_disk.ts";
 import type { SegmentIndex } from "../index/segment_index.ts";
@@ -522,4 +523,58 @@ export class SegmentSet {
     const section = summaries.encode(this.#getSealIdentity(segment));
     return this.#indexes.save(segment, index, section);
   }
+}
+
+/** A range of Raft indexes, from `fromIndex` up to but excluding `limitIndex`. */
+interface Gap {
+  readonly fromIndex: number;
+  readonly limitIndex: number;
+}
+
+/**
+ * A bounded cache of gaps: the ranges of sealed segments that hold no records of a
+ * log. With it, reads of a rarely written log do not consult every segment's
+ * sparse index.
+ */
+class LogGaps {
+  readonly #gaps = new LruCache<LogId, Gap[]>(LOGS_WITH_GAPS_MAX);
+
+  /** Returns the known gap that contains `index`, if any. */
+  find(logId: LogId, index: number): Gap | undefined {
+    return this.#gaps.get(logId)?.find((gap) =>
+      gap.fromIndex <= index && index < gap.limitIndex
+    );
+  }
+
+  /**
+   * Records a gap and merges it with adjacent ones. If the log already has
+   * `GAPS_PER_LOG_MAX` gaps, the shortest one is evicted.
+   */
+  add(logId: LogId, gap: Gap): void {
+    let { fromIndex, limitIndex } = gap;
+    const others: Gap[] = [];
+    for (const other of this.#gaps.get(logId) ?? []) {
+      if (other.limitIndex === gap.fromIndex) fromIndex = other.fromIndex;
+      else if (other.fromIndex === gap.limitIndex) {
+        limitIndex = other.limitIndex;
+      } else others.push(other);
+    }
+    if (others.length >= GAPS_PER_LOG_MAX) {
+      others.sort((a, b) => getLength(b) - getLength(a)).pop();
+    }
+    others.push({ fromIndex, limitIndex });
+    this.#gaps.set(logId, others);
+  }
+
+  /**
+   * Removes all gaps. Call it when a sealed segment or its sparse index
+   * changes.
+   */
+  clear(): void {
+    this.#gaps.clear();
+  }
+}
+
+function getLength({ fromIndex, limitIndex }: Gap): number {
+  return limitIndex - fromIndex;
 }

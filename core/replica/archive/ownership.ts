@@ -2,6 +2,8 @@
  * Decides whether a replica may write to its cluster's prefix in the archive, and
  * carries out the operator's decisions if it may not. claim.ts has the protocol.
  */
+import { listBackup } from "../../archive/catalog.ts";
+import { receiptKey } from "../../archive/objects.ts";
 import {
   createPrefix,
   type Hold,
@@ -21,6 +23,7 @@ import {
   type ArchiveAddress,
   deleteObjects,
   isSameAddress,
+  isStoreFull,
 } from "../../object_store.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FeatureGate } from "../feature_gate.ts";
@@ -33,7 +36,6 @@ import { Holds } from "./holds.ts";
 import { Origin } from "./origin.ts";
 import { foreignError, getOwnerErrorKind } from "./owner_errors.ts";
 import { QuorumSync } from "./quorum_sync.ts";
-import { resetBackup, type ResetResult } from "./reset_backup.ts";
 import { CopySuspicion } from "./suspicion.ts";
 import { ArchiveTerm, type ArchiveTermParts } from "./term.ts";
 
@@ -376,4 +378,46 @@ function notDurableError(): ProglogError {
     "Cannot use the archive: a majority of the voters has not synced its log in time",
     { outcome: "not_done" },
   );
+}
+
+/** The objects that `resetBackup` deletes. */
+interface ResetResult {
+  readonly objectCount: number;
+  readonly sizeBytes: number;
+}
+
+/**
+ * Deletes a cluster's restore points and tail objects at an operator's request,
+ * and ends the term, so that the next one lists the store.
+ *
+ * It frees a store in which a new chain does not fit beside the old one. No sweep
+ * does that, because nothing can be restored until the new chain is complete.
+ */
+async function resetBackup(
+  { term, claim }: { readonly term: ArchiveTerm; readonly claim: Claim },
+  { dryRun }: { readonly dryRun: boolean },
+): Promise<ResetResult> {
+  await claim.check();
+  const { receipts, points, tails } = await listBackup(term.archive);
+  const objects = [...points, ...tails];
+  const sizeBytes = objects.reduce((sum, object) => sum + object.sizeBytes, 0);
+  const result = { objectCount: objects.length, sizeBytes };
+  if (dryRun) return result;
+  await claim.confirm().catch((error) => {
+    // This command is the only way to free a store that accepts not even a probe.
+    if (!isStoreFull(error)) throw error;
+  });
+  const phases = [
+    receipts.values().map(receiptKey),
+    points.map(({ key }) => key),
+    tails.map(({ key }) => key),
+  ];
+  try {
+    for (const keys of phases) {
+      await deleteObjects(term.store, keys, { beforeBatch: term.pause });
+    }
+  } finally {
+    term.restart();
+  }
+  return result;
 }

@@ -1,6 +1,6 @@
 /**
  * Tracks the backup files that this node is serving. Its storage report tells the
- * leader, which then delays compaction (packs/compaction_delay.ts). The leases are in
+ * leader, which then delays compaction (packs/packer.ts). The leases are in
  * memory, so a backup needs no write, and a new leader learns of it from a heartbeat.
  */
 import type { Clock } from "../../env.ts";

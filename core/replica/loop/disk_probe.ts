@@ -5,7 +5,7 @@
  *
  * A failed probe stops the replica, like any failed sync. If a probe is slow, the
  * leader appends a no-op entry. Raft then compares its disk with those of the
- * followers, and steps down only if they are faster (core/raft/disk_stall.ts).
+ * followers, and steps down only if they are faster (core/raft/leader.ts).
  */
 import { isProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";

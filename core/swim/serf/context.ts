@@ -77,7 +77,7 @@ export interface RecentIntent {
 /**
  * The phase of the local node's graceful leave. In "intent" it broadcasts
  * Serf's leave intent, in "dead" it broadcasts memberlist's dead message, and
- * in "propagating" it waits for both to spread. See leave.ts.
+ * in "propagating" it waits for both to spread. See `beginLeave` in serf.ts.
  */
 export type LeavePhase =
   | { readonly kind: "none" }

@@ -3,6 +3,7 @@
  * directly to its originator. Internal queries (`_serf_...`) are handled by the
  * node, and all others are passed to the application as events.
  */
+import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   DEFERRED_QUERIES_MAX,
@@ -13,6 +14,8 @@ import { toEndpoint } from "../members.ts";
 import { pickRandom } from "../random.ts";
 import { LOCAL_VERSIONS } from "../swim_timings.ts";
 import { parseIp } from "../wire/ip.ts";
+import { struct, text } from "../wire/msgpack_layout.ts";
+import { MsgpackReader } from "../wire/msgpack_reader.ts";
 import {
   encodeConflictResponse,
   encodeQuery,
@@ -28,7 +31,6 @@ import { checkLamportTime, emitNotice, type SerfContext } from "./context.ts";
 import type { ReceivedQuery } from "./events.ts";
 import type { Propagation } from "./serf_members.ts";
 import type { SendOutcome } from "./user_events.ts";
-import { hasTagFilter, passesFilters } from "./query_filters.ts";
 
 const INTERNAL_PREFIX = "_serf_";
 const CONFLICT_QUERY = "_serf_conflict";
@@ -265,4 +267,64 @@ function relayResponse(
 
 function queryKey(query: Omit<Query, "kind">): string {
   return `${query.lamportTime}/${query.id}`;
+}
+
+const FILTER_NODE = 0;
+const FILTER_TAG = 1;
+/** Maximum length of an expression quoted in a notice. */
+const QUOTED_CHARS_MAX = 128;
+const TAG_FILTER = struct({
+  tag: ["Tag", text()],
+  expression: ["Expr", text()],
+});
+
+/** Reports whether evaluating `filters` requires a `TagMatcher`. */
+function hasTagFilter(filters: readonly Uint8Array[]): boolean {
+  return filters.some((filter) => filter[0] === FILTER_TAG);
+}
+
+/**
+ * Reports whether the local node passes all filters of a query. Malformed filters
+ * fail.
+ *
+ * A filter is either type byte 0 followed by an array of node names, or type byte
+ * 1 followed by `{Tag, Expr}`, a tag name and a regular expression for its value.
+ * The application supplies the regular expression engine as a `TagMatcher`.
+ */
+function passesFilters(
+  context: SerfContext,
+  filters: readonly Uint8Array[],
+): boolean {
+  return filters.every((filter) => {
+    const reader = new MsgpackReader(filter, 1);
+    if (filter[0] === FILTER_NODE) return includesName(reader, context.name);
+    return filter[0] === FILTER_TAG && matchesTag(context, reader);
+  });
+}
+
+function includesName(reader: MsgpackReader, name: string): boolean {
+  for (
+    let remaining = reader.array();
+    remaining > 0 && reader.ok;
+    remaining--
+  ) {
+    if (reader.text() === name && reader.ok) return true;
+  }
+  return false;
+}
+
+function matchesTag(context: SerfContext, reader: MsgpackReader): boolean {
+  const { tag, expression } = TAG_FILTER.read(reader);
+  if (!reader.ok) return false;
+  const { tags, tagMatcher } = context;
+  assert(tagMatcher !== undefined, "A tag filter needs a tag matcher");
+  const value = Object.hasOwn(tags, tag) ? tags[tag]! : "";
+  const result = tagMatcher.match({ expression, value });
+  if (result.ok) return result.isMatch;
+  const quoted = JSON.stringify(expression.slice(0, QUOTED_CHARS_MAX));
+  emitNotice(
+    context,
+    `Ignored a query with tag filter ${quoted}: ${result.reason}`,
+  );
+  return false;
 }

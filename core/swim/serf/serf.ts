@@ -4,16 +4,19 @@
  * input carries the current time, `takeWork` returns the I/O to perform, and
  * `takeEvents` returns the resulting events.
  */
-import { assert } from "../../assert.ts";
+import { assert, unreachable } from "../../assert.ts";
 import { BroadcastQueue, type PacketBudget } from "../broadcast_queue.ts";
-import { randomBelow } from "../random.ts";
+import { pickRandom, randomBelow } from "../random.ts";
 import type { SwimConfig, SwimDelegate, Work } from "../swim_state.ts";
 import { Swim, type SwimEnvironment } from "../swim.ts";
-import type { Endpoint } from "../../address.ts";
+import { type Endpoint, formatEndpoint } from "../../address.ts";
+import { toEndpoint } from "../members.ts";
+import { decodeSerfMessage, type Relay } from "../wire/serf_messages.ts";
 import { decodeTags, encodeTags, type Tags } from "../wire/tags.ts";
 import {
   emitNotice,
   type SerfContext,
+  type SerfMember,
   type SerfTimings,
   type TagMatcher,
   toMemberView,
@@ -21,16 +24,23 @@ import {
 import { EventRing, RecentUserEvents } from "./event_ring.ts";
 import type { GossipEvent, MemberView, ReceivedQuery } from "./events.ts";
 import { LamportClock } from "./lamport.ts";
-import { beginLeave, leaveDeadlineMs, tickLeave } from "./leave.ts";
 import {
   announceJoin,
   announceLeaveIntent,
+  applyJoinIntent,
+  applyLeaveIntent,
+  broadcastJoin,
+  broadcastLeave,
   handleMemberGone,
   handleMemberJoin,
   handleMemberUpdate,
+  removeMember,
 } from "./serf_members.ts";
 import {
+  applyQuery,
+  applyQueryResponse,
   type QueryRequest,
+  rebroadcastQuery,
   respond,
   resumeDeferredQueries,
   sendQuery,
@@ -40,9 +50,12 @@ import {
   encodeLocalSerfState,
   mergeRemoteSerfState,
 } from "./state_exchange.ts";
-import { receiveMessage } from "./receive.ts";
-import { maintenanceDeadlineMs, tickMaintenance } from "./maintenance.ts";
-import { type SendOutcome, sendUserEvent } from "./user_events.ts";
+import {
+  applyUserEvent,
+  broadcastUserEvent,
+  type SendOutcome,
+  sendUserEvent,
+} from "./user_events.ts";
 
 /** The configuration of a Serf node. */
 export interface SerfConfig extends SwimConfig {
@@ -352,4 +365,190 @@ function takeBroadcasts(
     }
   }
   return taken;
+}
+
+/**
+ * Starts a graceful leave, unless one has already started.
+ *
+ * A leave has three phases: broadcast Serf's leave intent, broadcast memberlist's
+ * "dead" message, and keep responding briefly while these propagate. A broadcast
+ * phase ends when its message has been fully transmitted or its deadline passes.
+ */
+function beginLeave(context: SerfContext): void {
+  if (context.leave.kind !== "none") return;
+  const deadlineMs = context.nowMs + context.timings.broadcastTimeoutMs;
+  context.leave = { kind: "intent", deadlineMs };
+  announceLeaveIntent(context, { node: context.name, isPrune: false });
+}
+
+/** Advances the leave to its next phase if the current one is complete. */
+function tickLeave(context: SerfContext): void {
+  const { leave, nowMs, timings, swim, name } = context;
+  const hasNoPeers = !hasLivePeers(context);
+  if (leave.kind === "intent") {
+    const isBroadcastComplete = !context.intentQueue.has(name);
+    if (!isBroadcastComplete && !hasNoPeers && leave.deadlineMs > nowMs) return;
+    swim.leave(nowMs);
+    const deadlineMs = nowMs + timings.broadcastTimeoutMs;
+    context.leave = { kind: "dead", deadlineMs };
+  } else if (leave.kind === "dead") {
+    const isBroadcastComplete = !swim.hasQueuedBroadcast(name);
+    if (!isBroadcastComplete && !hasNoPeers && leave.deadlineMs > nowMs) return;
+    const delayMs = hasNoPeers ? 0 : timings.leavePropagateDelayMs;
+    context.leave = { kind: "propagating", deadlineMs: nowMs + delayMs };
+  } else if (leave.kind === "propagating") {
+    if (leave.deadlineMs > nowMs) return;
+    context.leave = { kind: "done" };
+    context.events.push({ kind: "left" });
+  }
+}
+
+/**
+ * Returns the deadline of the current phase. A broadcast phase ends earlier if
+ * a gossip round completes its broadcast.
+ */
+function leaveDeadlineMs(context: SerfContext): number {
+  const { leave } = context;
+  if (leave.kind === "none" || leave.kind === "done") {
+    return Number.POSITIVE_INFINITY;
+  }
+  if (leave.kind === "propagating" || hasLivePeers(context)) {
+    return leave.deadlineMs;
+  }
+  return context.nowMs;
+}
+
+function hasLivePeers(context: SerfContext): boolean {
+  for (const member of context.members.values()) {
+    if (member.name !== context.name && member.status === "alive") return true;
+  }
+  return false;
+}
+
+/**
+ * Runs the reaping, reconnection and pruning that are due. It reaps members that
+ * have been gone for too long, and tries to reconnect to failed members so that a
+ * cluster recovers from a network partition.
+ */
+function tickMaintenance(context: SerfContext): void {
+  if (context.reapAtMs <= context.nowMs) {
+    context.reapAtMs = context.nowMs + context.timings.reapIntervalMs;
+    reap(context);
+  }
+  if (context.reconnectAtMs <= context.nowMs) {
+    context.reconnectAtMs = context.nowMs + context.timings.reconnectIntervalMs;
+    reconnect(context);
+  }
+  for (const [name, pruneAtMs] of context.pruneDeadlines) {
+    if (pruneAtMs > context.nowMs) continue;
+    context.pruneDeadlines.delete(name);
+    const member = context.members.get(name);
+    if (member !== undefined && isGone(member)) removeMember(context, member);
+  }
+}
+
+/** Returns when `tickMaintenance` next has work to do. */
+function maintenanceDeadlineMs(context: SerfContext): number {
+  let deadlineMs = Math.min(context.reapAtMs, context.reconnectAtMs);
+  for (const pruneAtMs of context.pruneDeadlines.values()) {
+    deadlineMs = Math.min(deadlineMs, pruneAtMs);
+  }
+  return deadlineMs;
+}
+
+function reap(context: SerfContext): void {
+  const { timings, nowMs, recentIntents } = context;
+  for (const member of context.members.values()) {
+    if (!isGone(member) || member.name === context.name) continue;
+    const timeoutMs = member.status === "failed"
+      ? timings.reconnectTimeoutMs
+      : timings.tombstoneTimeoutMs;
+    if (nowMs - member.sinceMs > timeoutMs) removeMember(context, member);
+  }
+  for (const [name, intent] of recentIntents) {
+    if (nowMs - intent.receivedAtMs > timings.recentIntentTimeoutMs) {
+      recentIntents.delete(name);
+    }
+  }
+}
+
+/**
+ * Tries to reconnect to one random failed member. The probability rises with
+ * the share of failed members, since many failures suggest a partition.
+ */
+function reconnect(context: SerfContext): void {
+  const members = [...context.members.values()];
+  const failed = members.filter(({ status }) => status === "failed");
+  const activeCount = members.filter((member) => !isGone(member)).length;
+  const probability = failed.length / Math.max(1, activeCount);
+  const draw = randomBelow(context.random, 1_000_000) / 1_000_000;
+  if (draw >= probability || context.leave.kind !== "none") return;
+  const [member] = pickRandom(context.random, failed, {
+    count: 1,
+    predicate: () => true,
+  });
+  if (member === undefined) return;
+  emitNotice(context, `Trying to reconnect to failed member ${member.name}`);
+  context.swim.startPushPull(member.endpoint, { isJoin: false }, context.nowMs);
+}
+
+function isGone(member: SerfMember): boolean {
+  return member.status === "failed" || member.status === "left";
+}
+
+/**
+ * Decodes and handles one Serf message, and rebroadcasts it if it is new. An
+ * invalid message is dropped with a notice.
+ */
+function receiveMessage(
+  context: SerfContext,
+  payload: Uint8Array,
+): void {
+  const message = decodeSerfMessage(payload);
+  if (message === undefined) {
+    return emitNotice(context, `Dropped a Serf message of type ${payload[0]}`);
+  }
+  switch (message.kind) {
+    case "join":
+      if (applyJoinIntent(context, message) === "rebroadcast") {
+        broadcastJoin(context, message);
+      }
+      return;
+    case "leave":
+      if (applyLeaveIntent(context, message) === "rebroadcast") {
+        broadcastLeave(context, message);
+      }
+      return;
+    case "user_event":
+      if (applyUserEvent(context, message) === "rebroadcast") {
+        broadcastUserEvent(context, message);
+      }
+      return;
+    case "query":
+      if (applyQuery(context, message) === "rebroadcast") {
+        rebroadcastQuery(context, message);
+      }
+      return;
+    case "query_response":
+      return applyQueryResponse(context, message);
+    case "relay":
+      return forwardRelay(context, message);
+    default:
+      return unreachable(message);
+  }
+}
+
+/**
+ * Forwards a relayed message, but only to a member, so that the node is not an
+ * open relay.
+ */
+function forwardRelay(context: SerfContext, relay: Relay): void {
+  const to = toEndpoint(relay.address, relay.port);
+  if (to === undefined) return;
+  const address = formatEndpoint(to);
+  for (const member of context.members.values()) {
+    if (formatEndpoint(member.endpoint) !== address) continue;
+    context.swim.sendUserMessage(to, relay.message, context.nowMs);
+    return;
+  }
 }

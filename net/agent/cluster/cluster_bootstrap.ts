@@ -5,6 +5,8 @@
  */
 import { findCommonLevel } from "../../../core/cluster/features/feature_levels.ts";
 import { deriveClusterId } from "../../../core/cluster/node_identity.ts";
+import { replaceFileDurably } from "../../../core/disk/directories.ts";
+import type { Disk } from "../../../core/env.ts";
 import { toNodeViews } from "../../../core/membership/node_view.ts";
 import type { PeerConnections } from "../../../core/membership/reconcile_types.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -26,7 +28,7 @@ import {
   TAG_FIRST_VOTERS,
   type VoterChoice,
 } from "./bootstrap_rules.ts";
-import { readVoterChoice, writeVoterChoice } from "./voter_choice_file.ts";
+import { encodeCheckedText, readCheckedText } from "./checked_text_file.ts";
 
 /** Interval at which an unchanged reason for waiting is logged again. */
 const LOG_INTERVAL_MS = 60_000;
@@ -246,4 +248,45 @@ export class ClusterBootstrap {
     this.#lastLoggedMs = nowMs;
     logger.info("waiting for a cluster", { reason });
   }
+}
+
+const FILE_NAME = "first_voters";
+const FORMAT = "proglog-first-voters 1";
+
+/**
+ * Returns the choice stored in a data directory, or undefined if there is none.
+ * A corrupt file is logged and otherwise ignored.
+ */
+function readVoterChoice(
+  { disk, logger }: Pick<Host, "disk" | "logger">,
+  directory: string,
+): VoterChoice | undefined {
+  const path = `${directory}/${FILE_NAME}`;
+  if (!disk.exists(path)) return undefined;
+  const body = readCheckedText(disk, { path, format: FORMAT });
+  if (body !== undefined) return JSON.parse(body);
+  logger.warn("ignoring the corrupt file of first voters", { file: path });
+  return undefined;
+}
+
+/**
+ * Durably stores the initial voters that a node with --bootstrap-expect has agreed
+ * to. Rejects with `disk_full` or `disk_failed`.
+ *
+ * Another node may bootstrap a cluster on the strength of that agreement, so it
+ * must survive a restart. The file is ignored once the node has Raft entries.
+ *
+ * The file is replaced atomically. Its format is:
+ *
+ *   proglog-first-voters 1 CRC\n     CRC-32 of the rest, as 8 hex digits
+ *   {"expectedCount":N,"voters":[{"id":ID,"name":NAME},...]}\n
+ */
+function writeVoterChoice(
+  disk: Disk,
+  directory: string,
+  choice: VoterChoice,
+): Promise<void> {
+  const body = `${JSON.stringify(choice)}\n`;
+  const bytes = new TextEncoder().encode(encodeCheckedText(FORMAT, body));
+  return replaceFileDurably(disk, `${directory}/${FILE_NAME}`, bytes);
 }

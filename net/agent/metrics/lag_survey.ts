@@ -4,9 +4,15 @@
  * only for the worst cursors and a rotating share of the others.
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import type { StoredGroup } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { LogId } from "../../../core/ids.ts";
+import {
+  CONSUMER_PROTOCOL,
+  findSubscribedTopics,
+} from "../../../core/kafka/consumer_protocol.ts";
 import {
   collectInSteps,
   filterInSteps,
@@ -25,9 +31,9 @@ import {
   type LagInput,
   type LagTimes,
 } from "../../service/cursors/cursor_lag.ts";
+import { listAssignments } from "../../service/kafka/consumer_groups/group_filter.ts";
 import type { GroupReplica } from "../../service/replica.ts";
 import type { GroupPart } from "../group_part.ts";
-import { visitUncommitted } from "./group_partitions.ts";
 import { LastKnown } from "./last_known.ts";
 import { selectWorst, type Severity } from "./worst_cases.ts";
 
@@ -343,4 +349,45 @@ function combineTimes(
     ageMs: Math.max(a.ageMs, b.ageMs),
     timeToLossMs: soonestMs === Infinity ? undefined : soonestMs,
   };
+}
+
+/** The number of partitions that are visited in one step. */
+const PARTITIONS_PER_STEP = 32;
+
+/** Visits the partitions without a committed offset in the topics of every group. */
+function* visitUncommitted(
+  replica: GroupReplica,
+  visit: (logId: LogId, groupId: string) => void,
+): Steps {
+  let count = 0;
+  for (const group of [...replica.consumerGroups.values()]) {
+    const visited = new Set<string>();
+    yield;
+    for (const topic of scanTopics(replica, group)) {
+      yield;
+      if (topic === undefined || visited.has(topic.name)) continue;
+      visited.add(topic.name);
+      for (const logId of topic.logIds) {
+        if (findCommittedOffset(replica, group.id, logId) === undefined) {
+          visit(logId, group.id);
+        }
+        if (++count % PARTITIONS_PER_STEP === 0) yield;
+      }
+    }
+  }
+}
+
+/** Yields the topic of each offset, subscription and assignment of a group. */
+function* scanTopics(
+  { topics }: GroupReplica,
+  { offsets, generation }: StoredGroup,
+): Generator<Topic | undefined> {
+  for (const logId of offsets.keys()) yield topics.findByLog(logId)?.topic;
+  if (generation?.protocolType !== CONSUMER_PROTOCOL) return;
+  for (const name of findSubscribedTopics(generation.members) ?? []) {
+    yield topics.find(name);
+  }
+  for (const { topic } of listAssignments(generation).flat()) {
+    yield topics.find(topic);
+  }
 }

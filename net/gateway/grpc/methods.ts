@@ -2,7 +2,11 @@
  * The gRPC API: binds each method in the .proto files to an operation of the
  * service.
  */
-import type { DescMessage, MessageShape } from "../../rpc/protobuf.ts";
+import {
+  type DescMessage,
+  type MessageShape,
+  methodPath,
+} from "../../rpc/protobuf.ts";
 import {
   ACCESS_COMMAND_BYTES_MAX,
   APPEND_TO_STREAM_BYTES_MAX,
@@ -37,6 +41,11 @@ import { Storage } from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import { TopicRecords } from "../../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { Topics } from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import { Transactions } from "../../rpc/gen/proglog/v1/transactions_pb.ts";
+import {
+  decodeTopicFetchRequest,
+  encodeTopicFetchResponse,
+  TOPIC_PRODUCE_CODEC,
+} from "../../rpc/topic_messages.ts";
 import { TRANSACT_CODEC } from "../../rpc/transact_messages.ts";
 import {
   decodeStream,
@@ -50,9 +59,7 @@ import {
   TAKE_JOBS_CODEC,
   WORK_CODEC,
 } from "./job_codecs.ts";
-import { methodPath } from "../../rpc/protobuf.ts";
 import { recordMethods } from "./record_methods.ts";
-import { topicRecordMethods } from "./topic_record_methods.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 
 /**
@@ -306,4 +313,36 @@ class Binder {
         ),
     }];
   }
+}
+
+/** Maximum size of a Fetch request. It fits a position in 10,000 partitions. */
+const FETCH_REQUEST_BYTES_MAX = 384 * 1024;
+
+/**
+ * Returns the handlers of the methods of TopicRecords. Records pass through in
+ * their stored encoding.
+ */
+function topicRecordMethods(service: Service): MethodEntry[] {
+  const { method } = TopicRecords;
+  const { topicRecords } = service;
+  return [
+    [methodPath(method.produce), {
+      kind: "unary",
+      handle: unaryHandler(service, topicRecords.produce, {
+        method: method.produce,
+        codec: TOPIC_PRODUCE_CODEC,
+      }),
+    }],
+    [methodPath(method.fetch), {
+      kind: "unary",
+      requestBytesMax: FETCH_REQUEST_BYTES_MAX,
+      handle: unaryHandler(service, topicRecords.fetch, {
+        method: method.fetch,
+        codec: {
+          decodeRequest: decodeTopicFetchRequest,
+          encodeResponse: encodeTopicFetchResponse,
+        },
+      }),
+    }],
+  ];
 }

@@ -4,6 +4,7 @@
  * front of them.
  */
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import { toTimeFields } from "../../../core/log/record/record.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { PREFIX_SIZE_BYTES } from "../../protocol/grpc/framing.ts";
 import type {
@@ -14,11 +15,19 @@ import type {
 import type { SubscribeEvent } from "../../service/cursors/subscribe.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { Service } from "../../service/service.ts";
-import type { FetchRequest, FetchResponse } from "../../service/types.ts";
-import { SMALL_REQUEST_BYTES_MAX } from "../../rpc/codec.ts";
+import type {
+  FetchRequest,
+  FetchResponse,
+  GetRequest,
+  GetResponse,
+} from "../../service/types.ts";
+import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "../../rpc/codec.ts";
 import { PRODUCE_CODEC, SUBSCRIBE_CODEC } from "./codecs.ts";
-import { decodeGetRequest, encodeGetResponse } from "./get_codec.ts";
-import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import {
+  GetRequestSchema,
+  GetResponseSchema,
+  Log,
+} from "../../rpc/gen/log/v1/log_pb.ts";
 import { Consumers } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import {
   decodeOrReject,
@@ -28,6 +37,7 @@ import {
   unaryHandler,
 } from "./handlers.ts";
 import {
+  CONSISTENCIES,
   decodeConsumeRequest,
   encodeConsumeHead,
   encodeConsumeRecord,
@@ -35,7 +45,7 @@ import {
   encodeWithheldCount,
   prependConsumeHead,
 } from "../../rpc/log_messages.ts";
-import { methodPath } from "../../rpc/protobuf.ts";
+import { encode, methodPath } from "../../rpc/protobuf.ts";
 
 /** Returns the handlers of Produce, Consume, their streams, Get and Subscribe. */
 export function recordMethods(service: Service): MethodEntry[] {
@@ -231,4 +241,37 @@ function encodeSingleRecord(
   if (!call.showsUnsetFields) return message;
   const fields = { baseOffset, count: 0, appendTimeMs, nextOffset, logId };
   return concatBytes([message, encodeConsumeHead(fields)]);
+}
+
+/** Decodes a GetRequest. Throws `invalid_argument`. */
+function decodeGetRequest(message: Uint8Array): GetRequest {
+  const { log, key, consistency } = decodeRequest(GetRequestSchema, message);
+  // An unknown level from a newer client is treated as the strictest one.
+  return {
+    log,
+    key,
+    consistency: CONSISTENCIES[consistency] ?? "linearizable",
+  };
+}
+
+/** Encodes a GetResponse. */
+function encodeGetResponse(
+  { record, offset, appendTimeMs, partition, withheld }: GetResponse,
+): Uint8Array {
+  const time = toTimeFields(record);
+  return encode(GetResponseSchema, {
+    // A producer may have stored varints that exceed the range of their fields.
+    record: {
+      ...record,
+      ...time,
+      offset,
+      type: record.type >>> 0,
+      timestampMs: Math.min(time.timestampMs, Number.MAX_SAFE_INTEGER),
+    },
+    appendTimeMs,
+    withheld,
+    location: partition === undefined
+      ? undefined
+      : { case: "partition", value: partition },
+  });
 }

@@ -3,7 +3,12 @@
  * Readers at the same position receive the same batch object from the service,
  * so each batch is encoded only once.
  */
-import { EMPTY_BYTES, equalBytes } from "../../../core/bytes/bytes.ts";
+import { toBase64 } from "../../../core/bytes/base64.ts";
+import {
+  concatBytes,
+  EMPTY_BYTES,
+  equalBytes,
+} from "../../../core/bytes/bytes.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
@@ -12,14 +17,14 @@ import type { HttpResponse } from "../../protocol/http/types.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { FetchResponse, RecordBatch, Sink } from "../../service/types.ts";
 import { findLastState } from "../../service/streams/append_state.ts";
-import { extractMessages } from "./bodies.ts";
-import { HttpError, isJson, SECURITY_HEADERS } from "./headers.ts";
+import { mediaType } from "../../service/streams/stream_labels.ts";
+import { extractMessages, joinMessages } from "./bodies.ts";
 import {
-  encodeControlEvent,
-  encodeDataEvent,
-  encodeMessages,
-  isText,
-} from "./sse.ts";
+  formatOffset,
+  HttpError,
+  isJson,
+  SECURITY_HEADERS,
+} from "./headers.ts";
 import type { StreamInfo } from "./store.ts";
 import { decodeText, lastBytes, readPrecedingBytes } from "./text_decoder.ts";
 import type { StreamRequest } from "./write.ts";
@@ -277,4 +282,61 @@ function trimmedError(): HttpError {
     410,
     "Cannot read from the offset: trim or retention deleted its message",
   );
+}
+
+const utf8 = new TextEncoder();
+
+/**
+ * Reports whether a content type is sent as text. All others are sent as
+ * base64.
+ */
+function isText(contentType: string): boolean {
+  return isJson(contentType) || mediaType(contentType).startsWith("text/");
+}
+
+/** Returns the data of an event for the messages of a JSON or a binary stream. */
+function encodeMessages(
+  messages: readonly Uint8Array[],
+  format: "json" | "base64",
+): string {
+  if (messages.length === 0) return "";
+  if (format === "base64") return toBase64(concatBytes(messages));
+  return new TextDecoder().decode(joinMessages(messages, "application/json"));
+}
+
+/** Returns a data event that carries `text`. */
+export function encodeDataEvent(text: string): Uint8Array {
+  // Split at every kind of line break, so that the data cannot inject an event.
+  const lines = text.split(/\r\n|\r|\n/).map((line) =>
+    `data:${protectLeadingSpace(line)}\n`
+  );
+  return utf8.encode(`event: data\n${lines.join("")}\n`);
+}
+
+/**
+ * Doubles a leading space, because readers remove one after the colon (HTML
+ * standard, "Interpreting an event stream"). The conformance suite requires
+ * that other lines have no space there.
+ */
+function protectLeadingSpace(line: string): string {
+  return line.startsWith(" ") ? ` ${line}` : line;
+}
+
+/**
+ * Returns a control event, which carries the offset at which the reader
+ * resumes.
+ */
+function encodeControlEvent(state: {
+  readonly nextOffset: number;
+  readonly cursor: string;
+  readonly isUpToDate: boolean;
+  readonly isClosed: boolean;
+}): Uint8Array {
+  const { nextOffset, cursor, isUpToDate, isClosed } = state;
+  const control = {
+    streamNextOffset: formatOffset(nextOffset),
+    ...(isClosed ? { streamClosed: true } : { streamCursor: cursor }),
+    ...(isUpToDate ? { upToDate: true } : {}),
+  };
+  return utf8.encode(`event: control\ndata:${JSON.stringify(control)}\n\n`);
 }

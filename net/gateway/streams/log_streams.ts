@@ -4,6 +4,7 @@
  * stream_writer.ts implements the appends.
  */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import {
   countWithheld,
   formatWithheld,
@@ -38,7 +39,6 @@ import {
 } from "../../service/streams/stream_labels.ts";
 import type { FetchResponse, Sink } from "../../service/types.ts";
 import { extractMessages } from "./bodies.ts";
-import { identifyFirstAppend } from "./first_append.ts";
 import { isRfc3339Time } from "./headers.ts";
 import {
   createRecordReader,
@@ -382,4 +382,26 @@ function deletedError(name: string): ProglogError {
     "not_found",
     `The log "${name}" was deleted during the request`,
   );
+}
+
+/**
+ * Returns the value of `LABELS.firstAppend` for a request, or undefined if the
+ * request appends nothing.
+ *
+ * The append with which a PUT request starts its stream follows the creation as a
+ * second step, which may fail. The label identifies the request, so that a retry
+ * can complete it.
+ */
+function identifyFirstAppend(
+  { contentType, ttlSeconds, expiresAt }: StreamSettings,
+  { messages, closesStream }: Append,
+): string | undefined {
+  if (messages.length === 0 && !closesStream) return undefined;
+  const lengths = messages.map(({ length }) => length);
+  const head = [contentType, ttlSeconds, expiresAt, closesStream, lengths];
+  const checksum = messages.reduce(
+    (sum, message) => message.length === 0 ? sum : crc32(message, sum),
+    crc32(JSON.stringify(head)),
+  );
+  return checksum.toString(36);
 }

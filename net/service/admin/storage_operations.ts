@@ -2,6 +2,7 @@
  * The operations on packs and on the archive. They need the permission "admin",
  * and are exempt from rate limits.
  */
+import type { ArchiveProblem } from "../../../core/archive/types.ts";
 import { parseStorageSettings } from "../../../core/cluster/storage/storage_settings.ts";
 import { encodeStorageCommand } from "../../../core/cluster/storage/storage_state.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -15,7 +16,7 @@ import {
   type StreamOperation,
 } from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import type { Call } from "../types.ts";
+import type { Call, Sink } from "../types.ts";
 import { adminOperation, adminStream, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess, NodeStorage } from "./agent_process.ts";
 import {
@@ -25,7 +26,6 @@ import {
   type StorageContext,
 } from "./enable_archive.ts";
 import { rethrowStoreError } from "./archive_probe.ts";
-import { verifyArchive } from "./verify_archive.ts";
 import { authorizeExport } from "../access/rules/indirect_access.ts";
 import {
   executeChange,
@@ -33,6 +33,8 @@ import {
   withFeature,
 } from "../requests/level_raise.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import type { Logs } from "../../../core/cluster/logs/logs.ts";
+import { waitForCapacity } from "../records/fetch_stream.ts";
 
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;
@@ -219,4 +221,54 @@ async function acceptLoss(
 function requireStorage({ storage }: AgentProcess): NodeStorage {
   if (storage !== undefined) return storage;
   throw new ProglogError("unavailable", "This node does not manage packs");
+}
+
+const PROGRESS_INTERVAL_MS = 200;
+/** The limits that keep a report below the default size limit of clients. */
+const PROBLEMS_MAX = 100;
+const RANGES_PER_PROBLEM_MAX = 100;
+
+/**
+ * Verifies the archive on this node, and sends progress messages followed by one
+ * report.
+ */
+async function verifyArchive(
+  { node, storage, call }: StorageContext,
+  { deep }: Plain<api.VerifyRequest>,
+  sink: Sink<Fields<api.VerifyResponse>>,
+): Promise<void> {
+  const { replica, clock, timeSlicer } = node.raftGroup;
+  let sentAtMs = -Infinity;
+  const report = await storage.verify({
+    deep,
+    signal: call.signal,
+    pause: async () => {
+      await timeSlicer.yieldIfDue();
+      call.signal.throwIfAborted();
+    },
+    onProgress: (progress) => {
+      const nowMs = clock.monotonicMs();
+      if (nowMs - sentAtMs < PROGRESS_INTERVAL_MS) return;
+      if (call.isClosed || !sink.hasCapacity()) return;
+      sentAtMs = nowMs;
+      sink.send({ progress });
+    },
+  }).catch(rethrowStoreError);
+  const problems = report.problems.slice(0, PROBLEMS_MAX)
+    .map((problem) => describeProblem(problem, replica.logs));
+  await waitForCapacity(sink);
+  // The caller may have lost its access during a long verification.
+  authorizeAdmin(node, call);
+  sink.send({
+    report: { ...report, problems, problemCount: report.problems.length },
+  });
+}
+
+function describeProblem(
+  problem: ArchiveProblem,
+  logs: Logs,
+): Fields<api.ArchiveProblem> {
+  const lost = problem.lost.slice(0, RANGES_PER_PROBLEM_MAX)
+    .map((range) => ({ ...range, log: logs.get(range.logId)?.name }));
+  return { ...problem, lost, lostRangeCount: problem.lost.length };
 }

@@ -4,6 +4,7 @@
  */
 import { binarySearch } from "../../../core/collections/binary_search.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { collectInSteps, type Steps } from "../../../core/timing/steps.ts";
 import {
   type ListLogsRequest,
@@ -11,11 +12,11 @@ import {
 } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { isPermitted, redactLog, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
 import { findLogState } from "./live_logs.ts";
-import { createPartitionMerger } from "./merge_partitions.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /** Maximum number of labels on a page, so that it fits into one message. */
@@ -153,4 +154,34 @@ function isVisible(
   { name }: Pick<LogState, "name">,
 ): boolean {
   return isPermitted(guard, call.peer, { log: name, actions: VIEW_ACTIONS });
+}
+
+/**
+ * Returns a function that maps a log to its entry in a listing. Partition 0 gets
+ * the totals of its topic, and the other partitions map to undefined. If
+ * `isListed` rejects the name of the topic, its partitions keep their own entries.
+ */
+function createPartitionMerger(
+  { logs, topics }: Pick<GroupReplica, "logs" | "topics">,
+  isListed: (topicName: string) => boolean,
+): (log: LogState) => LogState | undefined {
+  const listedTopics = new Map<Topic, boolean>();
+  return (log) => {
+    const found = topics.findByLog(log.id);
+    if (found === undefined || found.topic.logIds.length === 1) return log;
+    const { topic, partition } = found;
+    if (!listedTopics.has(topic)) listedTopics.set(topic, isListed(topic.name));
+    if (!listedTopics.get(topic)) return log;
+    if (partition > 0) return undefined;
+    const total = { startOffset: 0, nextOffset: 0, sizeBytes: 0 };
+    let appendedMs = 0;
+    for (const id of topic.logIds) {
+      const state = logs.get(id)!;
+      total.startOffset += state.startOffset;
+      total.nextOffset += state.nextOffset;
+      total.sizeBytes += state.sizeBytes;
+      appendedMs = Math.max(appendedMs, state.appendedMs);
+    }
+    return { ...log, ...total, appendedMs };
+  };
 }

@@ -7,7 +7,12 @@ import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
-import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
+import {
+  offsetAfter,
+  recordOffset,
+} from "../../../core/log/record/batch_offsets.ts";
+import { selectByKey } from "../../../core/log/record/key_filter.ts";
+import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
@@ -17,6 +22,7 @@ import type {
   FetchRequest,
   FetchResponse,
   RecordBatch,
+  Selection,
   Sink,
 } from "../types.ts";
 import {
@@ -32,10 +38,13 @@ import {
   searchTail,
   toResponse,
 } from "./fetch.ts";
-import { filterChunk } from "./filter_chunk.ts";
 import { coverGap, coverGaps, extendEnd, hasGaps } from "./gaps.ts";
-import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
-import { WithheldSink } from "./withheld_sink.ts";
+import {
+  batchRecords,
+  emptyBatch,
+  splitBatch,
+  splitRecords,
+} from "./record_batch.ts";
 
 /**
  * Minimum size of a read, so that a log entry is verified once rather than for
@@ -316,4 +325,111 @@ export function leaderlessError(log: string): ProglogError {
     `Cannot follow log "${log}" here: no leader is known, or this node cannot keep up with it; try another agent`,
     { details: { log } },
   );
+}
+
+/**
+ * A sink that tells the reader that the stream stops at an open transaction. It
+ * adds the number of withheld records to the first response, so that a reader that
+ * stops early gets it too. The number is from the start of the stream, which does
+ * not continue if the transaction ends in the meantime.
+ */
+class WithheldSink implements Sink<FetchResponse> {
+  readonly #sink: Sink<FetchResponse>;
+  #report: Pick<FetchResponse, "stableOffset" | "withheldCount"> | undefined;
+
+  constructor(sink: Sink<FetchResponse>, log: ServedLog) {
+    this.#sink = sink;
+    this.#report = {
+      stableOffset: log.stableOffset,
+      withheldCount: countWithheld(log),
+    };
+  }
+
+  /** Whether the first response has been sent. */
+  get hasReported(): boolean {
+    return this.#report === undefined;
+  }
+
+  send(response: FetchResponse): boolean {
+    const report = this.#report;
+    this.#report = undefined;
+    return this.#sink.send(report ? { ...response, ...report } : response);
+  }
+
+  hasCapacity(): boolean {
+    return this.#sink.hasCapacity();
+  }
+
+  drained(): Promise<void> {
+    return this.#sink.drained();
+  }
+}
+
+/** The selected records of a range of offsets. `baseOffset` is the start of the range. */
+interface FilteredBatch {
+  readonly batch: RecordBatch;
+  readonly selection: Selection;
+}
+
+/**
+ * Filters a chunk, which is the result of one read, by key. Yields batches of
+ * matching records whose ranges together cover all offsets of a chunk. It yields a
+ * single batch unless the request needs exact append times, in which case it
+ * yields one for each append time among the matches. The chunk must have been read
+ * with all append times.
+ */
+export function* filterChunk(
+  chunk: RecordBatch,
+  key: Uint8Array,
+  { appendTimes }: Pick<FetchRequest, "appendTimes">,
+): Generator<FilteredBatch> {
+  const scanned = batchRecords(chunk);
+  const { records, offsetDeltas: indexes } = selectByKey(scanned, key);
+  const times = appendTimesAt(chunk, indexes);
+  const offsetDeltas = indexes.map((index) =>
+    recordOffset(chunk, index) - chunk.baseOffset
+  );
+  let [first, position, startDelta] = [0, 0, 0];
+  do {
+    let end = appendTimes === "all" ? first : offsetDeltas.length;
+    while (end < offsetDeltas.length && times[end] === times[first]) end++;
+    const endPosition = skipRecords(records, position, end - first);
+    const endDelta = offsetDeltas[end] ?? offsetAfter(chunk) - chunk.baseOffset;
+    yield {
+      batch: {
+        baseOffset: chunk.baseOffset + startDelta,
+        count: end - first,
+        appendTimeMs: times[first] ?? 0,
+        buffer: records.subarray(position, endPosition),
+        recordsStart: 0,
+      },
+      selection: {
+        offsetDeltas: offsetDeltas.slice(first, end).map((delta) =>
+          delta - startDelta
+        ),
+        resumeOffset: chunk.baseOffset + endDelta,
+        scannedBytes: first === 0 ? scanned.length : 0,
+      },
+    };
+    [first, position, startDelta] = [end, endPosition, endDelta];
+  } while (first < offsetDeltas.length);
+}
+
+/** Returns the append times of the records at the given ascending indexes of a batch. */
+function appendTimesAt(
+  { appendTimeMs, laterTimes = [] }: RecordBatch,
+  indexes: readonly number[],
+): number[] {
+  let timeMs = appendTimeMs;
+  let next = 0;
+  return indexes.map((index) => {
+    for (
+      ;
+      next < laterTimes.length && laterTimes[next]!.first <= index;
+      next++
+    ) {
+      timeMs = laterTimes[next]!.appendTimeMs;
+    }
+    return timeMs;
+  });
 }

@@ -32,14 +32,13 @@ import { noSuchLogError } from "../logs/log_lookup.ts";
 import { planTopicAlteration } from "../logs/log_plans.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import type { Call } from "../types.ts";
+import type { Call, Caller } from "../types.ts";
 import {
   applyConfigChanges,
   readConfigs,
   toLogChange,
   toPartialLogChange,
 } from "./config_mapping.ts";
-import { authorizeNewPartitions } from "./partition_access.ts";
 import { findTopicClaims } from "../limits/table_claims.ts";
 import { redactTopic } from "../logs/log_access.ts";
 import {
@@ -49,6 +48,7 @@ import {
   withFeature,
 } from "../requests/level_raise.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
+import { authorizeResource } from "../access/ownership.ts";
 import {
   findLiveTopic,
   hasTopicExpired,
@@ -373,4 +373,26 @@ function invalidNameError(name: string): ProglogError {
     }: expected up to ${TOPIC_NAME_CHARS_MAX} letters, digits and ._-, but not only dots`,
     { details: { kind: "topic_name" } },
   );
+}
+
+/**
+ * Throws `permission_denied` unless a caller may create the partitions of a topic
+ * from `from` up to, but not including, `end`.
+ */
+function authorizeNewPartitions(
+  { guard }: RaftGroup,
+  caller: Caller,
+  { topic, from, end }: {
+    readonly topic: string;
+    readonly from: number;
+    readonly end: number;
+  },
+): void {
+  for (let partition = from; partition < end; partition++) {
+    const name = partitionLogName(topic, partition);
+    authorizeResource(guard, caller, {
+      resource: { kind: "partition", name, topic, createdBy: undefined },
+      access: "use",
+    });
+  }
 }

@@ -1,7 +1,7 @@
 /** Tests that a transform adapts its batches to each limit. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import { BatchLimit } from "../../../net/client/batch_limit.ts";
+import { BatchLimit } from "../../../net/client/transform.ts";
 import { read, text, withClient } from "../service/atomic_writes/fixture.ts";
 
 const CURSOR = { log: "in", cursor: "c" };

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { decodeRecords } from "../../../core/log/record/record_walk.ts";
-import { filterChunk } from "../../../net/service/records/filter_chunk.ts";
+import { filterChunk } from "../../../net/service/records/fetch_stream.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 import { fc } from "../../support/property.ts";
 

@@ -152,17 +152,17 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     replace: "if (reservation === undefined) return true;",
   }),
   killedBy(RAFT_TEST, "step_down_for_the_disk_without_a_successor", {
-    file: "core/raft/disk_stall.ts",
+    file: "core/raft/leader.ts",
     find: "supporters.length >= majority(voterIds.length)",
     replace: "true",
   }),
   killedBy(RAFT_TEST, "lead_with_a_stalled_disk_during_a_snapshot", {
-    file: "core/raft/disk_stall.ts",
+    file: "core/raft/leader.ts",
     find: "progress.snapshot !== undefined",
     replace: "false",
   }),
   killedBy(RAFT_TEST, "step_down_for_equally_slow_followers", {
-    file: "core/raft/disk_stall.ts",
+    file: "core/raft/leader.ts",
     find: "SPEED_RATIO_MIN * writeLatencyMs",
     replace: "writeLatencyMs",
   }),

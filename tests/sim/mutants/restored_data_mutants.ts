@@ -82,7 +82,7 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   mutant("backup_delays_compaction_without_bound", DELAY, {
-    file: "core/replica/packs/compaction_delay.ts",
+    file: "core/replica/packs/packer.ts",
     find: "delayMs >= this.#getDelayMaxMs(task)",
     replace: "false",
   }),

@@ -52,7 +52,7 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
     "trim_offsets_in_order_of_completion",
     "tests/net/service/topic_records/trim_test.ts",
     {
-      file: "net/service/topic_records/trim.ts",
+      file: "net/service/topic_records/topic_record_operations.ts",
       find:
         "offsets[partition] = beforeLatest ? log.stableOffset : await readWhenWarm",
       replace:

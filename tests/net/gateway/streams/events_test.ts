@@ -9,7 +9,7 @@ import type {
 } from "../../../../net/protocol/http/types.ts";
 import { HttpError } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
-import { encodeDataEvent } from "../../../../net/gateway/streams/sse.ts";
+import { encodeDataEvent } from "../../../../net/gateway/streams/event_stream.ts";
 import type {
   StreamInfo,
   StreamStore,

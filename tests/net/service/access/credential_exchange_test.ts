@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { DAY_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
-import { addExpiries } from "../../../../net/service/access_admin/certificate_expiries.ts";
+import { addExpiries } from "../../../../net/service/access_admin/access_operations.ts";
 import { startCredentialExchange } from "../../../../net/service/admin/credential_exchange.ts";
 import { AccessCluster, type AccessNode, toPeer } from "./cluster.ts";
 

@@ -73,6 +73,7 @@ async function generate(outputDirectory: string): Promise<void> {
   };
   await runBuf(["generate", ".", "--template", JSON.stringify(template)]);
   const paths = (await listFiles(outputDirectory)).sort();
+  const usedSchemas = await findUsedSchemas();
   for (const path of paths) {
     const text = await Deno.readTextFile(join(outputDirectory, path));
     const code = stripBoilerplate(path, text);
@@ -81,7 +82,7 @@ async function generate(outputDirectory: string): Promise<void> {
       // The v1alpha reflection service reuses the messages of v1.
       path.includes("/v1alpha/")
         ? keepFileDescriptor(code)
-        : removeNestedSchemas(code),
+        : removeUnusedSchemas(code, usedSchemas),
     );
   }
   await Deno.writeTextFile(
@@ -90,45 +91,54 @@ async function generate(outputDirectory: string): Promise<void> {
   );
 }
 
-/**
- * The messages that code encodes or decodes on their own, although they are not the
- * request or response of a method in their file.
- */
-const STANDALONE_MESSAGES = [
-  "ErrorInfo",
-  "Header",
-  "Job",
-  "JobResult",
-  "LocalizedMessage",
-  "LogStatus",
-  "Plan",
-  "QueueOptions",
-  "Record",
-  "RetryInfo",
-  "Schedule",
-  "Status",
-  "StorageStatus",
-  "WorkRequest_Open",
-];
+/** The folders whose code may refer to a generated schema. */
+const CODE_DIRECTORIES = ["cli", "examples", "net", "tests"];
+
+/** Returns the identifiers ending in "Schema" that occur in hand-written code. */
+async function findUsedSchemas(): Promise<Set<string>> {
+  const names = new Set<string>();
+  for (const directory of CODE_DIRECTORIES) {
+    for (const path of await listFiles(join(ROOT, directory), ROOT)) {
+      const file = join(ROOT, path);
+      if (!path.endsWith(".ts") || file.startsWith(GEN_DIRECTORY)) continue;
+      const text = await Deno.readTextFile(file);
+      for (const [name] of text.matchAll(/\b\w+Schema\b/g)) names.add(name);
+    }
+  }
+  return names;
+}
 
 /**
- * Removes the schemas of enums, and of messages that only occur as fields. Their
- * types remain, and the schema of the enclosing message describes them.
+ * Removes the schema constants that are not in `usedSchemas`. The types of their
+ * messages remain, and so do the descriptors, which a method or a field provides.
  */
-function removeNestedSchemas(code: string): string {
+function removeUnusedSchemas(
+  code: string,
+  usedSchemas: ReadonlySet<string>,
+): string {
   const pattern =
-    /^(?:\/\*\*(?:(?!\*\/)[^])*\*\/\n)?export const (\w+)Schema: .*\n.*\n\n/gm;
-  const result = code.replaceAll(
-    pattern,
-    (schema, name: string) =>
-      code.includes(`typeof ${name}Schema;`) ||
-        STANDALONE_MESSAGES.includes(name)
-        ? schema
-        : "",
-  );
-  return result.replace(/\bGenEnum, /, "").replace(/\benumDesc, /, "").replace(
-    /\n\n$/,
-    "\n",
+    /^(?:\/\*\*(?:(?!\*\/)[^])*\*\/\n)?export const (\w+Schema): .*\n.*\n\n?/gm;
+  const result = code
+    .replaceAll(
+      pattern,
+      (schema, name: string) => usedSchemas.has(name) ? schema : "",
+    )
+    // A service refers to the types of its messages, which may be in other files.
+    .replaceAll(/\btypeof (\w+)Schema;/g, "GenMessage<$1>;")
+    .replaceAll(/(?<=^import type \{ ).*(?= \} from "\.)/gm, (names) => {
+      const types = names.replaceAll(/Schema\b/g, "").split(", ");
+      return [...new Set(types)].join(", ");
+    });
+  return removeUnusedImports(result).replace(/\n\n$/, "\n");
+}
+
+/** Removes the names of the runtime's code generation API that `code` does not use. */
+function removeUnusedImports(code: string): string {
+  const isUsed = (name: string) =>
+    code.split(new RegExp(`\\b${name}\\b`)).length > 2;
+  return code.replaceAll(
+    /(?<=\{ ).*(?= \} from "[^"]*\/codegenv2")/g,
+    (names) => names.split(", ").filter(isUsed).join(", "),
   );
 }
 

@@ -280,9 +280,6 @@ export type Withheld = Message<"log.v1.Withheld"> & {
 export type GetServersRequest = Message<"log.v1.GetServersRequest"> & {
 };
 
-export const GetServersRequestSchema: GenMessage<GetServersRequest> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 10);
-
 /** The members of the Raft configuration. */
 export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
   servers: Server[];
@@ -346,14 +343,14 @@ export const Log: GenService<{
   /** Appends one record, or many as one atomic batch. Responds when they are durable. */
   produce: {
     methodKind: "unary";
-    input: typeof ProduceRequestSchema;
-    output: typeof ProduceResponseSchema;
+    input: GenMessage<ProduceRequest>;
+    output: GenMessage<ProduceResponse>;
   },
   /** Reads the record at an offset, or a batch that starts there. */
   consume: {
     methodKind: "unary";
-    input: typeof ConsumeRequestSchema;
-    output: typeof ConsumeResponseSchema;
+    input: GenMessage<ConsumeRequest>;
+    output: GenMessage<ConsumeResponse>;
   },
   /**
    * Reads from an offset on. At the end of the log it waits or ends (see
@@ -364,8 +361,8 @@ export const Log: GenService<{
    */
   consumeStream: {
     methodKind: "server_streaming";
-    input: typeof ConsumeRequestSchema;
-    output: typeof ConsumeResponseSchema;
+    input: GenMessage<ConsumeRequest>;
+    output: GenMessage<ConsumeResponse>;
   },
   /**
    * Appends many requests without waiting for each response. Responses have the order of
@@ -373,8 +370,8 @@ export const Log: GenService<{
    */
   produceStream: {
     methodKind: "bidi_streaming";
-    input: typeof ProduceRequestSchema;
-    output: typeof ProduceResponseSchema;
+    input: GenMessage<ProduceRequest>;
+    output: GenMessage<ProduceResponse>;
   },
   /**
    * Reads the newest record of a key in a compacted log. Fails with NOT_FOUND and
@@ -383,14 +380,14 @@ export const Log: GenService<{
    */
   get: {
     methodKind: "unary";
-    input: typeof GetRequestSchema;
-    output: typeof GetResponseSchema;
+    input: GenMessage<GetRequest>;
+    output: GenMessage<GetResponse>;
   },
   /** Lists the servers of the cluster, and identifies the leader. */
   getServers: {
     methodKind: "unary";
-    input: typeof GetServersRequestSchema;
-    output: typeof GetServersResponseSchema;
+    input: GenMessage<GetServersRequest>;
+    output: GenMessage<GetServersResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_log_v1_log, 0);

@@ -151,23 +151,23 @@ export const RecoverAccessRequestSchema: GenMessage<RecoverAccessRequest> = /*@_
 export const Access: GenService<{
   list: {
     methodKind: "unary";
-    input: typeof ListAccessRequestSchema;
-    output: typeof ListAccessResponseSchema;
+    input: GenMessage<ListAccessRequest>;
+    output: GenMessage<ListAccessResponse>;
   },
   change: {
     methodKind: "unary";
-    input: typeof ChangeAccessRequestSchema;
-    output: typeof ChangeAccessResponseSchema;
+    input: GenMessage<ChangeAccessRequest>;
+    output: GenMessage<ChangeAccessResponse>;
   },
   explain: {
     methodKind: "unary";
-    input: typeof ExplainAccessRequestSchema;
-    output: typeof ExplainAccessResponseSchema;
+    input: GenMessage<ExplainAccessRequest>;
+    output: GenMessage<ExplainAccessResponse>;
   },
   recover: {
     methodKind: "unary";
-    input: typeof RecoverAccessRequestSchema;
-    output: typeof ChangeAccessResponseSchema;
+    input: GenMessage<RecoverAccessRequest>;
+    output: GenMessage<ChangeAccessResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_access, 0);

@@ -18,9 +18,6 @@ export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
 
-export const GetStatusRequestSchema: GenMessage<GetStatusRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 0);
-
 /** The status of the responding node. */
 export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   nodeName: string;
@@ -420,14 +417,8 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
   plan?: Plan | undefined;
 };
 
-export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
-
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
-
-export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -455,17 +446,11 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
   to: string;
 };
 
-export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
-
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
   leaderId: string;
   leaderName: string;
 };
-
-export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -476,9 +461,6 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   force: boolean;
 };
 
-export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
-
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
   nodeId: string;
@@ -486,38 +468,23 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
   plan?: Plan | undefined;
 };
 
-export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
-
 export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
   /** Returns the plan and changes nothing. */
   dryRun: boolean;
 };
 
-export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
-
 export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> & {
   plan?: Plan | undefined;
 };
-
-export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
 
 export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
   /** Returns the plan and changes nothing. */
   dryRun: boolean;
 };
 
-export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
-
 export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
   plan?: Plan | undefined;
 };
-
-export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -526,15 +493,9 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   dryRun: boolean;
 };
 
-export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
-
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
-
-export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -542,9 +503,6 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Returns the effect of stopping the node and changes nothing. */
   dryRun: boolean;
 };
-
-export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -554,17 +512,11 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   plan?: Plan | undefined;
 };
 
-export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
-
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
   /** Base64 of 32 bytes; empty to list. */
   key: string;
 };
-
-export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -595,18 +547,12 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
-export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
-
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
   /** The clock of the receiving node, milliseconds since 1970: clocks differ. */
   nowMs: bigint;
   events: Event[];
 };
-
-export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 45);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -619,16 +565,10 @@ export type Event = Message<"proglog.v1.Event"> & {
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
-export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 47);
-
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
   samples: RateSample[];
 };
-
-export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 48);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -652,16 +592,10 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   level: string;
 };
 
-export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 50);
-
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
   level: string;
 };
-
-export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 51);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -671,28 +605,16 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
   level?: number | undefined;
 };
 
-export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 52);
-
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
-export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 53);
-
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
-
-export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 54);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
-
-export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 55);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -703,9 +625,6 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
   dryRun: boolean;
 };
 
-export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 56);
-
 /** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
   /** After a dry run, it has the level that the cluster would reach. */
@@ -713,23 +632,14 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
   previousLevel: number;
 };
 
-export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 57);
-
 export type ListCredentialUsesRequest = Message<"proglog.v1.ListCredentialUsesRequest"> & {
   /** The subjects. Those after the first 100 are ignored. */
   subjects: string[];
 };
 
-export const ListCredentialUsesRequestSchema: GenMessage<ListCredentialUsesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 58);
-
 export type ListCredentialUsesResponse = Message<"proglog.v1.ListCredentialUsesResponse"> & {
   uses: CredentialUse[];
 };
-
-export const ListCredentialUsesResponseSchema: GenMessage<ListCredentialUsesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 59);
 
 /** A credential that a node has seen. Times are in milliseconds since the epoch. */
 export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
@@ -749,18 +659,12 @@ export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
 export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & {
 };
 
-export const ConfirmAccessRequestSchema: GenMessage<ConfirmAccessRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 61);
-
 export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> & {
   /** The ID of the receiving node. */
   nodeId: string;
   /** False if damaged entries may hide changes from the node. */
   isCurrent: boolean;
 };
-
-export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 62);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {
@@ -773,8 +677,8 @@ export enum KeyOperation {
 export const Admin: GenService<{
   getStatus: {
     methodKind: "unary";
-    input: typeof GetStatusRequestSchema;
-    output: typeof GetStatusResponseSchema;
+    input: GenMessage<GetStatusRequest>;
+    output: GenMessage<GetStatusResponse>;
   },
   /**
    * Deletes the oldest records of a log on all nodes, and frees disk space on the receiving
@@ -782,20 +686,20 @@ export const Admin: GenService<{
    */
   trim: {
     methodKind: "unary";
-    input: typeof TrimRequestSchema;
-    output: typeof TrimResponseSchema;
+    input: GenMessage<TrimRequest>;
+    output: GenMessage<TrimResponse>;
   },
   /** Lists all nodes known by gossip, including stopped and failed ones. */
   members: {
     methodKind: "unary";
-    input: typeof MembersRequestSchema;
-    output: typeof MembersResponseSchema;
+    input: GenMessage<MembersRequest>;
+    output: GenMessage<MembersResponse>;
   },
   /** Moves leadership to another voter. */
   transferLeader: {
     methodKind: "unary";
-    input: typeof TransferLeaderRequestSchema;
-    output: typeof TransferLeaderResponseSchema;
+    input: GenMessage<TransferLeaderRequest>;
+    output: GenMessage<TransferLeaderResponse>;
   },
   /**
    * Elects a leader without the voters that a blocked election waits for, and responds when
@@ -804,26 +708,26 @@ export const Admin: GenService<{
    */
   forceElection: {
     methodKind: "unary";
-    input: typeof ForceElectionRequestSchema;
-    output: typeof ForceElectionResponseSchema;
+    input: GenMessage<ForceElectionRequest>;
+    output: GenMessage<ForceElectionResponse>;
   },
   /** Ends the report that forced elections may have lost records, if there is one. */
   dismissLoss: {
     methodKind: "unary";
-    input: typeof DismissLossRequestSchema;
-    output: typeof DismissLossResponseSchema;
+    input: GenMessage<DismissLossRequest>;
+    output: GenMessage<DismissLossResponse>;
   },
   /** Removes a node from the cluster, unless the majority would be lost. */
   removeNode: {
     methodKind: "unary";
-    input: typeof RemoveNodeRequestSchema;
-    output: typeof RemoveNodeResponseSchema;
+    input: GenMessage<RemoveNodeRequest>;
+    output: GenMessage<RemoveNodeResponse>;
   },
   /** The receiving agent hands over leadership, leaves the cluster, and exits. */
   leave: {
     methodKind: "unary";
-    input: typeof LeaveRequestSchema;
-    output: typeof LeaveResponseSchema;
+    input: GenMessage<LeaveRequest>;
+    output: GenMessage<LeaveResponse>;
   },
   /**
    * Prepares the receiving agent for a stop that clients do not notice: it hands over
@@ -831,26 +735,26 @@ export const Admin: GenService<{
    */
   drain: {
     methodKind: "unary";
-    input: typeof DrainRequestSchema;
-    output: typeof DrainResponseSchema;
+    input: GenMessage<DrainRequest>;
+    output: GenMessage<DrainResponse>;
   },
   /** Lists and rotates the keys that encrypt gossip, on all nodes. */
   gossipKey: {
     methodKind: "unary";
-    input: typeof GossipKeyRequestSchema;
-    output: typeof GossipKeyResponseSchema;
+    input: GenMessage<GossipKeyRequest>;
+    output: GenMessage<GossipKeyResponse>;
   },
   /** Returns the newest log lines of the receiving agent. */
   getEvents: {
     methodKind: "unary";
-    input: typeof GetEventsRequestSchema;
-    output: typeof GetEventsResponseSchema;
+    input: GenMessage<GetEventsRequest>;
+    output: GenMessage<GetEventsResponse>;
   },
   /** Returns the receiving agent's samples of the past hour, for charts. */
   getRates: {
     methodKind: "unary";
-    input: typeof GetRatesRequestSchema;
-    output: typeof GetRatesResponseSchema;
+    input: GenMessage<GetRatesRequest>;
+    output: GenMessage<GetRatesResponse>;
   },
   /**
    * Waits until the receiving agent has applied every acknowledged change of access.
@@ -858,8 +762,8 @@ export const Admin: GenService<{
    */
   confirmAccess: {
     methodKind: "unary";
-    input: typeof ConfirmAccessRequestSchema;
-    output: typeof ConfirmAccessResponseSchema;
+    input: GenMessage<ConfirmAccessRequest>;
+    output: GenMessage<ConfirmAccessResponse>;
   },
   /**
    * Returns what the receiving agent knows about the credentials of some subjects. Only
@@ -867,14 +771,14 @@ export const Admin: GenService<{
    */
   listCredentialUses: {
     methodKind: "unary";
-    input: typeof ListCredentialUsesRequestSchema;
-    output: typeof ListCredentialUsesResponseSchema;
+    input: GenMessage<ListCredentialUsesRequest>;
+    output: GenMessage<ListCredentialUsesResponse>;
   },
   /** Changes the log level of the receiving agent until it exits. */
   setLogLevel: {
     methodKind: "unary";
-    input: typeof SetLogLevelRequestSchema;
-    output: typeof SetLogLevelResponseSchema;
+    input: GenMessage<SetLogLevelRequest>;
+    output: GenMessage<SetLogLevelResponse>;
   },
   /**
    * Keeps the feature level of the cluster from rising above a level, so that rollback
@@ -882,8 +786,8 @@ export const Admin: GenService<{
    */
   pinFeatureLevel: {
     methodKind: "unary";
-    input: typeof PinFeatureLevelRequestSchema;
-    output: typeof PinFeatureLevelResponseSchema;
+    input: GenMessage<PinFeatureLevelRequest>;
+    output: GenMessage<PinFeatureLevelResponse>;
   },
   /**
    * Removes the pin, if there is one. Fails with INVALID_ARGUMENT while a member runs with
@@ -891,14 +795,14 @@ export const Admin: GenService<{
    */
   unpinFeatureLevel: {
     methodKind: "unary";
-    input: typeof UnpinFeatureLevelRequestSchema;
-    output: typeof UnpinFeatureLevelResponseSchema;
+    input: GenMessage<UnpinFeatureLevelRequest>;
+    output: GenMessage<UnpinFeatureLevelResponse>;
   },
   /** Raises the feature level, after which older versions cannot run in the cluster. */
   raiseFeatureLevel: {
     methodKind: "unary";
-    input: typeof RaiseFeatureLevelRequestSchema;
-    output: typeof RaiseFeatureLevelResponseSchema;
+    input: GenMessage<RaiseFeatureLevelRequest>;
+    output: GenMessage<RaiseFeatureLevelResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_admin, 0);

@@ -72,87 +72,63 @@ export type LoadStateRequest = Message<"proglog.v1.LoadStateRequest"> & {
   bytes: Uint8Array;
 };
 
-export const LoadStateRequestSchema: GenMessage<LoadStateRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 4);
-
 export type LoadStateResponse = Message<"proglog.v1.LoadStateResponse"> & {
 };
-
-export const LoadStateResponseSchema: GenMessage<LoadStateResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 5);
 
 export type BeginRestoreRequest = Message<"proglog.v1.BeginRestoreRequest"> & {
   backupId: string;
   epochsBefore: bigint;
 };
 
-export const BeginRestoreRequestSchema: GenMessage<BeginRestoreRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 6);
-
 export type BeginRestoreResponse = Message<"proglog.v1.BeginRestoreResponse"> & {
 };
-
-export const BeginRestoreResponseSchema: GenMessage<BeginRestoreResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 7);
 
 export type RestoreRecordsRequest = Message<"proglog.v1.RestoreRecordsRequest"> & {
   backupId: string;
   records?: LogRecords | undefined;
 };
 
-export const RestoreRecordsRequestSchema: GenMessage<RestoreRecordsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 8);
-
 export type RestoreRecordsResponse = Message<"proglog.v1.RestoreRecordsResponse"> & {
   nextOffset: bigint;
 };
-
-export const RestoreRecordsResponseSchema: GenMessage<RestoreRecordsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 9);
 
 export type EndRestoreRequest = Message<"proglog.v1.EndRestoreRequest"> & {
   backupId: string;
 };
 
-export const EndRestoreRequestSchema: GenMessage<EndRestoreRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 10);
-
 export type EndRestoreResponse = Message<"proglog.v1.EndRestoreResponse"> & {
 };
-
-export const EndRestoreResponseSchema: GenMessage<EndRestoreResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_backups, 11);
 
 export const Backups: GenService<{
   readState: {
     methodKind: "server_streaming";
-    input: typeof ReadStateRequestSchema;
-    output: typeof StatePartSchema;
+    input: GenMessage<ReadStateRequest>;
+    output: GenMessage<StatePart>;
   },
   readRecords: {
     methodKind: "server_streaming";
-    input: typeof ReadRecordsRequestSchema;
-    output: typeof LogRecordsSchema;
+    input: GenMessage<ReadRecordsRequest>;
+    output: GenMessage<LogRecords>;
   },
   loadState: {
     methodKind: "unary";
-    input: typeof LoadStateRequestSchema;
-    output: typeof LoadStateResponseSchema;
+    input: GenMessage<LoadStateRequest>;
+    output: GenMessage<LoadStateResponse>;
   },
   beginRestore: {
     methodKind: "unary";
-    input: typeof BeginRestoreRequestSchema;
-    output: typeof BeginRestoreResponseSchema;
+    input: GenMessage<BeginRestoreRequest>;
+    output: GenMessage<BeginRestoreResponse>;
   },
   restoreRecords: {
     methodKind: "unary";
-    input: typeof RestoreRecordsRequestSchema;
-    output: typeof RestoreRecordsResponseSchema;
+    input: GenMessage<RestoreRecordsRequest>;
+    output: GenMessage<RestoreRecordsResponse>;
   },
   endRestore: {
     methodKind: "unary";
-    input: typeof EndRestoreRequestSchema;
-    output: typeof EndRestoreResponseSchema;
+    input: GenMessage<EndRestoreRequest>;
+    output: GenMessage<EndRestoreResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_backups, 0);

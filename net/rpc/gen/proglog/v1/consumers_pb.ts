@@ -29,9 +29,6 @@ export type GetCursorRequest = Message<"proglog.v1.GetCursorRequest"> & {
   name: string;
 };
 
-export const GetCursorRequestSchema: GenMessage<GetCursorRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 1);
-
 export type Cursor = Message<"proglog.v1.Cursor"> & {
   log: string;
   name: string;
@@ -48,25 +45,16 @@ export type Cursor = Message<"proglog.v1.Cursor"> & {
   lostRecords: bigint;
 };
 
-export const CursorSchema: GenMessage<Cursor> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 2);
-
 export type ListCursorsRequest = Message<"proglog.v1.ListCursorsRequest"> & {
   log?: string | undefined;
   page: string;
   limit: number;
 };
 
-export const ListCursorsRequestSchema: GenMessage<ListCursorsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 3);
-
 export type ListCursorsResponse = Message<"proglog.v1.ListCursorsResponse"> & {
   cursors: Cursor[];
   nextPage: string;
 };
-
-export const ListCursorsResponseSchema: GenMessage<ListCursorsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 4);
 
 export type CommitRequest = Message<"proglog.v1.CommitRequest"> & {
   log: string;
@@ -76,14 +64,8 @@ export type CommitRequest = Message<"proglog.v1.CommitRequest"> & {
   durable: boolean;
 };
 
-export const CommitRequestSchema: GenMessage<CommitRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 5);
-
 export type CommitResponse = Message<"proglog.v1.CommitResponse"> & {
 };
-
-export const CommitResponseSchema: GenMessage<CommitResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 6);
 
 export type ResetRequest = Message<"proglog.v1.ResetRequest"> & {
   log: string;
@@ -93,9 +75,6 @@ export type ResetRequest = Message<"proglog.v1.ResetRequest"> & {
   dryRun: boolean;
 };
 
-export const ResetRequestSchema: GenMessage<ResetRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 7);
-
 export type ShiftRequest = Message<"proglog.v1.ShiftRequest"> & {
   log: string;
   name: string;
@@ -103,15 +82,9 @@ export type ShiftRequest = Message<"proglog.v1.ShiftRequest"> & {
   dryRun: boolean;
 };
 
-export const ShiftRequestSchema: GenMessage<ShiftRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 8);
-
 export type ResetResponse = Message<"proglog.v1.ResetResponse"> & {
   plan?: Plan | undefined;
 };
-
-export const ResetResponseSchema: GenMessage<ResetResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 9);
 
 export type DeleteCursorRequest = Message<"proglog.v1.DeleteCursorRequest"> & {
   log: string;
@@ -119,16 +92,10 @@ export type DeleteCursorRequest = Message<"proglog.v1.DeleteCursorRequest"> & {
   dryRun: boolean;
 };
 
-export const DeleteCursorRequestSchema: GenMessage<DeleteCursorRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 10);
-
 export type DeleteCursorResponse = Message<"proglog.v1.DeleteCursorResponse"> & {
   cursor?: Cursor | undefined;
   plan?: Plan | undefined;
 };
-
-export const DeleteCursorResponseSchema: GenMessage<DeleteCursorResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 11);
 
 export type SubscribeRequest = Message<"proglog.v1.SubscribeRequest"> & {
   open?: SubscribeRequest_Open | undefined;
@@ -189,43 +156,43 @@ export type SubscribeResponse_Lease = Message<"proglog.v1.SubscribeResponse.Leas
 export const Consumers: GenService<{
   putCursor: {
     methodKind: "unary";
-    input: typeof PutCursorRequestSchema;
-    output: typeof CursorSchema;
+    input: GenMessage<PutCursorRequest>;
+    output: GenMessage<Cursor>;
   },
   getCursor: {
     methodKind: "unary";
-    input: typeof GetCursorRequestSchema;
-    output: typeof CursorSchema;
+    input: GenMessage<GetCursorRequest>;
+    output: GenMessage<Cursor>;
   },
   listCursors: {
     methodKind: "unary";
-    input: typeof ListCursorsRequestSchema;
-    output: typeof ListCursorsResponseSchema;
+    input: GenMessage<ListCursorsRequest>;
+    output: GenMessage<ListCursorsResponse>;
   },
   commit: {
     methodKind: "unary";
-    input: typeof CommitRequestSchema;
-    output: typeof CommitResponseSchema;
+    input: GenMessage<CommitRequest>;
+    output: GenMessage<CommitResponse>;
   },
   reset: {
     methodKind: "unary";
-    input: typeof ResetRequestSchema;
-    output: typeof ResetResponseSchema;
+    input: GenMessage<ResetRequest>;
+    output: GenMessage<ResetResponse>;
   },
   shift: {
     methodKind: "unary";
-    input: typeof ShiftRequestSchema;
-    output: typeof ResetResponseSchema;
+    input: GenMessage<ShiftRequest>;
+    output: GenMessage<ResetResponse>;
   },
   deleteCursor: {
     methodKind: "unary";
-    input: typeof DeleteCursorRequestSchema;
-    output: typeof DeleteCursorResponseSchema;
+    input: GenMessage<DeleteCursorRequest>;
+    output: GenMessage<DeleteCursorResponse>;
   },
   subscribe: {
     methodKind: "bidi_streaming";
-    input: typeof SubscribeRequestSchema;
-    output: typeof SubscribeResponseSchema;
+    input: GenMessage<SubscribeRequest>;
+    output: GenMessage<SubscribeResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_consumers, 0);

@@ -27,9 +27,6 @@ export type GroupInfo = Message<"proglog.v1.GroupInfo"> & {
   type: string;
 };
 
-export const GroupInfoSchema: GenMessage<GroupInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 0);
-
 export type Lag = Message<"proglog.v1.Lag"> & {
   records: bigint;
   bytes: bigint;
@@ -83,23 +80,14 @@ export type ListGroupsRequest = Message<"proglog.v1.ListGroupsRequest"> & {
   limit: number;
 };
 
-export const ListGroupsRequestSchema: GenMessage<ListGroupsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 6);
-
 export type ListGroupsResponse = Message<"proglog.v1.ListGroupsResponse"> & {
   groups: GroupInfo[];
   nextPage: string;
 };
 
-export const ListGroupsResponseSchema: GenMessage<ListGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 7);
-
 export type DescribeGroupRequest = Message<"proglog.v1.DescribeGroupRequest"> & {
   name: string;
 };
-
-export const DescribeGroupRequestSchema: GenMessage<DescribeGroupRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 8);
 
 export type ResetGroupRequest = Message<"proglog.v1.ResetGroupRequest"> & {
   name: string;
@@ -110,9 +98,6 @@ export type ResetGroupRequest = Message<"proglog.v1.ResetGroupRequest"> & {
   dryRun: boolean;
 };
 
-export const ResetGroupRequestSchema: GenMessage<ResetGroupRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 9);
-
 export type ShiftGroupRequest = Message<"proglog.v1.ShiftGroupRequest"> & {
   name: string;
   topics: string[];
@@ -121,18 +106,12 @@ export type ShiftGroupRequest = Message<"proglog.v1.ShiftGroupRequest"> & {
   dryRun: boolean;
 };
 
-export const ShiftGroupRequestSchema: GenMessage<ShiftGroupRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 10);
-
 export type ResetGroupResponse = Message<"proglog.v1.ResetGroupResponse"> & {
   plan?: Plan | undefined;
   skippedRecords: bigint;
   repeatedRecords: bigint;
   moves: OffsetMove[];
 };
-
-export const ResetGroupResponseSchema: GenMessage<ResetGroupResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 11);
 
 export type OffsetMove = Message<"proglog.v1.OffsetMove"> & {
   topic: string;
@@ -146,18 +125,12 @@ export type DeleteGroupsRequest = Message<"proglog.v1.DeleteGroupsRequest"> & {
   dryRun: boolean;
 };
 
-export const DeleteGroupsRequestSchema: GenMessage<DeleteGroupsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 13);
-
 export type DeleteGroupsResponse = Message<"proglog.v1.DeleteGroupsResponse"> & {
   deletedCount: number;
   deleted: string[];
   activeCount: number;
   active: string[];
 };
-
-export const DeleteGroupsResponseSchema: GenMessage<DeleteGroupsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 14);
 
 export type ImportOffsetsRequest = Message<"proglog.v1.ImportOffsetsRequest"> & {
   groups: ImportOffsetsRequest_Group[];
@@ -183,9 +156,6 @@ export type ImportOffsetsResponse = Message<"proglog.v1.ImportOffsetsResponse"> 
   results: ImportOffsetsResponse_Result[];
 };
 
-export const ImportOffsetsResponseSchema: GenMessage<ImportOffsetsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_groups, 16);
-
 export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResponse.Result"> & {
   isUsed: boolean;
   wasBehind: boolean;
@@ -195,33 +165,33 @@ export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResp
 export const Groups: GenService<{
   list: {
     methodKind: "unary";
-    input: typeof ListGroupsRequestSchema;
-    output: typeof ListGroupsResponseSchema;
+    input: GenMessage<ListGroupsRequest>;
+    output: GenMessage<ListGroupsResponse>;
   },
   describe: {
     methodKind: "unary";
-    input: typeof DescribeGroupRequestSchema;
-    output: typeof GroupInfoSchema;
+    input: GenMessage<DescribeGroupRequest>;
+    output: GenMessage<GroupInfo>;
   },
   reset: {
     methodKind: "unary";
-    input: typeof ResetGroupRequestSchema;
-    output: typeof ResetGroupResponseSchema;
+    input: GenMessage<ResetGroupRequest>;
+    output: GenMessage<ResetGroupResponse>;
   },
   shift: {
     methodKind: "unary";
-    input: typeof ShiftGroupRequestSchema;
-    output: typeof ResetGroupResponseSchema;
+    input: GenMessage<ShiftGroupRequest>;
+    output: GenMessage<ResetGroupResponse>;
   },
   delete: {
     methodKind: "unary";
-    input: typeof DeleteGroupsRequestSchema;
-    output: typeof DeleteGroupsResponseSchema;
+    input: GenMessage<DeleteGroupsRequest>;
+    output: GenMessage<DeleteGroupsResponse>;
   },
   importOffsets: {
     methodKind: "unary";
-    input: typeof ImportOffsetsRequestSchema;
-    output: typeof ImportOffsetsResponseSchema;
+    input: GenMessage<ImportOffsetsRequest>;
+    output: GenMessage<ImportOffsetsResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_groups, 0);

@@ -29,9 +29,6 @@ export type LogInfo = Message<"proglog.v1.LogInfo"> & {
   streamBase?: Uint8Array | undefined;
 };
 
-export const LogInfoSchema: GenMessage<LogInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 0);
-
 export type LogSettings = Message<"proglog.v1.LogSettings"> & {
   retentionBytes?: bigint | undefined;
   retentionMs?: bigint | undefined;
@@ -102,24 +99,15 @@ export type DeleteLogRequest = Message<"proglog.v1.DeleteLogRequest"> & {
   wholeTopic: boolean;
 };
 
-export const DeleteLogRequestSchema: GenMessage<DeleteLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 8);
-
 export type DeleteLogResponse = Message<"proglog.v1.DeleteLogResponse"> & {
   log?: LogInfo | undefined;
   plan?: Plan | undefined;
 };
 
-export const DeleteLogResponseSchema: GenMessage<DeleteLogResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 9);
-
 export type RenameLogRequest = Message<"proglog.v1.RenameLogRequest"> & {
   name: string;
   newName: string;
 };
-
-export const RenameLogRequestSchema: GenMessage<RenameLogRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 10);
 
 export type AppendToStreamRequest = Message<"proglog.v1.AppendToStreamRequest"> & {
   name: string;
@@ -135,9 +123,6 @@ export type AppendToStreamRequest = Message<"proglog.v1.AppendToStreamRequest"> 
   expectNextOffset?: bigint | undefined;
   outcome?: AppendToStreamRequest_Outcome | undefined;
 };
-
-export const AppendToStreamRequestSchema: GenMessage<AppendToStreamRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 11);
 
 export type AppendToStreamRequest_Position = Message<"proglog.v1.AppendToStreamRequest.Position"> & {
   logId: number;
@@ -166,9 +151,6 @@ export type AppendToStreamResponse = Message<"proglog.v1.AppendToStreamResponse"
   producerSequence?: bigint | undefined;
 };
 
-export const AppendToStreamResponseSchema: GenMessage<AppendToStreamResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_logs, 12);
-
 export enum LogOrder {
   NAME = 0,
   SIZE = 1,
@@ -178,38 +160,38 @@ export enum LogOrder {
 export const Logs: GenService<{
   create: {
     methodKind: "unary";
-    input: typeof CreateLogRequestSchema;
-    output: typeof LogInfoSchema;
+    input: GenMessage<CreateLogRequest>;
+    output: GenMessage<LogInfo>;
   },
   list: {
     methodKind: "unary";
-    input: typeof ListLogsRequestSchema;
-    output: typeof ListLogsResponseSchema;
+    input: GenMessage<ListLogsRequest>;
+    output: GenMessage<ListLogsResponse>;
   },
   describe: {
     methodKind: "unary";
-    input: typeof DescribeLogRequestSchema;
-    output: typeof LogInfoSchema;
+    input: GenMessage<DescribeLogRequest>;
+    output: GenMessage<LogInfo>;
   },
   alter: {
     methodKind: "unary";
-    input: typeof AlterLogRequestSchema;
-    output: typeof LogInfoSchema;
+    input: GenMessage<AlterLogRequest>;
+    output: GenMessage<LogInfo>;
   },
   delete: {
     methodKind: "unary";
-    input: typeof DeleteLogRequestSchema;
-    output: typeof DeleteLogResponseSchema;
+    input: GenMessage<DeleteLogRequest>;
+    output: GenMessage<DeleteLogResponse>;
   },
   rename: {
     methodKind: "unary";
-    input: typeof RenameLogRequestSchema;
-    output: typeof LogInfoSchema;
+    input: GenMessage<RenameLogRequest>;
+    output: GenMessage<LogInfo>;
   },
   appendToStream: {
     methodKind: "unary";
-    input: typeof AppendToStreamRequestSchema;
-    output: typeof AppendToStreamResponseSchema;
+    input: GenMessage<AppendToStreamRequest>;
+    output: GenMessage<AppendToStreamResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_logs, 0);

@@ -164,9 +164,6 @@ export type PutQueueResponse = Message<"proglog.v1.PutQueueResponse"> & {
   partitions: number;
 };
 
-export const PutQueueResponseSchema: GenMessage<PutQueueResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 11);
-
 export type QueueLimits = Message<"proglog.v1.QueueLimits"> & {
   rateMax?: number | undefined;
   rateWindowMs?: number | undefined;
@@ -180,31 +177,19 @@ export type PauseQueueRequest = Message<"proglog.v1.PauseQueueRequest"> & {
   topic: string;
 };
 
-export const PauseQueueRequestSchema: GenMessage<PauseQueueRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 13);
-
 export type PauseQueueResponse = Message<"proglog.v1.PauseQueueResponse"> & {
   queues: number;
   changed: number;
   running: number;
 };
 
-export const PauseQueueResponseSchema: GenMessage<PauseQueueResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 14);
-
 export type ListQueuesRequest = Message<"proglog.v1.ListQueuesRequest"> & {
   log?: string | undefined;
 };
 
-export const ListQueuesRequestSchema: GenMessage<ListQueuesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 15);
-
 export type ListQueuesResponse = Message<"proglog.v1.ListQueuesResponse"> & {
   queues: Queue[];
 };
-
-export const ListQueuesResponseSchema: GenMessage<ListQueuesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 16);
 
 export type Queue = Message<"proglog.v1.Queue"> & {
   log: string;
@@ -254,9 +239,6 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   isCanceled: boolean;
 };
 
-export const JobInfoSchema: GenMessage<JobInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 18);
-
 export type ListJobsRequest = Message<"proglog.v1.ListJobsRequest"> & {
   log: string;
   queue: string;
@@ -265,16 +247,10 @@ export type ListJobsRequest = Message<"proglog.v1.ListJobsRequest"> & {
   limit: number;
 };
 
-export const ListJobsRequestSchema: GenMessage<ListJobsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 19);
-
 export type ListJobsResponse = Message<"proglog.v1.ListJobsResponse"> & {
   jobs: JobInfo[];
   nextPage: string;
 };
-
-export const ListJobsResponseSchema: GenMessage<ListJobsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 20);
 
 export type GetJobRequest = Message<"proglog.v1.GetJobRequest"> & {
   log: string;
@@ -284,9 +260,6 @@ export type GetJobRequest = Message<"proglog.v1.GetJobRequest"> & {
   id: string;
   waitMs: number;
 };
-
-export const GetJobRequestSchema: GenMessage<GetJobRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 21);
 
 export type ChangeJobsRequest = Message<"proglog.v1.ChangeJobsRequest"> & {
   log: string;
@@ -300,17 +273,11 @@ export type ChangeJobsRequest = Message<"proglog.v1.ChangeJobsRequest"> & {
   ids: string[];
 };
 
-export const ChangeJobsRequestSchema: GenMessage<ChangeJobsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 22);
-
 export type ChangeJobsResponse = Message<"proglog.v1.ChangeJobsResponse"> & {
   changed: JobInfo[];
   skipped: SkippedJob[];
   otherQueues: string[];
 };
-
-export const ChangeJobsResponseSchema: GenMessage<ChangeJobsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 23);
 
 export type SkippedJob = Message<"proglog.v1.SkippedJob"> & {
   offset: bigint;
@@ -323,17 +290,11 @@ export type RequeueLettersRequest = Message<"proglog.v1.RequeueLettersRequest"> 
   page: string;
 };
 
-export const RequeueLettersRequestSchema: GenMessage<RequeueLettersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 25);
-
 export type RequeueLettersResponse = Message<"proglog.v1.RequeueLettersResponse"> & {
   requeued: { [key: string]: number };
   skipped: number;
   nextPage: string;
 };
-
-export const RequeueLettersResponseSchema: GenMessage<RequeueLettersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 26);
 
 export type Schedule = Message<"proglog.v1.Schedule"> & {
   cron: string;
@@ -361,30 +322,18 @@ export type PutScheduleRequest = Message<"proglog.v1.PutScheduleRequest"> & {
   delete: boolean;
 };
 
-export const PutScheduleRequestSchema: GenMessage<PutScheduleRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 28);
-
 export type PutScheduleResponse = Message<"proglog.v1.PutScheduleResponse"> & {
   changed: boolean;
   nextMs: bigint;
 };
 
-export const PutScheduleResponseSchema: GenMessage<PutScheduleResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 29);
-
 export type ListSchedulesRequest = Message<"proglog.v1.ListSchedulesRequest"> & {
   topic: string;
 };
 
-export const ListSchedulesRequestSchema: GenMessage<ListSchedulesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 30);
-
 export type ListSchedulesResponse = Message<"proglog.v1.ListSchedulesResponse"> & {
   schedules: ScheduleInfo[];
 };
-
-export const ListSchedulesResponseSchema: GenMessage<ListSchedulesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 31);
 
 export type ScheduleInfo = Message<"proglog.v1.ScheduleInfo"> & {
   id: string;
@@ -410,73 +359,73 @@ export enum JobState {
 export const Queues: GenService<{
   work: {
     methodKind: "bidi_streaming";
-    input: typeof WorkRequestSchema;
-    output: typeof WorkResponseSchema;
+    input: GenMessage<WorkRequest>;
+    output: GenMessage<WorkResponse>;
   },
   takeJobs: {
     methodKind: "unary";
-    input: typeof TakeJobsRequestSchema;
-    output: typeof TakeJobsResponseSchema;
+    input: GenMessage<TakeJobsRequest>;
+    output: GenMessage<TakeJobsResponse>;
   },
   settleJobs: {
     methodKind: "unary";
-    input: typeof SettleJobsRequestSchema;
-    output: typeof SettleJobsResponseSchema;
+    input: GenMessage<SettleJobsRequest>;
+    output: GenMessage<SettleJobsResponse>;
   },
   listQueues: {
     methodKind: "unary";
-    input: typeof ListQueuesRequestSchema;
-    output: typeof ListQueuesResponseSchema;
+    input: GenMessage<ListQueuesRequest>;
+    output: GenMessage<ListQueuesResponse>;
   },
   putQueue: {
     methodKind: "unary";
-    input: typeof PutQueueRequestSchema;
-    output: typeof PutQueueResponseSchema;
+    input: GenMessage<PutQueueRequest>;
+    output: GenMessage<PutQueueResponse>;
   },
   pauseQueue: {
     methodKind: "unary";
-    input: typeof PauseQueueRequestSchema;
-    output: typeof PauseQueueResponseSchema;
+    input: GenMessage<PauseQueueRequest>;
+    output: GenMessage<PauseQueueResponse>;
   },
   resumeQueue: {
     methodKind: "unary";
-    input: typeof PauseQueueRequestSchema;
-    output: typeof PauseQueueResponseSchema;
+    input: GenMessage<PauseQueueRequest>;
+    output: GenMessage<PauseQueueResponse>;
   },
   listJobs: {
     methodKind: "unary";
-    input: typeof ListJobsRequestSchema;
-    output: typeof ListJobsResponseSchema;
+    input: GenMessage<ListJobsRequest>;
+    output: GenMessage<ListJobsResponse>;
   },
   getJob: {
     methodKind: "unary";
-    input: typeof GetJobRequestSchema;
-    output: typeof JobInfoSchema;
+    input: GenMessage<GetJobRequest>;
+    output: GenMessage<JobInfo>;
   },
   retryJobs: {
     methodKind: "unary";
-    input: typeof ChangeJobsRequestSchema;
-    output: typeof ChangeJobsResponseSchema;
+    input: GenMessage<ChangeJobsRequest>;
+    output: GenMessage<ChangeJobsResponse>;
   },
   discardJobs: {
     methodKind: "unary";
-    input: typeof ChangeJobsRequestSchema;
-    output: typeof ChangeJobsResponseSchema;
+    input: GenMessage<ChangeJobsRequest>;
+    output: GenMessage<ChangeJobsResponse>;
   },
   requeueLetters: {
     methodKind: "unary";
-    input: typeof RequeueLettersRequestSchema;
-    output: typeof RequeueLettersResponseSchema;
+    input: GenMessage<RequeueLettersRequest>;
+    output: GenMessage<RequeueLettersResponse>;
   },
   putSchedule: {
     methodKind: "unary";
-    input: typeof PutScheduleRequestSchema;
-    output: typeof PutScheduleResponseSchema;
+    input: GenMessage<PutScheduleRequest>;
+    output: GenMessage<PutScheduleResponse>;
   },
   listSchedules: {
     methodKind: "unary";
-    input: typeof ListSchedulesRequestSchema;
-    output: typeof ListSchedulesResponseSchema;
+    input: GenMessage<ListSchedulesRequest>;
+    output: GenMessage<ListSchedulesResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_queues, 0);

@@ -33,9 +33,6 @@ export type EnableArchiveRequest = Message<"proglog.v1.EnableArchiveRequest"> & 
   archive?: ArchiveAddress | undefined;
 };
 
-export const EnableArchiveRequestSchema: GenMessage<EnableArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 2);
-
 /** The archive after the call. */
 export type EnableArchiveResponse = Message<"proglog.v1.EnableArchiveResponse"> & {
   /** The normalized address. */
@@ -46,46 +43,28 @@ export type EnableArchiveResponse = Message<"proglog.v1.EnableArchiveResponse"> 
   warnings: string[];
 };
 
-export const EnableArchiveResponseSchema: GenMessage<EnableArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 3);
-
 export type ProbeArchiveRequest = Message<"proglog.v1.ProbeArchiveRequest"> & {
   archive?: ArchiveAddress | undefined;
   /** The ID of the probe object that the leader has written. */
   probeId: string;
 };
 
-export const ProbeArchiveRequestSchema: GenMessage<ProbeArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 4);
-
 /** The node that passed the check. */
 export type ProbeArchiveResponse = Message<"proglog.v1.ProbeArchiveResponse"> & {
   nodeId: string;
 };
 
-export const ProbeArchiveResponseSchema: GenMessage<ProbeArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 5);
-
 export type ConfigureRequest = Message<"proglog.v1.ConfigureRequest"> & {
   settings?: StorageSettings | undefined;
 };
-
-export const ConfigureRequestSchema: GenMessage<ConfigureRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 6);
 
 /** All settings after the call. */
 export type ConfigureResponse = Message<"proglog.v1.ConfigureResponse"> & {
   settings?: StorageSettings | undefined;
 };
 
-export const ConfigureResponseSchema: GenMessage<ConfigureResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 7);
-
 export type EraseRequest = Message<"proglog.v1.EraseRequest"> & {
 };
-
-export const EraseRequestSchema: GenMessage<EraseRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 8);
 
 /** The erasure that has started. */
 export type EraseResponse = Message<"proglog.v1.EraseResponse"> & {
@@ -93,14 +72,8 @@ export type EraseResponse = Message<"proglog.v1.EraseResponse"> & {
   erasureIndex: bigint;
 };
 
-export const EraseResponseSchema: GenMessage<EraseResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 9);
-
 export type ForkArchiveRequest = Message<"proglog.v1.ForkArchiveRequest"> & {
 };
-
-export const ForkArchiveRequestSchema: GenMessage<ForkArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 10);
 
 /** The prefix of the cluster after the call. */
 export type ForkArchiveResponse = Message<"proglog.v1.ForkArchiveResponse"> & {
@@ -109,16 +82,10 @@ export type ForkArchiveResponse = Message<"proglog.v1.ForkArchiveResponse"> & {
   previousPrefix: string;
 };
 
-export const ForkArchiveResponseSchema: GenMessage<ForkArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 11);
-
 export type ClaimArchiveRequest = Message<"proglog.v1.ClaimArchiveRequest"> & {
   /** Whether to return the holds that would be removed, without changing anything. */
   dryRun: boolean;
 };
-
-export const ClaimArchiveRequestSchema: GenMessage<ClaimArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 12);
 
 /** The prefix that the cluster now owns. */
 export type ClaimArchiveResponse = Message<"proglog.v1.ClaimArchiveResponse"> & {
@@ -126,9 +93,6 @@ export type ClaimArchiveResponse = Message<"proglog.v1.ClaimArchiveResponse"> & 
   /** The holds that were removed. */
   released: ArchiveHold[];
 };
-
-export const ClaimArchiveResponseSchema: GenMessage<ClaimArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 13);
 
 /** The request of another cluster that this one keep the packs that it still reads. */
 export type ArchiveHold = Message<"proglog.v1.ArchiveHold"> & {
@@ -143,17 +107,11 @@ export type ResetBackupRequest = Message<"proglog.v1.ResetBackupRequest"> & {
   dryRun: boolean;
 };
 
-export const ResetBackupRequestSchema: GenMessage<ResetBackupRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 15);
-
 /** The objects that were deleted. */
 export type ResetBackupResponse = Message<"proglog.v1.ResetBackupResponse"> & {
   objectCount: bigint;
   sizeBytes: bigint;
 };
-
-export const ResetBackupResponseSchema: GenMessage<ResetBackupResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 16);
 
 export type AcceptLossRequest = Message<"proglog.v1.AcceptLossRequest"> & {
   /** The only log whose loss is accepted; empty for all logs. */
@@ -161,9 +119,6 @@ export type AcceptLossRequest = Message<"proglog.v1.AcceptLossRequest"> & {
   /** Whether to return the lost records, without changing anything. */
   dryRun: boolean;
 };
-
-export const AcceptLossRequestSchema: GenMessage<AcceptLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 17);
 
 /** The records whose loss was accepted. */
 export type AcceptLossResponse = Message<"proglog.v1.AcceptLossResponse"> & {
@@ -173,25 +128,16 @@ export type AcceptLossResponse = Message<"proglog.v1.AcceptLossResponse"> & {
   lost: LostRange[];
 };
 
-export const AcceptLossResponseSchema: GenMessage<AcceptLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 18);
-
 export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
   /** Whether to read every object and check its checksums. */
   deep: boolean;
 };
-
-export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 19);
 
 /** One field is set. The last response has the report. */
 export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
   progress?: ArchiveProgress | undefined;
   report?: ArchiveReport | undefined;
 };
-
-export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 20);
 
 /** The progress of a check. */
 export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
@@ -371,8 +317,8 @@ export const Storage: GenService<{
    */
   enableArchive: {
     methodKind: "unary";
-    input: typeof EnableArchiveRequestSchema;
-    output: typeof EnableArchiveResponseSchema;
+    input: GenMessage<EnableArchiveRequest>;
+    output: GenMessage<EnableArchiveResponse>;
   },
   /**
    * Runs the checks of EnableArchive without enabling the archive. It is a call of its own,
@@ -380,8 +326,8 @@ export const Storage: GenService<{
    */
   checkArchive: {
     methodKind: "unary";
-    input: typeof EnableArchiveRequestSchema;
-    output: typeof EnableArchiveResponseSchema;
+    input: GenMessage<EnableArchiveRequest>;
+    output: GenMessage<EnableArchiveResponse>;
   },
   /**
    * Checks that the receiving node can use an archive. The leader calls it on every member
@@ -389,14 +335,14 @@ export const Storage: GenService<{
    */
   probeArchive: {
     methodKind: "unary";
-    input: typeof ProbeArchiveRequestSchema;
-    output: typeof ProbeArchiveResponseSchema;
+    input: GenMessage<ProbeArchiveRequest>;
+    output: GenMessage<ProbeArchiveResponse>;
   },
   /** Changes the settings that are present in the request. */
   configure: {
     methodKind: "unary";
-    input: typeof ConfigureRequestSchema;
-    output: typeof ConfigureResponseSchema;
+    input: GenMessage<ConfigureRequest>;
+    output: GenMessage<ConfigureResponse>;
   },
   /**
    * Starts packing all records and erasing the deleted ones. The erasure is complete when
@@ -404,8 +350,8 @@ export const Storage: GenService<{
    */
   erase: {
     methodKind: "unary";
-    input: typeof EraseRequestSchema;
-    output: typeof EraseResponseSchema;
+    input: GenMessage<EraseRequest>;
+    output: GenMessage<EraseResponse>;
   },
   /**
    * Checks that the archive has every object that reads and restores need. It runs on the
@@ -413,8 +359,8 @@ export const Storage: GenService<{
    */
   verify: {
     methodKind: "server_streaming";
-    input: typeof VerifyRequestSchema;
-    output: typeof VerifyResponseSchema;
+    input: GenMessage<VerifyRequest>;
+    output: GenMessage<VerifyResponse>;
   },
   /**
    * Continues under a new prefix if another cluster may own the current one, and otherwise
@@ -422,8 +368,8 @@ export const Storage: GenService<{
    */
   forkArchive: {
     methodKind: "unary";
-    input: typeof ForkArchiveRequestSchema;
-    output: typeof ForkArchiveResponseSchema;
+    input: GenMessage<ForkArchiveRequest>;
+    output: GenMessage<ForkArchiveResponse>;
   },
   /**
    * Declares that no other cluster uses the prefix: the backup continues in it, and the
@@ -431,8 +377,8 @@ export const Storage: GenService<{
    */
   claimArchive: {
     methodKind: "unary";
-    input: typeof ClaimArchiveRequestSchema;
-    output: typeof ClaimArchiveResponseSchema;
+    input: GenMessage<ClaimArchiveRequest>;
+    output: GenMessage<ClaimArchiveResponse>;
   },
   /**
    * Deletes the restore points and the entries in the archive, but no packs, to free a full
@@ -440,8 +386,8 @@ export const Storage: GenService<{
    */
   resetBackup: {
     methodKind: "unary";
-    input: typeof ResetBackupRequestSchema;
-    output: typeof ResetBackupResponseSchema;
+    input: GenMessage<ResetBackupRequest>;
+    output: GenMessage<ResetBackupResponse>;
   },
   /**
    * Gives up the records of missing or damaged packs that no node can read. The packs then
@@ -450,8 +396,8 @@ export const Storage: GenService<{
    */
   acceptLoss: {
     methodKind: "unary";
-    input: typeof AcceptLossRequestSchema;
-    output: typeof AcceptLossResponseSchema;
+    input: GenMessage<AcceptLossRequest>;
+    output: GenMessage<AcceptLossResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_storage, 0);

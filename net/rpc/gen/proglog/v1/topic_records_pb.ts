@@ -86,32 +86,26 @@ export type TrimTopicRequest = Message<"proglog.v1.TrimTopicRequest"> & {
   beforeLatest: boolean;
 };
 
-export const TrimTopicRequestSchema: GenMessage<TrimTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topic_records, 6);
-
 export type TrimTopicResponse = Message<"proglog.v1.TrimTopicResponse"> & {
   plan?: Plan | undefined;
   beforeLatest: boolean;
 };
 
-export const TrimTopicResponseSchema: GenMessage<TrimTopicResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topic_records, 7);
-
 export const TopicRecords: GenService<{
   produce: {
     methodKind: "unary";
-    input: typeof ProduceToTopicRequestSchema;
-    output: typeof ProduceToTopicResponseSchema;
+    input: GenMessage<ProduceToTopicRequest>;
+    output: GenMessage<ProduceToTopicResponse>;
   },
   fetch: {
     methodKind: "unary";
-    input: typeof FetchFromTopicRequestSchema;
-    output: typeof FetchFromTopicResponseSchema;
+    input: GenMessage<FetchFromTopicRequest>;
+    output: GenMessage<FetchFromTopicResponse>;
   },
   trim: {
     methodKind: "unary";
-    input: typeof TrimTopicRequestSchema;
-    output: typeof TrimTopicResponseSchema;
+    input: GenMessage<TrimTopicRequest>;
+    output: GenMessage<TrimTopicResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_topic_records, 0);

@@ -3,7 +3,7 @@
 /* eslint-disable */
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import { fileDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
 import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
@@ -25,9 +25,6 @@ export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
   withheldCount: bigint;
 };
 
-export const TopicInfoSchema: GenMessage<TopicInfo> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 0);
-
 export type PartitionInfo = Message<"proglog.v1.PartitionInfo"> & {
   partition: number;
   log: string;
@@ -45,16 +42,10 @@ export type ListTopicsRequest = Message<"proglog.v1.ListTopicsRequest"> & {
   limit: number;
 };
 
-export const ListTopicsRequestSchema: GenMessage<ListTopicsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 2);
-
 export type ListTopicsResponse = Message<"proglog.v1.ListTopicsResponse"> & {
   topics: TopicInfo[];
   nextPage: string;
 };
-
-export const ListTopicsResponseSchema: GenMessage<ListTopicsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 3);
 
 export type CreateTopicRequest = Message<"proglog.v1.CreateTopicRequest"> & {
   name: string;
@@ -63,34 +54,22 @@ export type CreateTopicRequest = Message<"proglog.v1.CreateTopicRequest"> & {
   dryRun: boolean;
 };
 
-export const CreateTopicRequestSchema: GenMessage<CreateTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 4);
-
 export type AdoptTopicRequest = Message<"proglog.v1.AdoptTopicRequest"> & {
   name: string;
   partitionCount: number;
   configs: { [key: string]: string };
 };
 
-export const AdoptTopicRequestSchema: GenMessage<AdoptTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 5);
-
 export type DescribeTopicRequest = Message<"proglog.v1.DescribeTopicRequest"> & {
   name: string;
   includePartitions: boolean;
 };
-
-export const DescribeTopicRequestSchema: GenMessage<DescribeTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 6);
 
 export type GrowTopicRequest = Message<"proglog.v1.GrowTopicRequest"> & {
   name: string;
   partitionCount: number;
   dryRun: boolean;
 };
-
-export const GrowTopicRequestSchema: GenMessage<GrowTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 7);
 
 export type ConfigChange = Message<"proglog.v1.ConfigChange"> & {
   key: string;
@@ -106,17 +85,11 @@ export type ConfigureTopicRequest = Message<"proglog.v1.ConfigureTopicRequest"> 
   includePlan: boolean;
 };
 
-export const ConfigureTopicRequestSchema: GenMessage<ConfigureTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 9);
-
 export type DeleteTopicRequest = Message<"proglog.v1.DeleteTopicRequest"> & {
   name: string;
   expectId: number;
   dryRun: boolean;
 };
-
-export const DeleteTopicRequestSchema: GenMessage<DeleteTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 10);
 
 export enum ConfigOperation {
   SET = 0,
@@ -128,38 +101,38 @@ export enum ConfigOperation {
 export const Topics: GenService<{
   create: {
     methodKind: "unary";
-    input: typeof CreateTopicRequestSchema;
-    output: typeof TopicInfoSchema;
+    input: GenMessage<CreateTopicRequest>;
+    output: GenMessage<TopicInfo>;
   },
   list: {
     methodKind: "unary";
-    input: typeof ListTopicsRequestSchema;
-    output: typeof ListTopicsResponseSchema;
+    input: GenMessage<ListTopicsRequest>;
+    output: GenMessage<ListTopicsResponse>;
   },
   describe: {
     methodKind: "unary";
-    input: typeof DescribeTopicRequestSchema;
-    output: typeof TopicInfoSchema;
+    input: GenMessage<DescribeTopicRequest>;
+    output: GenMessage<TopicInfo>;
   },
   grow: {
     methodKind: "unary";
-    input: typeof GrowTopicRequestSchema;
-    output: typeof TopicInfoSchema;
+    input: GenMessage<GrowTopicRequest>;
+    output: GenMessage<TopicInfo>;
   },
   configure: {
     methodKind: "unary";
-    input: typeof ConfigureTopicRequestSchema;
-    output: typeof TopicInfoSchema;
+    input: GenMessage<ConfigureTopicRequest>;
+    output: GenMessage<TopicInfo>;
   },
   delete: {
     methodKind: "unary";
-    input: typeof DeleteTopicRequestSchema;
-    output: typeof TopicInfoSchema;
+    input: GenMessage<DeleteTopicRequest>;
+    output: GenMessage<TopicInfo>;
   },
   adopt: {
     methodKind: "unary";
-    input: typeof AdoptTopicRequestSchema;
-    output: typeof TopicInfoSchema;
+    input: GenMessage<AdoptTopicRequest>;
+    output: GenMessage<TopicInfo>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_topics, 0);

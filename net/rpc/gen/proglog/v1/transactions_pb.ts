@@ -161,17 +161,11 @@ export type ListTransactionsRequest = Message<"proglog.v1.ListTransactionsReques
   page: string;
 };
 
-export const ListTransactionsRequestSchema: GenMessage<ListTransactionsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 2);
-
 export type ListTransactionsResponse = Message<"proglog.v1.ListTransactionsResponse"> & {
   transactions: OpenTransaction[];
   /** Empty on the last page. */
   nextPage: string;
 };
-
-export const ListTransactionsResponseSchema: GenMessage<ListTransactionsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 3);
 
 /** An open transaction of a Kafka producer. */
 export type OpenTransaction = Message<"proglog.v1.OpenTransaction"> & {
@@ -208,17 +202,11 @@ export type AbortTransactionRequest = Message<"proglog.v1.AbortTransactionReques
   dryRun: boolean;
 };
 
-export const AbortTransactionRequestSchema: GenMessage<AbortTransactionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 5);
-
 export type AbortTransactionResponse = Message<"proglog.v1.AbortTransactionResponse"> & {
   /** The transaction as it was before the request. */
   transaction?: OpenTransaction | undefined;
   plan?: Plan | undefined;
 };
-
-export const AbortTransactionResponseSchema: GenMessage<AbortTransactionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 6);
 
 /** A request of a Kafka producer. It has one of `add_group`, `offsets` and `commit`. */
 export type RelayProducerRequest = Message<"proglog.v1.RelayProducerRequest"> & {
@@ -235,9 +223,6 @@ export type RelayProducerRequest = Message<"proglog.v1.RelayProducerRequest"> & 
   /** The decision of EndTxn. */
   commit?: boolean | undefined;
 };
-
-export const RelayProducerRequestSchema: GenMessage<RelayProducerRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 7);
 
 /** The fields of TxnOffsetCommit. */
 export type RelayProducerRequest_Offsets = Message<"proglog.v1.RelayProducerRequest.Offsets"> & {
@@ -263,9 +248,6 @@ export type RelayProducerResponse = Message<"proglog.v1.RelayProducerResponse"> 
   applied: boolean;
 };
 
-export const RelayProducerResponseSchema: GenMessage<RelayProducerResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 8);
-
 export const Transactions: GenService<{
   /**
    * Appends to several logs, advances cursors and completes jobs, all or nothing. Responds
@@ -281,8 +263,8 @@ export const Transactions: GenService<{
    */
   transact: {
     methodKind: "unary";
-    input: typeof TransactRequestSchema;
-    output: typeof TransactResponseSchema;
+    input: GenMessage<TransactRequest>;
+    output: GenMessage<TransactResponse>;
   },
   /**
    * Like Transact, but requires `expect_keys` or `idempotency_key`, which Transact
@@ -291,8 +273,8 @@ export const Transactions: GenService<{
    */
   transactIf: {
     methodKind: "unary";
-    input: typeof TransactRequestSchema;
-    output: typeof TransactResponseSchema;
+    input: GenMessage<TransactRequest>;
+    output: GenMessage<TransactResponse>;
   },
   /**
    * Like TransactIf, but requires `new_jobs` or a job's `result`, which the other two
@@ -301,8 +283,8 @@ export const Transactions: GenService<{
    */
   transactJobs: {
     methodKind: "unary";
-    input: typeof TransactRequestSchema;
-    output: typeof TransactResponseSchema;
+    input: GenMessage<TransactRequest>;
+    output: GenMessage<TransactResponse>;
   },
   /**
    * Lists the open transactions of Kafka producers, oldest first. A subject sees its own,
@@ -310,8 +292,8 @@ export const Transactions: GenService<{
    */
   listTransactions: {
     methodKind: "unary";
-    input: typeof ListTransactionsRequestSchema;
-    output: typeof ListTransactionsResponseSchema;
+    input: GenMessage<ListTransactionsRequest>;
+    output: GenMessage<ListTransactionsResponse>;
   },
   /**
    * Aborts an open transaction of a Kafka producer, whose commit then fails. It needs the
@@ -319,8 +301,8 @@ export const Transactions: GenService<{
    */
   abortTransaction: {
     methodKind: "unary";
-    input: typeof AbortTransactionRequestSchema;
-    output: typeof AbortTransactionResponseSchema;
+    input: GenMessage<AbortTransactionRequest>;
+    output: GenMessage<AbortTransactionResponse>;
   },
   /**
    * For agents only: runs a request of a Kafka producer that reached the previous leader.
@@ -328,8 +310,8 @@ export const Transactions: GenService<{
    */
   relayProducer: {
     methodKind: "unary";
-    input: typeof RelayProducerRequestSchema;
-    output: typeof RelayProducerResponseSchema;
+    input: GenMessage<RelayProducerRequest>;
+    output: GenMessage<RelayProducerResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_transactions, 0);

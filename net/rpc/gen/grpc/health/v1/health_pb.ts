@@ -33,13 +33,13 @@ export enum HealthCheckResponse_ServingStatus {
 export const Health: GenService<{
   check: {
     methodKind: "unary";
-    input: typeof HealthCheckRequestSchema;
-    output: typeof HealthCheckResponseSchema;
+    input: GenMessage<HealthCheckRequest>;
+    output: GenMessage<HealthCheckResponse>;
   },
   watch: {
     methodKind: "server_streaming";
-    input: typeof HealthCheckRequestSchema;
-    output: typeof HealthCheckResponseSchema;
+    input: GenMessage<HealthCheckRequest>;
+    output: GenMessage<HealthCheckResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_grpc_health_v1_health, 0);

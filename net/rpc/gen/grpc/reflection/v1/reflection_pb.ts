@@ -83,8 +83,8 @@ export type ErrorResponse = Message<"grpc.reflection.v1.ErrorResponse"> & {
 export const ServerReflection: GenService<{
   serverReflectionInfo: {
     methodKind: "bidi_streaming";
-    input: typeof ServerReflectionRequestSchema;
-    output: typeof ServerReflectionResponseSchema;
+    input: GenMessage<ServerReflectionRequest>;
+    output: GenMessage<ServerReflectionResponse>;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_grpc_reflection_v1_reflection, 0);

@@ -80,18 +80,18 @@ const COMMANDS: Readonly<Record<string, Group | Loader>> = {
   "cluster usage": async () =>
     (await import("./commands/monitor/usage.ts")).usageCommand(),
   "cluster servers": async () =>
-    (await import("./commands/cluster/servers.ts")).serversCommand(),
+    (await import("./commands/cluster/members.ts")).serversCommand(),
   "cluster members": async () =>
     (await import("./commands/cluster/members.ts")).membersCommand(),
   "cluster transfer-leader": async () =>
-    (await import("./commands/cluster/transfer_leader.ts"))
+    (await import("./commands/cluster/nodes.ts"))
       .transferLeaderCommand(),
   "cluster drain": async () =>
-    (await import("./commands/cluster/drain.ts")).drainCommand(),
+    (await import("./commands/cluster/nodes.ts")).drainCommand(),
   "cluster remove": async () =>
-    (await import("./commands/cluster/remove.ts")).removeCommand(),
+    (await import("./commands/cluster/nodes.ts")).removeCommand(),
   "cluster leave": async () =>
-    (await import("./commands/cluster/leave.ts")).leaveCommand(),
+    (await import("./commands/cluster/nodes.ts")).leaveCommand(),
   "cluster gossip": async () =>
     (await import("./commands/security/gossip.ts")).gossipCommand(),
   "cluster feature-level": async () =>
@@ -150,13 +150,13 @@ const COMMANDS: Readonly<Record<string, Group | Loader>> = {
   "repair recover": async () =>
     (await import("./commands/offline/recover.ts")).recoverCommand(),
   "repair accept-loss": async () =>
-    (await import("./commands/storage/accept_loss.ts")).acceptLossCommand(),
+    (await import("./commands/storage/repair.ts")).acceptLossCommand(),
   "repair fork": async () =>
-    (await import("./commands/storage/ownership.ts")).forkCommand(),
+    (await import("./commands/storage/repair.ts")).forkCommand(),
   "repair claim": async () =>
-    (await import("./commands/storage/ownership.ts")).claimCommand(),
+    (await import("./commands/storage/repair.ts")).claimCommand(),
   "repair reset-backup": async () =>
-    (await import("./commands/storage/reset_backup.ts")).resetBackupCommand(),
+    (await import("./commands/storage/repair.ts")).resetBackupCommand(),
   "help": async () => (await import("./commands/help/help.ts")).helpCommand(),
   "completion": async () =>
     (await import("./commands/help/completion.ts")).completionCommand(),

@@ -1,11 +1,12 @@
 /**
- * Creates the security files of a cluster in one directory: a CA, the
- * certificates that it signs, the gossip key and the ACL files. Existing files
- * are overwritten only on request.
+ * Creates and renews the security files of a cluster: a CA, the certificates that
+ * it signs, the gossip key and the ACL files. Existing files are overwritten only
+ * on request.
  */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { MODEL_TEMPLATE, POLICY_TEMPLATE } from "../../certs/acl_templates.ts";
+import type { CertificateDescription } from "../../certs/description.ts";
 import { createCa, issueLeaf, type LeafRequest } from "../../certs/issue.ts";
 import { findKeyPair } from "../../certs/material.ts";
 import { formatCertificates, type PemText } from "../../certs/pem.ts";
@@ -21,9 +22,11 @@ import { DAY_MS } from "../../core/timing/time.ts";
 import {
   makePrivateDirectory,
   pathExists,
+  readText,
   writeAtomically,
 } from "../os/files.ts";
 import { getHostName } from "../os/process.ts";
+import { describeCertificates } from "./certificate_report.ts";
 import { readPem } from "./pem_file.ts";
 import {
   checkNoneExist,
@@ -32,6 +35,7 @@ import {
   PRIVATE_MODE,
   PUBLIC_MODE,
   SECURITY_FILES,
+  SHARED_FILES,
   toWrittenFile,
   type WrittenFile,
 } from "./security_files.ts";
@@ -243,4 +247,153 @@ export function collectHosts(extraHosts: readonly string[]): string[] {
   checkHosts(extraHosts);
   const localHosts = [...LOOPBACK_HOSTS, getHostName()];
   return [...new Set([...localHosts, ...extraHosts])].filter(isValidHost);
+}
+
+/** The options of {@link writeBundle}. */
+export interface BundleOptions extends InitOptions {
+  /** The directory that holds the CA certificate and its key. */
+  readonly directory: string;
+  /**
+   * The output directory, to be copied to the machine as its config directory.
+   */
+  readonly out: string;
+  /** The host names and IP addresses at which the machine is reached. */
+  readonly hosts: readonly string[];
+}
+
+/**
+ * Writes a bundle, the set of security files for one machine: its server and peer
+ * certificates, the CA certificate without its key, the ACL files and the gossip
+ * key.
+ *
+ * It returns the files. Throws `not_found` if the CA key is missing,
+ * `already_exists` if an output file exists, and `invalid_argument` for an invalid
+ * host or validity.
+ */
+export function writeBundle(options: BundleOptions): WrittenFile[] {
+  const files = planBundle({ ...options, hosts: collectHosts(options.hosts) });
+  if (options.existing !== "replace") checkNoneExist(options.out, files);
+  makePrivateDirectory(options.out);
+  writeAtomically(...files);
+  return files.map(toWrittenFile);
+}
+
+/**
+ * Returns the files of a bundle for `hosts` and loopback. `gossipKeys` replaces the
+ * contents of gossip.key, which is out of date after a key rotation.
+ */
+export function planBundle(
+  options: BundleOptions & {
+    readonly gossipKeys?: readonly string[] | undefined;
+  },
+): PlannedFile[] {
+  const { directory, out, gossipKeys } = options;
+  const nowMs = options.nowMs ?? Date.now();
+  const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
+  const notAfterMs = nowMs + days * DAY_MS;
+  const hosts = [...new Set([...LOOPBACK_HOSTS, ...options.hosts])];
+  const issuer = readCa(directory);
+  const read = (name: string): string => {
+    if (name === SECURITY_FILES.gossipKey && gossipKeys !== undefined) {
+      return `${gossipKeys.join("\n")}\n`;
+    }
+    const path = join(directory, name);
+    const description = { noun: "file", kind: "input_file" } as const;
+    return name === SECURITY_FILES.ca.certificate
+      ? readPem(path, description).text
+      : readText(path, description);
+  };
+  return [
+    ...SHARED_FILES.map(({ name, mode }) => (
+      { path: join(out, name), text: read(name), mode }
+    )),
+    ...(["server", "peer"] as const).flatMap((role) =>
+      planKeyPairFiles(out, SECURITY_FILES[role], {
+        pair: issueLeaf({ name: role, role, hosts, nowMs, notAfterMs }, issuer),
+        notAfterMs,
+      })
+    ),
+  ];
+}
+
+/** Replaces the server certificate in `out` with one for `hosts`. */
+export function reissueServer(
+  { directory, out, hosts, notAfterMs }:
+    & Pick<BundleOptions, "directory" | "out" | "hosts">
+    & { readonly notAfterMs: number },
+): void {
+  const pair = issueLeaf(
+    { name: "server", role: "server", hosts, nowMs: Date.now(), notAfterMs },
+    readCa(directory),
+  );
+  writeAtomically(
+    ...planKeyPairFiles(out, SECURITY_FILES.server, { pair, notAfterMs }),
+  );
+}
+
+/** The options of {@link planRenewal}. */
+export interface RenewOptions {
+  readonly directory: string;
+  /**
+   * Host names and IP addresses to add to those already in the certificates.
+   */
+  readonly hosts?: readonly string[];
+  readonly validityDays?: number;
+  readonly nowMs?: number;
+  /** The signing CA. Defaults to that of the directory. */
+  readonly issuer?: Issuer;
+}
+
+const CLIENT_FILE_PATTERN = /^(.+)-client\.pem$/;
+
+/**
+ * Returns replacements, with new keys, for server.pem, peer.pem and all client
+ * certificates. Throws `not_found` if there are no certificates or the CA key is
+ * missing.
+ *
+ * The CA and the names stay the same. Running agents reload the renewed files
+ * automatically; see certificate_watch.ts.
+ */
+export function planRenewal(options: RenewOptions): PlannedFile[] {
+  const nowMs = options.nowMs ?? Date.now();
+  const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
+  checkHosts(options.hosts ?? []);
+  const issuer = options.issuer ?? readCa(options.directory);
+  const notAfterMs = nowMs + days * DAY_MS;
+  return describeCertificates(options.directory, nowMs)
+    .flatMap((current): PlannedFile[] => {
+      const request = toRenewalRequest(current, options.hosts ?? []);
+      if (request === undefined) return [];
+      const pair = issueLeaf({ ...request, nowMs, notAfterMs }, issuer);
+      const key = current.file.replace(/\.pem$/, "-key.pem");
+      return planKeyPairFiles(
+        options.directory,
+        { certificate: current.file, key },
+        {
+          pair,
+          notAfterMs,
+        },
+      );
+    });
+}
+
+/**
+ * Returns the name, role and hosts with which to renew a certificate. Returns
+ * undefined for the CA and for files that do not follow proglog's naming
+ * scheme.
+ */
+function toRenewalRequest(
+  current: CertificateDescription,
+  extraHosts: readonly string[],
+) {
+  const hosts = [...new Set([...current.hosts, ...extraHosts])];
+  const { role } = current;
+  const clientName = CLIENT_FILE_PATTERN.exec(current.file)?.[1];
+  if (role === "client" && clientName !== undefined) {
+    return { name: clientName, role };
+  }
+  const hasStandardName = current.file === `${role}.pem`;
+  return hasStandardName && (role === "server" || role === "peer")
+    ? { name: role, role, hosts }
+    : undefined;
 }

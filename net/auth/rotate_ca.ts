@@ -14,8 +14,7 @@ import { VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
 import type { Issuer } from "../../certs/x509.ts";
 import { pathExists, removeFile, writeAtomically } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
-import { planKeyPairFiles, readCa } from "./pki.ts";
-import { planRenewal } from "./renew.ts";
+import { planKeyPairFiles, planRenewal, readCa } from "./pki.ts";
 import {
   type PlannedFile,
   PRIVATE_MODE,

@@ -1,5 +1,5 @@
 /** Renews certificates without a cluster. */
-import { planRenewal, type RenewOptions } from "../../net/auth/renew.ts";
+import { planRenewal, type RenewOptions } from "../../net/auth/pki.ts";
 import type { PlannedFile } from "../../net/auth/security_files.ts";
 import { writeAtomically } from "../../net/os/files.ts";
 

@@ -7,10 +7,9 @@ import { issueLeaf } from "../../../certs/issue.ts";
 import { checkClientName } from "../../../certs/validation.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
-import { planBundle } from "../../../net/auth/bundle.ts";
+import { planBundle, readCa } from "../../../net/auth/pki.ts";
 import { isLoopback } from "../../../net/auth/loopback.ts";
 import { readPem } from "../../../net/auth/pem_file.ts";
-import { readCa } from "../../../net/auth/pki.ts";
 import {
   configDirectory,
   SECURITY_FILES,

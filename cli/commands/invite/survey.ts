@@ -132,7 +132,7 @@ export async function coverAddress(
   const { raw, validTo } = certificate;
   const { subject } = certificate.toLegacyObject();
   if (checkCertificateHost(host, { subject, raw }) === undefined) return false;
-  const { reissueServer } = await import("../../../net/auth/bundle.ts");
+  const { reissueServer } = await import("../../../net/auth/pki.ts");
   const hosts = [...certificateHosts(raw), host];
   reissueServer({ directory, out, hosts, notAfterMs: Date.parse(validTo) });
   printNotice(`added this machine's address ${host} to ${path}`);

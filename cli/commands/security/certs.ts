@@ -76,7 +76,7 @@ function bundleCommand(): AnyCommand {
     .option("--json", "print JSON", false)
     .action((out: string, options, command) =>
       withUsageErrors(command, async () => {
-        const { writeBundle } = await import("../../../net/auth/bundle.ts");
+        const { writeBundle } = await loadPki();
         const files = createFiles(options, () =>
           writeBundle({
             directory: resolveConfigDirectory(),
@@ -188,7 +188,7 @@ function renewCommand(): AnyCommand {
     .option("--json", "print JSON", false)
     .action((options, command) =>
       withUsageErrors(command, async () => {
-        const { planRenewal } = await import("../../../net/auth/renew.ts");
+        const { planRenewal } = await loadPki();
         const directory = resolveConfigDirectory();
         const { host: hosts, validityDays } = options;
         const files = await reconcileWithDefaultCluster(

@@ -8,16 +8,19 @@ import {
   GRANTS_ONLY,
   type ResourceSelector,
 } from "../../../core/cluster/access/types.ts";
-import { AccessDialog, type AccessResult } from "./access_dialog.ts";
 import {
   type AccessForm,
   type Entry,
+  type EntryChange,
+  type Field,
   formatEntry,
   FORMS,
   listActions,
+  type NewToken,
   unwrap,
 } from "./access_forms.ts";
 import { call } from "./api.ts";
+import { ChangeDialog } from "./change_dialog.ts";
 import { capitalize, errorMessage, formatCount, formatTime } from "./format.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
@@ -269,4 +272,101 @@ async function listHolders(resource: ResourceSelector): Promise<string[]> {
     `${subject} ${isAllowed ? "has" : "lacks"} ${actions.join(", ")}: ${reason}`
   );
   return isTruncated ? [...lines, "The list is incomplete."] : lines;
+}
+
+/** The message ChangeAccessResponse as JSON, and the token that the change created. */
+interface AccessResult {
+  readonly results: readonly {
+    readonly outcome: string;
+    readonly entry: Entry;
+  }[];
+  readonly unconfirmed: readonly string[];
+  readonly issued: readonly Entry[];
+  readonly notes: readonly string[];
+  readonly token?: string | undefined;
+}
+
+interface Props {
+  readonly form: AccessForm;
+  readonly onDone: (result: AccessResult) => void;
+  readonly onClose: () => void;
+}
+
+/**
+ * Renders a form of the Access page in a dialog that previews and applies its
+ * change.
+ */
+function AccessDialog({ form, onDone, onClose }: Props) {
+  const { title, description, fields, removalLabel } = form;
+  const [values, setValues] = useState(
+    fields.map(({ choices }) => choices?.[0] ?? ""),
+  );
+  const [token] = useState(createToken);
+  let changes: EntryChange[] | undefined;
+  let problem = "";
+  try {
+    if (fields.every(({ isOptional }, index) => isOptional || values[index])) {
+      changes = form.toChanges(values, token);
+    }
+  } catch (error) {
+    problem = errorMessage(error);
+  }
+  const hasToken = changes?.some(({ entry }) => entry.secret === token.secret);
+  const handleDone = (result: AccessResult) =>
+    onDone({ ...result, token: hasToken ? token.secret : undefined });
+  const inputs = fields.map((field, index) =>
+    renderField(
+      field,
+      values[index]!,
+      (value) => setValues((old) => old.with(index, value)),
+    )
+  );
+  return html`
+    <${ChangeDialog} title=${title} description=${description}
+      confirmLabel=${removalLabel ?? "Apply"} isHarmless=${!removalLabel}
+      method="proglog.v1.Access/Change" request=${changes && { changes }}
+      renderResult=${renderPreview} onClose=${onClose} onDone=${handleDone}>
+      ${inputs}
+      ${problem && html`<p class="bad">${problem}</p>`}
+      </${ChangeDialog}>
+  `;
+}
+
+function createToken(): NewToken {
+  const digits = Array.from(
+    crypto.getRandomValues(new Uint8Array(32)),
+    (byte) => byte.toString(16).padStart(2, "0"),
+  );
+  return { secret: `proglog_${digits.join("")}`, createdMs: Date.now() };
+}
+
+function renderField(
+  { label, example, choices, isOptional, isSecret }: Field,
+  value: string,
+  onChange: (value: string) => void,
+) {
+  const handleInput = (event: Event) => onChange(getInputValue(event));
+  const options = choices?.map((choice) => html`<option>${choice}</option>`);
+  const input = options
+    ? html`<select value=${value} onChange=${handleInput}>${options}</select>`
+    : html`
+      <input type=${isSecret
+        ? "password"
+        : "text"} value=${value} placeholder=${example}
+        autocomplete=${isSecret
+          ? "new-password"
+          : "off"} spellcheck=${false} onInput=${handleInput} />
+    `;
+  return html`<label class="field">${label}${
+    isOptional && " (optional)"
+  }${input}</label>`;
+}
+
+function renderPreview({ results, notes }: AccessResult) {
+  return [
+    ...results.map(({ outcome, entry }) =>
+      html`<p><code>${formatEntry(entry)}</code> will be ${outcome}.</p>`
+    ),
+    ...notes.map((note) => html`<p class="rule">${note}</p>`),
+  ];
 }

@@ -6,12 +6,18 @@
  */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { formatEndpoint, parseEndpoint } from "../../../core/address.ts";
+import {
+  type Endpoint,
+  formatEndpoint,
+  parseEndpoint,
+} from "../../../core/address.ts";
 import { type Backoff, backoffMs } from "../../../core/timing/backoff.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { readCertificateFiles } from "../../auth/certificate_files.ts";
 import { isLoopback } from "../../auth/loopback.ts";
+import { resolveSeed } from "../../gossip/join.ts";
+import type { Resolver } from "../../gossip/types.ts";
 import {
   certificateHosts,
   checkCertificateHost,
@@ -19,13 +25,6 @@ import {
 import type { AgentOptions } from "../agent_config.ts";
 import { KnownPeers } from "../cluster/known_peers.ts";
 import type { Host } from "../host.ts";
-import {
-  chooseBestRoute,
-  findRoutes,
-  isRemote,
-  type Network,
-  type SeedRoute,
-} from "./seed_routes.ts";
 
 const BACKOFF: Backoff = {
   initialMs: 1_000,
@@ -229,4 +228,94 @@ function tryResolve(
   network: Network,
 ): Promise<readonly string[]> {
   return network.resolver.addresses(name).catch(() => []);
+}
+
+/** The machine's view of the network. */
+interface Network {
+  readonly resolver: Resolver;
+  /** Returns the source address of the route to an IP address, if there is a route. */
+  sourceAddress(destination: string): string | undefined;
+  /** Reports whether an endpoint accepts a TCP connection. */
+  acceptsConnection(endpoint: Endpoint): Promise<boolean>;
+}
+
+/** The route to one address of a seed. */
+interface SeedRoute {
+  /** The seed as the user configured it. */
+  readonly seed: string;
+  readonly destination: Endpoint;
+  /** The local IP address from which `destination` is reached. */
+  readonly source: string;
+}
+
+/** The result of resolving a list of seeds. */
+interface SeedRoutes {
+  /** The usable routes, in the order of the seeds. */
+  readonly routes: readonly SeedRoute[];
+  /** One message for each seed without a route. */
+  readonly failures: readonly string[];
+}
+
+/**
+ * Matches link-local IPv6 addresses. Gossip carries no zone ID, so other nodes
+ * could not use them.
+ */
+const LINK_LOCAL_IPV6 = /^fe[89ab][\da-f]:/i;
+
+/**
+ * Resolves all seeds once, and finds the local address from which each one is
+ * reached. `defaultPort` applies to a seed without a port.
+ */
+async function findRoutes(
+  seeds: readonly string[],
+  { network, defaultPort }: {
+    readonly network: Network;
+    readonly defaultPort: number;
+  },
+): Promise<SeedRoutes> {
+  const failures: string[] = [];
+  const routes = await Promise.all(seeds.map(async (seed) => {
+    try {
+      const endpoints = await resolveSeed(seed, { ...network, defaultPort });
+      const usableRoutes = endpoints.flatMap((destination) => {
+        const source = isLoopback(destination.host)
+          ? destination.host
+          : network.sourceAddress(destination.host);
+        const isUsable = source !== undefined && !LINK_LOCAL_IPV6.test(source);
+        return isUsable ? [{ seed, destination, source }] : [];
+      });
+      if (usableRoutes.length === 0) failures.push(`${seed}: no usable route`);
+      return usableRoutes;
+    } catch (error) {
+      failures.push(
+        `${seed}: ${error instanceof Error ? error.message : error}`,
+      );
+      return [];
+    }
+  }));
+  return { routes: routes.flat(), failures };
+}
+
+/** Reports whether a route leads to another machine. */
+function isRemote({ destination, source }: SeedRoute): boolean {
+  return destination.host !== source;
+}
+
+/**
+ * Chooses among routes that do not use loopback. If they have different source
+ * addresses, it prefers a seed that is up, then another machine, then IPv4.
+ */
+async function chooseBestRoute(
+  candidates: readonly SeedRoute[],
+  network: Network,
+): Promise<SeedRoute | undefined> {
+  const rank = (route: SeedRoute) =>
+    (isRemote(route) ? 0 : 2) + (route.source.includes(":") ? 1 : 0);
+  const routes = candidates.filter(({ source }) => !isLoopback(source))
+    .toSorted((left, right) => rank(left) - rank(right));
+  if (new Set(routes.map(({ source }) => source)).size <= 1) return routes[0];
+  const isUp = await Promise.all(
+    routes.map(({ destination }) => network.acceptsConnection(destination)),
+  );
+  return routes.find((_, index) => isUp[index]) ?? routes[0];
 }

@@ -9,7 +9,7 @@ export class StreamCache {
    */
   readonly readStates = new StateCache<KnownState>();
   /**
-   * The complete states, which append_fallback.ts uses while the leader runs an
+   * The complete states, which stream_writer.ts uses while the leader runs an
    * older version.
    */
   readonly appendStates = new StateCache<KnownState>();

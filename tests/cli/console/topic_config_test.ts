@@ -4,7 +4,7 @@ import {
   diffConfigForms,
   parseConfigForm,
   toConfigForm,
-} from "../../../cli/console/ui/topic_config.ts";
+} from "../../../cli/console/ui/topic_dialogs.ts";
 
 Deno.test("toConfigForm() shows Kafka's limits in the units of the command line", () => {
   const cases = [["604800000", "7d"], ["-1", "none"], [

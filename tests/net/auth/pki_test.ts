@@ -4,16 +4,16 @@ import assert from "node:assert/strict";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { isProglogError } from "../../../core/errors.ts";
-import { writeBundle } from "../../../net/auth/bundle.ts";
+import {
+  initSecurityFiles,
+  issueClientCertificate,
+  writeBundle,
+} from "../../../net/auth/pki.ts";
 import { describeCertificates } from "../../../net/auth/certificate_report.ts";
 import {
   MODEL_TEMPLATE,
   POLICY_TEMPLATE,
 } from "../../../certs/acl_templates.ts";
-import {
-  initSecurityFiles,
-  issueClientCertificate,
-} from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../support/renewal.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import {
   fetchCredentials,
+  getMetadataUrl,
   isTrustedContainerUrl,
 } from "../../../net/store/s3/credential_sources.ts";
-import { getMetadataUrl } from "../../../net/store/s3/instance_credentials.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import {
   type Handler,

@@ -27,7 +27,7 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
   {
     name: "damaged_archived_manifest_hides_the_copies_of_peers",
     edits: [{
-      file: "core/replica/packs/manifest_fetcher.ts",
+      file: "core/replica/packs/manifest_installer.ts",
       find: "      firstError ??= error;",
       replace:
         '      if (error.code === "corrupt") throw error;\n      firstError ??= error;',

@@ -12,8 +12,11 @@ import {
 } from "../../../../cli/commands/invite/invitation.ts";
 import { NodeFile } from "../../../../core/node/node_file.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
-import { planBundle } from "../../../../net/auth/bundle.ts";
-import { initSecurityFiles, readCa } from "../../../../net/auth/pki.ts";
+import {
+  initSecurityFiles,
+  planBundle,
+  readCa,
+} from "../../../../net/auth/pki.ts";
 import * as rotation from "../../../../net/auth/rotate_ca.ts";
 import { createDisk } from "../../../../net/os/disk.ts";
 import { proglog } from "../../support/proglog.ts";

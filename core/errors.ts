@@ -128,6 +128,19 @@ export function throwNotDone(error: unknown): never {
   throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }
 
+/**
+ * Calls `run`, and returns undefined if it throws a `ProglogError`. With `code`,
+ * errors that have another code are rethrown.
+ */
+export function tryCall<T>(run: () => T, code?: ErrorCode): T | undefined {
+  try {
+    return run();
+  } catch (error) {
+    if (isProglogError(error, code)) return undefined;
+    throw error;
+  }
+}
+
 /** Returns the message of an error, or any other thrown value as a string. */
 export function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -70,11 +70,22 @@ export function readWholeFile(
   path: string,
 ): Uint8Array | undefined {
   if (!disk.exists(path)) return undefined;
-  const file = disk.open(path, "existing");
-  try {
+  return withFile(disk, path, (file) => {
     const bytes = new Uint8Array(file.size());
     file.readAt(bytes, 0);
     return bytes;
+  });
+}
+
+/** Opens an existing file, calls a synchronous function with it, and closes it. */
+export function withFile<T>(
+  disk: Disk,
+  path: string,
+  use: (file: DiskFile) => T,
+): T {
+  const file = disk.open(path, "existing");
+  try {
+    return use(file);
   } finally {
     file.close();
   }

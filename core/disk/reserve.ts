@@ -3,8 +3,9 @@
  * full disk: Raft votes, and the writes needed to delete data. Its content is
  * never read. The caller decides which writes may use the space.
  */
-import type { AllocatingDisk, DiskFile } from "../env.ts";
+import type { AllocatingDisk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
+import { withFile } from "./directories.ts";
 
 /** Maximum growth in one call, which bounds how long the call blocks. */
 const GROWTH_STEP_BYTES = 8 * 1024 * 1024;
@@ -40,7 +41,7 @@ export class Reserve {
   /** The current size of the file, or 0 if it does not exist. */
   get sizeBytes(): number {
     return this.#sizeBytes ??= this.#disk.exists(this.#path)
-      ? this.#withFile((file) => file.size())
+      ? withFile(this.#disk, this.#path, (file) => file.size())
       : 0;
   }
 
@@ -116,21 +117,12 @@ export class Reserve {
   #shrinkTo(sizeBytes: number): void {
     this.#sizeBytes = undefined;
     try {
-      this.#withFile((file) => file.truncate(sizeBytes));
+      withFile(this.#disk, this.#path, (file) => file.truncate(sizeBytes));
     } catch (error) {
       if (isProglogError(error, "not_found")) return;
       if (!isProglogError(error, "disk_full")) throw error;
       // A full copy-on-write file system can remove a file but not truncate it.
       this.#disk.remove(this.#path);
-    }
-  }
-
-  #withFile<T>(use: (file: DiskFile) => T): T {
-    const file = this.#disk.open(this.#path, "existing");
-    try {
-      return use(file);
-    } finally {
-      file.close();
     }
   }
 }

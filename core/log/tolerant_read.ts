@@ -3,6 +3,7 @@
  * zeros, which fail the entry checksum, so only the entries in that sector are
  * lost and the rest of the read succeeds.
  */
+import { withFile } from "../disk/directories.ts";
 import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogFile } from "./non_blocking_disk.ts";
@@ -50,14 +51,11 @@ export function readFileTolerant(
   path: string,
 ): Uint8Array<ArrayBuffer> | undefined {
   if (!disk.exists(path)) return undefined;
-  const file = disk.open(path, "existing");
-  try {
+  return withFile(disk, path, (file) => {
     const bytes = new Uint8Array(file.size());
     readTolerant(file, bytes, 0);
     return bytes;
-  } finally {
-    file.close();
-  }
+  });
 }
 
 function readBySector(

@@ -17,6 +17,7 @@ import {
 import {
   makeDirectoryDurably,
   replaceFileDurably,
+  withFile,
 } from "../disk/directories.ts";
 import type { Disk, Random } from "../env.ts";
 import { ProglogError } from "../errors.ts";
@@ -190,15 +191,12 @@ export function readIdentity(
  * is detected.
  */
 function readContent(disk: Disk, path: string) {
-  const file = disk.open(path, "existing");
-  try {
+  return withFile(disk, path, (file) => {
     const length = Math.min(file.size(), NODE_IDENTITY_BYTES + 1);
     const window = allocateWindow(length);
     file.readAt(window.bytes, 0);
     return window;
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Atomically and durably writes the identity file. */

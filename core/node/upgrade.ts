@@ -13,6 +13,7 @@ import { isClusterId } from "../cluster/node_identity.ts";
 import {
   makeDirectoryDurably,
   replaceFileDurably,
+  withFile,
 } from "../disk/directories.ts";
 import { crc32 } from "../bytes/crc32.ts";
 import type { Disk, Random } from "../env.ts";
@@ -395,22 +396,14 @@ function throwIfOtherVersion(bytes: Uint8Array, path: string): void {
 }
 
 function fileSize(disk: Disk, path: string): number {
-  const file = disk.open(path, "existing");
-  try {
-    return file.size();
-  } finally {
-    file.close();
-  }
+  return withFile(disk, path, (file) => file.size());
 }
 
 function readFile(disk: Disk, path: string): Uint8Array {
-  const file = disk.open(path, "existing");
-  try {
+  return withFile(disk, path, (file) => {
     const bytes = new Uint8Array(file.size());
     return bytes.subarray(0, file.readAt(bytes, 0));
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /**

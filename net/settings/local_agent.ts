@@ -12,7 +12,7 @@ import {
   parseEndpoint,
 } from "../../core/address.ts";
 import { crc32 } from "../../core/bytes/crc32.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { ProglogError, tryCall } from "../../core/errors.ts";
 import { parseObject } from "../../core/text/json.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { isLoopback } from "../auth/loopback.ts";
@@ -295,10 +295,5 @@ export function findAgentCertificates(
 
 /** Returns the text of a file, or undefined if it is missing or unreadable. */
 function tryReadText(path: string): string | undefined {
-  try {
-    return readText(path, { noun: "file", kind: "file" });
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
+  return tryCall(() => readText(path, { noun: "file", kind: "file" }));
 }

@@ -14,7 +14,7 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
-import { isProglogError } from "../../errors.ts";
+import { tryCall } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import type { Command } from "../replicated_state.ts";
 import { LOGS } from "../section_tags.ts";
@@ -143,12 +143,7 @@ export function tryDecodeLogCommand(
   command: Command | undefined,
 ): LogCommand | undefined {
   if (command?.section !== LOGS) return undefined;
-  try {
-    return decodeLogCommand(command.bytes);
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
+  return tryCall(() => decodeLogCommand(command.bytes));
 }
 
 /** Returns the ID of the log that a command deletes or renames, if any. */

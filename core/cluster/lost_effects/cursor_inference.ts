@@ -31,7 +31,7 @@
  * applies the corrections, and warns about the cursors that may lack a commit.
  */
 import { assert } from "../../assert.ts";
-import { isProglogError } from "../../errors.ts";
+import { tryCall } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import {
   type AtomicWrite,
@@ -264,10 +264,5 @@ function tryDecode<T>(
   decode: (bytes: Uint8Array) => T,
   bytes: Uint8Array,
 ): T | undefined {
-  try {
-    return decode(bytes);
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
+  return tryCall(() => decode(bytes));
 }

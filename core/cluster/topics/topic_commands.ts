@@ -12,7 +12,7 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
-import { isProglogError } from "../../errors.ts";
+import { tryCall } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { PARTITION_COUNT_MAX } from "../../limits.ts";
 import { LABELS, LOG_CHANGE, LOG_ID } from "../logs/log_commands.ts";
@@ -112,10 +112,5 @@ export function tryDecodeTopicCommand(
   { section, bytes }: Command,
 ): TopicCommand | undefined {
   if (section !== TOPICS) return undefined;
-  try {
-    return decode(COMMAND, bytes, "a topic command");
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
+  return tryCall(() => decode(COMMAND, bytes, "a topic command"));
 }

@@ -14,7 +14,7 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
-import { isProglogError } from "../../errors.ts";
+import { tryCall } from "../../errors.ts";
 import { GROUP_COMMIT, STRING } from "../groups/consumer_group_codec.ts";
 import { LOG_ID } from "../logs/log_commands.ts";
 import type { Command } from "../replicated_state.ts";
@@ -131,12 +131,10 @@ export function tryDecodeTransactionCommand(
   { section, bytes }: Command,
 ): TransactionCommand | undefined {
   if (section !== TRANSACTIONS) return undefined;
-  try {
-    return decode(COMMAND, bytes, "a transaction command");
-  } catch (error) {
-    if (!isProglogError(error, "corrupt")) throw error;
-    return undefined;
-  }
+  return tryCall(
+    () => decode(COMMAND, bytes, "a transaction command"),
+    "corrupt",
+  );
 }
 
 /** Reports whether a command can end an open transaction. */

@@ -3,7 +3,7 @@
  * reads can fetch and verify only the part they need.
  */
 import { binarySearch } from "../../collections/binary_search.ts";
-import { isProglogError } from "../../errors.ts";
+import { tryCall } from "../../errors.ts";
 import type { LogId, LogIndex } from "../../ids.ts";
 import { LARGE_ENTRY_CACHE_BYTES } from "../../limits.ts";
 import type { ScanStep } from "../segment/entry_scanner.ts";
@@ -117,10 +117,5 @@ export function copyIfBufferOversized(
  * then falls back to a full read, which reports the damage.
  */
 export function tryRead<T>(read: () => T | undefined): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (isProglogError(error, "disk_failed")) return undefined;
-    throw error;
-  }
+  return tryCall(read, "disk_failed");
 }

@@ -22,6 +22,7 @@
  * 6. If the caller can repair entries from other replicas, damaged durable entries
  *    are skipped instead, provided that an intact entry or segment follows them.
  */
+import { withFile } from "../../disk/directories.ts";
 import type { Disk, DiskFile, Random } from "../../env.ts";
 import { LOG_START, type LogIndex } from "../../ids.ts";
 import { readShutdownMarker, removeShutdownMarker } from "./shutdown_marker.ts";
@@ -241,18 +242,13 @@ function findProofAfter(
   damage: DamageLocation,
 ): number {
   const provenIndexes = segments.slice(damage.segmentNumber).map(
-    (segment, i) => {
-      const file = disk.open(segment.path, "existing");
-      try {
-        return searchDurableIndex(file, {
+    (segment, i) =>
+      withFile(disk, segment.path, (file) =>
+        searchDurableIndex(file, {
           salt: segment.header?.salt,
           from: i === 0 ? damage.position + 1 : SEGMENT_HEADER_BYTES,
           end: segment.sizeBytes,
-        });
-      } finally {
-        file.close();
-      }
-    },
+        })),
   );
   return Math.max(0, ...provenIndexes);
 }

@@ -3,6 +3,7 @@
  * and term. The new first segment is written under a temporary name and synced,
  * which commits the reset. If a crash follows, the next open completes it.
  */
+import { withFile } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogIndex, LogPoint } from "../../ids.ts";
@@ -62,12 +63,7 @@ export async function finishReset(
 
 function isCommitted(disk: Disk, path: string): boolean {
   throwIfOtherVersion(disk, path);
-  const file = disk.open(path, "existing");
-  try {
-    return readSegmentHeader(file) !== undefined;
-  } finally {
-    file.close();
-  }
+  return withFile(disk, path, (file) => readSegmentHeader(file) !== undefined);
 }
 
 /**

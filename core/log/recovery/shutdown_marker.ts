@@ -15,6 +15,7 @@ import {
   writeU64,
 } from "../../bytes/bytes.ts";
 import { crc32 } from "../../bytes/crc32.ts";
+import { withFile } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import type { LogIndex } from "../../ids.ts";
 import { SHUTDOWN_MARKER_NAME } from "../file_names.ts";
@@ -48,16 +49,13 @@ export async function writeShutdownMarker(
  */
 export function readShutdownMarker(disk: Disk, directory: string): LogIndex {
   if (!disk.exists(markerPath(directory))) return 0 as LogIndex;
-  const file = disk.open(markerPath(directory), "existing");
-  try {
+  return withFile(disk, markerPath(directory), (file) => {
     const { bytes, view } = byteWindow(new Uint8Array(MARKER_BYTES));
     const isIntact = readTolerant(file, bytes, 0).count === MARKER_BYTES &&
       view.getUint32(0) === MARKER_MAGIC &&
       view.getUint32(4) === crc32(bytes.subarray(8));
     return (isIntact ? readU64(view, 8) : 0) as LogIndex;
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Removes the marker. The caller must sync the directory. */

@@ -2,6 +2,7 @@
 import type { Disk, DiskFile } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import { unsupportedVersionError } from "../../bytes/format_version.ts";
+import { withFile } from "../../disk/directories.ts";
 import type { LogIndex, LogPoint } from "../../ids.ts";
 import { scanSegment } from "./damage_scan.ts";
 import { readTolerant } from "../tolerant_read.ts";
@@ -48,8 +49,7 @@ export interface FoundSegment {
 export function findSegments(disk: Disk, directory: string): FoundSegment[] {
   const segments = listLogFiles(disk, directory).segments.map((firstIndex) => {
     const path = logFilePath(directory, "segment", firstIndex);
-    const file = disk.open(path, "existing");
-    try {
+    return withFile(disk, path, (file) => {
       const sizeBytes = file.size();
       const header = readSegmentHeader(file);
       const matchesName = header?.start.index === firstIndex - 1;
@@ -61,9 +61,7 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
         header: matchesName ? header : undefined,
         isHeaderDamaged: !matchesName,
       };
-    } finally {
-      file.close();
-    }
+    });
   });
   return segments.map((segment, i) => {
     const header = segment.header ??
@@ -89,14 +87,14 @@ function excludeLeftoverPadding(
   if (next?.previousFirstIndex !== segment.firstIndex) return segment;
   const excess = { from: next.previousSizeBytes, end: segment.sizeBytes };
   if (excess.end <= excess.from) return segment;
-  const file = disk.open(segment.path, "existing");
-  try {
-    return isLeftoverPadding(file, excess)
-      ? { ...segment, sizeBytes: excess.from, hasLeftoverPadding: true }
-      : segment;
-  } finally {
-    file.close();
-  }
+  return withFile(
+    disk,
+    segment.path,
+    (file) =>
+      isLeftoverPadding(file, excess)
+        ? { ...segment, sizeBytes: excess.from, hasLeftoverPadding: true }
+        : segment,
+  );
 }
 
 /** Durably truncates the leftover padding that `findSegments` found. */

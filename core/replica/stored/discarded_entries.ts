@@ -9,7 +9,7 @@ import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";
-import { makeDirectoryDurably } from "../../disk/directories.ts";
+import { makeDirectoryDurably, withFile } from "../../disk/directories.ts";
 import type { DiskFile } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type LogId, type LogIndex, logIndex } from "../../ids.ts";
@@ -224,12 +224,7 @@ export class DiscardedEntries {
     if (files.length >= FILES_MAX) return 0;
     let freeBytes = discardedBytesMax ?? BYTES_MAX_DEFAULT;
     for (const { path } of files) {
-      const file = disk.open(path, "existing");
-      try {
-        freeBytes -= file.size();
-      } finally {
-        file.close();
-      }
+      freeBytes -= withFile(disk, path, (file) => file.size());
     }
     return freeBytes;
   }

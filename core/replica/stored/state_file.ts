@@ -21,7 +21,7 @@
  */
 import { assert } from "../../assert.ts";
 import { allocateWindow } from "../../bytes/bytes.ts";
-import { replaceFileDurably } from "../../disk/directories.ts";
+import { replaceFileDurably, withFile } from "../../disk/directories.ts";
 import type { Disk, DiskFile } from "../../env.ts";
 import {
   decodeHint,
@@ -101,8 +101,7 @@ export class StateFile {
   static read(disk: Disk, directory: string): StoredState | undefined {
     const path = `${directory}/${FILE_NAME}`;
     if (!disk.exists(path)) return undefined;
-    const file = disk.open(path, "existing");
-    try {
+    return withFile(disk, path, (file) => {
       const { slot } = readNewestSlot(file, path);
       const commitHint = logIndex(
         Math.max(slot.commitIndex, readCommitHint(file)),
@@ -117,9 +116,7 @@ export class StateFile {
         commitHint,
         savedCommitIndex: logIndex(slot.commitIndex),
       };
-    } finally {
-      file.close();
-    }
+    });
   }
 
   /** Durably creates the state file of a new replica. */

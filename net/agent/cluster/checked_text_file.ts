@@ -5,6 +5,7 @@
  *   BODY
  */
 import { crc32 } from "../../../core/bytes/crc32.ts";
+import { withFile } from "../../../core/disk/directories.ts";
 import type { Disk } from "../../../core/env.ts";
 
 const FILE_BYTES_MAX = 64 * 1024;
@@ -20,14 +21,11 @@ export function readCheckedText(
   disk: Disk,
   { path, format }: { readonly path: string; readonly format: string },
 ): string | undefined {
-  const file = disk.open(path, "existing");
-  try {
+  return withFile(disk, path, (file) => {
     const bytes = new Uint8Array(Math.min(file.size(), FILE_BYTES_MAX));
     file.readAt(bytes, 0);
     const text = new TextDecoder().decode(bytes);
     const body = text.slice(text.indexOf("\n") + 1);
     return text === encodeCheckedText(format, body) ? body : undefined;
-  } finally {
-    file.close();
-  }
+  });
 }

@@ -4,7 +4,7 @@
  * value, and the read completes in the background for the next scrape.
  */
 import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
-import { isProglogError } from "../../../core/errors.ts";
+import { tryCall } from "../../../core/errors.ts";
 
 /** The number of scrapes that report the last known value while one read is in flight. */
 const STALE_SCRAPES_MAX = 10;
@@ -43,25 +43,16 @@ export class LastKnown<T> {
     const entry = this.#previous.get(key) ??
       { value: undefined, isRefreshing: false, staleCount: 0 };
     this.#current.set(key, entry);
-    const result = tryRead(read);
+    const result = tryCall(read);
     if (!isCold(result)) entry.value = result;
     else if (!entry.isRefreshing) {
       entry.isRefreshing = true;
       entry.staleCount = 0;
       result.cold.then(async () => {
-        entry.value = await whenWarm(() => tryRead(read));
+        entry.value = await whenWarm(() => tryCall(read));
         entry.isRefreshing = false;
       });
     } else if (++entry.staleCount >= STALE_SCRAPES_MAX) entry.value = undefined;
     return entry.value;
-  }
-}
-
-function tryRead<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
   }
 }

@@ -8,7 +8,7 @@ import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { basename, join } from "node:path";
-import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { ProglogError, tryCall } from "../../../../core/errors.ts";
 import {
   type Accepted,
   decodeRecords,
@@ -244,12 +244,7 @@ function readIfValid(
   path: string,
   target: FollowTarget,
 ): FollowState | undefined {
-  try {
-    return readState(path, target);
-  } catch (error) {
-    if (isProglogError(error)) return undefined;
-    throw error;
-  }
+  return tryCall(() => readState(path, target));
 }
 
 function encodeBatch({ records, count }: EncodedRecords): StoredBatch {

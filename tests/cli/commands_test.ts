@@ -224,6 +224,8 @@ const EXCEPTIONS: Record<string, RegExp> = {
   "cli/commands/logs/logs.ts": /^logs/,
   "cli/commands/logs/cursors.ts": /^cursors/,
   "cli/commands/logs/trim.ts": /^trim/,
+  // A ledger is not a topic, so only the form for logs can name it.
+  "net/service/logs/transaction_remarks.ts": /^trim --log/,
   // An invitation needs encrypted gossip.
   "cli/commands/invite/survey.ts": /^certs bundle/,
 };

@@ -14,6 +14,7 @@ const LIMIT = {
 };
 const VALUES = [{ value: Uint8Array.of(1, 2) }, { value: new Uint8Array(200) }];
 const RECORDS = encode(ProduceRequestSchema, { records: VALUES });
+const FIRST_RECORD = encode(ProduceRequestSchema, { records: [VALUES[0]] });
 
 const name = fc.string({ unit: "grapheme", maxLength: 20 })
   .map((text) => text.replace(/^\uFEFF+/, ""));
@@ -65,6 +66,7 @@ Deno.test("WireCodec agrees with the generated code on a Transact request", () =
         topic: name,
         expectLogId: uint32,
         expectKeys: listOf(condition),
+        newJobs: listOf(message({ id: name, delayMs: uint64 })),
       },
       { expectNextOffset: uint64 },
     )),
@@ -74,18 +76,27 @@ Deno.test("WireCodec agrees with the generated code on a Transact request", () =
     )),
     jobs: listOf(message(
       { log: name, queue: name, worker: name, offset: uint64, epoch: uint64 },
+      { result: fc.uint8Array() },
     )),
     producerId,
     sequence: uint64,
   }, { idempotencyKey: name, idempotencyTtlMs: uint64 });
   fc.assert(fc.property(request, (fields) => {
-    const withRecords = (records) => ({
+    const withRecords = (records, jobRecord) => ({
       ...fields,
-      appends: fields.appends.map((append) => ({ ...append, records })),
+      appends: fields.appends.map((append) => ({
+        ...append,
+        newJobs: append.newJobs.map((job) => ({ ...job, ...jobRecord })),
+        records,
+      })),
     });
-    const bytes = encode(TransactRequestSchema, withRecords(VALUES));
-    assert.deepEqual(codec.encode(withRecords(RECORDS)), bytes);
-    assert.deepEqual(codec.decode(bytes), withRecords(RECORDS));
+    const bytes = encode(
+      TransactRequestSchema,
+      withRecords(VALUES, { record: VALUES[0] }),
+    );
+    const encoded = withRecords(RECORDS, { records: FIRST_RECORD });
+    assert.deepEqual(codec.encode(encoded), bytes);
+    assert.deepEqual(codec.decode(bytes), encoded);
   }));
 });
 

@@ -70,7 +70,7 @@ export const KEY_CONDITION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("idempotency_key_hides_other_targets", IDEMPOTENCY_TEST, {
     file: "core/cluster/atomic_writes/idempotency_keys.ts",
-    find: "stored.targets === targets",
+    find: "use.targets === key.targets",
     replace: "true",
   }),
 ];

@@ -119,8 +119,8 @@ for (const table of TABLE_NAMES) {
     }));
 }
 
-Deno.test("usage and the table metrics count idempotency keys", () =>
-  withTenants({}, async ({ filler, run, scrape }) => {
+Deno.test("usage and the table metrics count the idempotency keys below feature level 14", () =>
+  withTenants({ featureLevelPin: 13 }, async ({ filler, run, scrape }) => {
     const appends = [{ log: "default", records: [{ value: "job" }] }];
     await filler.client.transact({ idempotencyKey: "k", appends });
     assert.match((await run("usage")).out, /idempotency_keys\D+1\D+100,?000/);

@@ -36,10 +36,8 @@ const POOLS = {
   fetch_sessions: { mibPerGib: 16, maxMib: 64 },
   /** Appends to Durable Streams that are in progress. */
   stream_appends: { mibPerGib: 32, maxMib: 64 },
-  /** The jobs that the leader tracks for all work queues. */
+  /** The jobs that the leader tracks for all work queues, and its filters of keys and job IDs. */
   jobs: { mibPerGib: 128, maxMib: 1024 },
-  /** The leader's Bloom filters of idempotency keys and job IDs. */
-  key_filters: { mibPerGib: 32, minMib: 16, maxMib: 256 },
   /** Decompressed blocks of packs. */
   pack_cache: { mibPerGib: 32, maxMib: 64 },
   /** Decompressed Kafka batches of segments. */

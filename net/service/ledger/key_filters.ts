@@ -16,6 +16,8 @@ import type { GroupReplica } from "../replica.ts";
 /** The bits per key and the probes, which give a full filter 0.4% false positives. */
 const BITS_PER_KEY = 12;
 const PROBE_COUNT = 6;
+/** The size of all filters, as a fraction of the limit of the pool "jobs". */
+const POOL_FRACTION = 1 / 4;
 /** The lowest capacity of a filter, in keys. */
 const CAPACITY_MIN = 1_024;
 /** The ratio of capacity to keys at which a filter is too large. */
@@ -92,7 +94,7 @@ export class KeyFilters {
     const capacity = Math.max(CAPACITY_MIN, 2 * this.#countEntries(logId));
     const wantedBytes = Math.ceil(capacity * BITS_PER_KEY / 8);
     const countFreeBytes = (): number =>
-      nodeBudget.limits.key_filters - this.#usedBytes;
+      nodeBudget.limits.jobs * POOL_FRACTION - this.#usedBytes;
     // The old filter serves lookups during the build, unless its memory is needed.
     if (wantedBytes / 2 > countFreeBytes()) this.#remove(logId);
     const sizeBytes = Math.min(wantedBytes, countFreeBytes());

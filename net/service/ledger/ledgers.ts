@@ -105,7 +105,7 @@ export class Ledgers {
   constructor(raftGroup: LedgerHost) {
     this.#raftGroup = raftGroup;
     raftGroup.nodeBudget.track(
-      "key_filters",
+      "jobs",
       () => this.#state?.filters.usedBytes ?? 0,
     );
   }

@@ -127,7 +127,7 @@ Deno.test("Ledgers.get() skips the search for new keys, and misses no key while 
     assert.ok(searchCount < 30, `${searchCount}`);
     for (const key of keys) assert.equal((await get(key)).key, key);
     const measure = () =>
-      nodeBudget.measure().find(({ name }) => name === "key_filters").usedBytes;
+      nodeBudget.measure().find(({ name }) => name === "jobs").usedBytes;
     assert.equal(measure(), 9_000);
     await logById(ledgers.findId(ownerId)).trim(2_900);
     const { clock } = leader();

@@ -19,6 +19,9 @@ const SINGLE_NODE = {
   "transaction.state.log.replication.factor": 1,
   "transaction.state.log.min.isr": 1,
   "transaction.state.log.num.partitions": 1,
+  "share.coordinator.state.topic.replication.factor": 1,
+  "share.coordinator.state.topic.min.isr": 1,
+  "share.coordinator.state.topic.num.partitions": 1,
 };
 
 /** A running broker. Disposing of it kills it and deletes its data. */

@@ -20,6 +20,7 @@ import * as consumerGroups from "../../../../net/protocol/kafka/messages/consume
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
 import * as records from "../../../../net/protocol/kafka/messages/records.ts";
+import * as shareRecords from "../../../../net/protocol/kafka/messages/share_records.ts";
 import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
 import * as transactions from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { MessageReader } from "../../../../net/protocol/kafka/message_reader.ts";
@@ -40,6 +41,7 @@ const APIS: readonly Api[] = [
   consumerGroups,
   offsets,
   records,
+  shareRecords,
   topics,
   transactions,
 ]

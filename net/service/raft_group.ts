@@ -15,6 +15,7 @@ import type { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { AccessWatcher } from "./access/access_watcher.ts";
 import type { Authenticator } from "./access/authenticator.ts";
 import { Coordinator } from "./kafka/consumer_groups/coordinator.ts";
+import { readGroupSettings } from "./kafka/consumer_groups/group_settings.ts";
 import { generationStore } from "./kafka/consumer_groups/group_store.ts";
 import { PatternMatches } from "./kafka/consumer_groups/pattern_matches.ts";
 import { isLogExpired } from "./logs/live_logs.ts";
@@ -113,6 +114,8 @@ export class RaftGroup {
   readonly coordinator: Coordinator;
   readonly patternMatches: PatternMatches = new PatternMatches(this);
   readonly offsetWriter: OffsetWriter;
+  /** The commands in flight that create the queues of share groups, by their target. */
+  readonly shareQueueWrites: Map<string, Promise<unknown>> = new Map();
   readonly transactions: TransactionCoordinator;
   /** The longest timeout that a transactional producer may request. */
   readonly transactionTimeoutMaxMs: number;
@@ -154,6 +157,8 @@ export class RaftGroup {
       ...options,
       leaderTerm: this.leaderTerm,
       store: generationStore(options.replica),
+      consumerTiming: (groupId) =>
+        readGroupSettings(this.replica, groupId).consumerTiming,
       allowsSharedLists: () =>
         this.replica.features.level >= FEATURES.sharedTopicLists.level,
       findTopic: (name) => {

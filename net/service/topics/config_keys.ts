@@ -112,8 +112,11 @@ export function requireConfigKey(key: string): ConfigKey {
 }
 
 /** Validates a value and returns it in canonical form. Throws `invalid_argument`. */
-export function parseConfigValue(key: string, text: string): string {
-  const { type, expected, isValid } = requireConfigKey(key);
+export function parseConfigValue(
+  key: string,
+  text: string,
+  { type, expected, isValid }: ConfigKey = requireConfigKey(key),
+): string {
   const isShort = text.length <= VALUE_CHARS_MAX;
   const value = isShort ? normalize(type, text.trim()) : undefined;
   if (value !== undefined && isValid(value)) return value;
@@ -154,7 +157,8 @@ function long(
   };
 }
 
-function int(
+/** Returns a key whose values are 32-bit integers. */
+export function int(
   defaultValue: bigint,
   range: { min?: bigint; max?: bigint } = {},
 ): ConfigKey {
@@ -162,7 +166,7 @@ function int(
 }
 
 /** Returns a key with a fixed set of values. The first is the default. */
-function oneOf(values: readonly [string, ...string[]]): ConfigKey {
+export function oneOf(values: readonly [string, ...string[]]): ConfigKey {
   return {
     type: "string",
     defaultValue: values[0],
@@ -171,6 +175,7 @@ function oneOf(values: readonly [string, ...string[]]): ConfigKey {
   };
 }
 
-function boolean(defaultValue: "true" | "false"): ConfigKey {
+/** Returns a key whose values are "true" and "false". */
+export function boolean(defaultValue: "true" | "false"): ConfigKey {
   return { ...oneOf(["true", "false"]), type: "boolean", defaultValue };
 }

@@ -31,6 +31,8 @@ import { CONSUMER_SCENARIOS } from "./scenarios/consumer_groups.ts";
 import { FETCH_SESSION_SCENARIOS } from "./scenarios/fetch_sessions.ts";
 import { GROUP_SCENARIOS } from "./scenarios/groups.ts";
 import { RECORD_SCENARIOS } from "./scenarios/records.ts";
+import { SHARE_GROUP_SCENARIOS } from "./scenarios/share_groups.ts";
+import { SHARE_RECORD_SCENARIOS } from "./scenarios/share_records.ts";
 import { TOPIC_SCENARIOS } from "./scenarios/topics.ts";
 import { TRANSACTION_SCENARIOS } from "./scenarios/transactions.ts";
 import { USER_SCENARIOS } from "./scenarios/users.ts";
@@ -45,6 +47,8 @@ import {
 const SCENARIOS = [
   ...CONSUMER_SCENARIOS,
   ...GROUP_SCENARIOS,
+  ...SHARE_GROUP_SCENARIOS,
+  ...SHARE_RECORD_SCENARIOS,
   ...TRANSACTION_SCENARIOS,
   ...RECORD_SCENARIOS,
   ...FETCH_SESSION_SCENARIOS,

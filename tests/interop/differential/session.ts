@@ -52,6 +52,8 @@ export interface SendOptions {
   readonly version?: number;
   /** A connection other than the session's own, for a request that blocks. */
   readonly connection?: Connection;
+  /** A condition on the response. The request is repeated until it holds. */
+  readonly isDone?: (response: Message) => boolean;
   /** Modifies the response before it is compared. */
   readonly adjust?: (response: Message) => void;
 }
@@ -166,8 +168,11 @@ export class Session implements AsyncDisposable {
       api,
       body,
       (response) =>
-        this.#target.kind !== "kafka" ||
-        !listCodes(response).some((code) => TRANSIENT_CODES.includes(code)),
+        (this.#target.kind !== "kafka" ||
+          !listCodes(response).some((code) =>
+            TRANSIENT_CODES.includes(code)
+          )) &&
+        (options.isDone?.(response) ?? true),
       options,
     );
   }
@@ -284,16 +289,26 @@ export class Session implements AsyncDisposable {
   }
 
   /** Makes Kafka compute a group's assignment in the heartbeat that changes it, instead of later. */
-  async assignSynchronously(groupId: string): Promise<void> {
+  async assignSynchronously(groupId: string, type = "consumer"): Promise<void> {
     if (this.#target.kind !== "kafka") return;
-    const configs = [{ name: "consumer.assignment.interval.ms", value: "0" }, {
-      name: "consumer.assignor.offload.enable",
-      value: "false",
-    }];
+    await this.configureGroup(groupId, {
+      [`${type}.assignment.interval.ms`]: "0",
+      [`${type}.assignor.offload.enable`]: "false",
+    });
+  }
+
+  /** Changes settings of a group, and waits until they apply. */
+  async configureGroup(
+    groupId: string,
+    settings: Readonly<Record<string, string>>,
+  ): Promise<void> {
+    const configs = Object.entries(settings).map((
+      [name, value],
+    ) => ({ name, value }));
     const response = await this.send("IncrementalAlterConfigs", {
       resources: { resourceType: 32, resourceName: groupId, configs },
     });
-    assert.deepEqual(listCodes(response), []);
+    assert.deepEqual(listCodes(response), [], Deno.inspect(response));
     await this.awaitMetadata();
   }
 

@@ -69,7 +69,7 @@ export const EVERY_ACL = "Any Any Any - Any - -";
 /** The operations of each type of resource. */
 const OPERATIONS_BY_TYPE = {
   Topic: "Read Write Create Delete Alter Describe DescribeConfigs AlterConfigs",
-  Group: "Read Delete Describe DescribeConfigs",
+  Group: "Read Delete Describe DescribeConfigs AlterConfigs",
   TransactionalId: "Write Describe",
   Cluster: "Create Alter Describe DescribeConfigs AlterConfigs IdempotentWrite",
 };
@@ -111,7 +111,7 @@ function varyOperations(type: string, operations: string): AclSet[] {
   ];
 }
 
-/** The sets of ACLs. The topic "$t", the group "$g" and the transactional ID "$x" exist. */
+/** The sets of ACLs. The topic "$t", the groups "$g" and "$s" and the transactional ID "$x" exist. */
 export const ACL_SETS: readonly AclSet[] = [
   ...Object.entries(OPERATIONS_BY_TYPE).flatMap(([type, operations]) =>
     varyOperations(type, operations)
@@ -131,6 +131,7 @@ export const ACL_SETS: readonly AclSet[] = [
       "Allow Read Topic $t",
       "Allow Describe Topic $t",
       "Allow Read Group $g",
+      "Allow Read Group $s",
     ],
     "wildcards for everyone": ["Topic", "Group", "TransactionalId"].map((
       type,

@@ -15,7 +15,7 @@ import {
   parseBinding,
   parseFilter,
 } from "./bindings.ts";
-import { listRequests } from "./requests.ts";
+import { listRequests, SHARE_RESET } from "./requests.ts";
 
 /** The outcome of a request under a set of ACLs. */
 export interface Decision {
@@ -53,6 +53,7 @@ export async function observeDecisions(
         committedMetadata: "stored",
       }),
     );
+    await mustSend(session, "AlterShareGroupOffsets", SHARE_RESET);
     const producer = await mustSend(session, "InitProducerId", {
       transactionalId: "$x",
       transactionTimeoutMs: HANG_TIMEOUT_MS,

@@ -27,6 +27,7 @@ export function listRequests(producer: Message): AclRequest[] {
     ...TOPIC_REQUESTS,
     ...listTransactionRequests(producer),
     ...GROUP_REQUESTS,
+    ...SHARE_REQUESTS,
     ...CLUSTER_REQUESTS,
     ["DeleteTopics", "Topic Cluster", { topics: { name: "$t" }, timeoutMs }],
   ];
@@ -184,6 +185,58 @@ const GROUP_REQUESTS: readonly AclRequest[] = [
     topicPartitions: [],
   }],
   ["DeleteGroups", "Group", { groupsNames: "$g" }],
+];
+
+/** The request that creates the share group "$s". */
+export const SHARE_RESET = {
+  groupId: "$s",
+  topics: { topicName: "$t", partitions: {} },
+};
+const shareMember = { groupId: "$s", memberId: "m" };
+/** Kafka loads a share partition in the background. A missing one has a stable result. */
+const missingPartition = { partitionIndex: 9 };
+const SHARE_REQUESTS: readonly AclRequest[] = [
+  ["DescribeShareGroupOffsets", "Group Topic", {
+    groups: { groupId: "$s", topics: { topicName: "$t", partitions: 0 } },
+  }],
+  ["DescribeShareGroupOffsets of all topics", "Group Topic", {
+    groups: { groupId: "$s", topics: null },
+  }, "$t"],
+  ["AlterShareGroupOffsets", "Group Topic", SHARE_RESET],
+  ["DeleteShareGroupOffsets", "Group Topic", {
+    groupId: "$s",
+    topics: { topicName: "$t" },
+  }],
+  ["ShareGroupHeartbeat", "Group Topic", {
+    ...shareMember,
+    subscribedTopicNames: "$t",
+  }],
+  ["ShareGroupDescribe", "Group", { groupIds: "$s" }],
+  ["ShareFetch", "Group Topic", {
+    ...shareMember,
+    maxRecords: 1,
+    batchSize: 1,
+    topics: { topicId: "$t", partitions: missingPartition },
+  }],
+  ["ShareAcknowledge", "Group Topic", {
+    ...shareMember,
+    shareSessionEpoch: 1,
+    topics: {
+      topicId: "$t",
+      partitions: {
+        ...missingPartition,
+        acknowledgementBatches: { acknowledgeTypes: 1 },
+      },
+    },
+  }],
+  ["IncrementalAlterConfigs of a group", "Group", {
+    resources: {
+      resourceType: 32,
+      resourceName: "$s",
+      configs: { name: "share.delivery.count.limit", value: "3" },
+    },
+    validateOnly: true,
+  }],
 ];
 
 const CLUSTER_REQUESTS: readonly AclRequest[] = [

@@ -15,6 +15,7 @@
  */
 import { assert } from "../../assert.ts";
 import { Heap, type HeapItem } from "../../collections/heap.ts";
+import type { OffsetRange } from "../../pack/run.ts";
 import { KeyedLists, type ListItem } from "./keyed_lists.ts";
 
 /** An unfinished job, as described by the log and the replicated state. */
@@ -47,14 +48,27 @@ export type JobState =
 /** The current status of a job. */
 export interface JobStatus extends Omit<UnfinishedJob, "key"> {
   readonly state: JobState;
-  /** The worker that holds the job, if any. */
+  /** The registered worker that holds the job, if any. */
   readonly worker: string | undefined;
+  /** The lease of the transient worker that holds the job, if any. */
+  readonly lease: JobLease | undefined;
   /** The worker that holds or most recently held the job. */
   readonly lastWorker: string | undefined;
   /** The attempt number that was sent to `lastWorker`, starting at 1. */
   readonly attempt: number;
   /** Number of consecutive times that a worker lost the job (rule 4). */
   readonly lossCount: number;
+}
+
+/** The jobs that a transient worker took together. Rules 3 and 4 do not apply to them. */
+export interface JobLease {
+  readonly worker: string;
+  /** When the lease expires, on the monotonic clock. */
+  readonly endMs: number;
+  /** The jobs that are still held. The dispatcher maintains the set. */
+  readonly jobs: Set<JobStatus>;
+  /** Called when the last job has left the set. */
+  readonly onEmpty: () => void;
 }
 
 /** A job whose worker disconnected or stopped reporting it. */
@@ -144,9 +158,8 @@ export class JobDispatcher {
 
   /** The ready job with the lowest offset. */
   get firstReady(): JobStatus | undefined {
-    return [this.#ready, this.#suspects, this.#isolated]
-      .flatMap(({ first }) => first ?? [])
-      .sort((a, b) => a.offset - b.offset)[0];
+    const suspect = selectFirst(this.#suspects.first, this.#isolated.first);
+    return selectFirst(this.#ready.first, suspect);
   }
 
   /**
@@ -157,13 +170,20 @@ export class JobDispatcher {
     return this.#jobs.get(offset);
   }
 
-  /** Returns the offsets of the unfinished jobs below `end`, in no particular order. */
-  listOffsetsBelow(end: number): number[] {
-    const offsets: number[] = [];
-    for (const offset of this.#jobs.keys()) {
-      if (offset < end) offsets.push(offset);
+  /** Returns the unfinished jobs of a range of any size, in no particular order. */
+  listRange({ fromOffset, endOffset }: OffsetRange): JobStatus[] {
+    const jobs: Job[] = [];
+    if (endOffset - fromOffset > this.#jobs.size) {
+      for (const job of this.#jobs.values()) {
+        if (job.offset >= fromOffset && job.offset < endOffset) jobs.push(job);
+      }
+      return jobs;
     }
-    return offsets;
+    for (let offset = fromOffset; offset < endOffset; offset++) {
+      const job = this.#jobs.get(offset);
+      if (job !== undefined) jobs.push(job);
+    }
+    return jobs;
   }
 
   /** Returns the jobs that a worker holds. */
@@ -211,6 +231,7 @@ export class JobDispatcher {
       dueMs,
       state: "settling",
       worker: undefined,
+      lease: undefined,
       lastWorker: undefined,
       attempt: 0,
       lossCount: 0,
@@ -304,6 +325,17 @@ export class JobDispatcher {
     return true;
   }
 
+  /** Assigns a ready or settling job to a transient worker. */
+  lease(offset: number, lease: JobLease): void {
+    const job = this.#jobs.get(offset);
+    assert(job !== undefined, "An unknown job is leased");
+    this.#setState(job, "running");
+    job.lease = lease;
+    job.attempt = job.attempts + 1;
+    lease.jobs.add(job);
+    this.#runningCount += 1;
+  }
+
   /** Withholds a job from workers while its outcome is being committed. */
   settle(offset: number): void {
     const job = this.#jobs.get(offset);
@@ -395,6 +427,7 @@ export class JobDispatcher {
   #setState(job: Job, state: JobState): void {
     this.#selectHeap(job)?.remove(job);
     if (job.worker !== undefined) this.#takeFromWorker(job, job.worker);
+    if (job.lease !== undefined) this.#takeFromLease(job, job.lease);
     job.state = state;
     this.#selectHeap(job)?.add(job);
   }
@@ -407,6 +440,13 @@ export class JobDispatcher {
     if (worker.suspect === job) worker.suspect = undefined;
     this.#runningCount -= 1;
     this.#updateAvailability(worker);
+  }
+
+  #takeFromLease(job: Job, lease: JobLease): void {
+    job.lease = undefined;
+    lease.jobs.delete(job);
+    this.#runningCount -= 1;
+    if (lease.jobs.size === 0) lease.onEmpty();
   }
 
   /** Returns the heap that holds jobs in this job's state, if any. */
@@ -451,6 +491,11 @@ export class JobDispatcher {
 /** Reports whether a worker is running a job that must run alone. */
 function isRunningIsolatedJob({ suspect }: Worker): boolean {
   return (suspect?.lossCount ?? 0) >= ISOLATION_LOSS_THRESHOLD;
+}
+
+/** Returns the job with the lower offset. */
+function selectFirst(a: Job | undefined, b: Job | undefined): Job | undefined {
+  return a === undefined || (b !== undefined && hasLowerOffset(b, a)) ? b : a;
 }
 
 function hasLowerOffset(a: Job, b: Job): boolean {

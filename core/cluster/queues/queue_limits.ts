@@ -18,9 +18,20 @@ export const QUEUE_LIMIT_NAMES = [
   "resultTtlMs",
 ] as const;
 
+/**
+ * The limits that the settings of a share group add: the maximum number of running jobs
+ * in each partition, and 1 to ignore the header that delays a job. The names are permanent.
+ */
+export const SHARE_LIMIT_NAMES = [
+  "partitionRunningMax",
+  "ignoresDelays",
+] as const;
+
+const ALL_LIMIT_NAMES = [...QUEUE_LIMIT_NAMES, ...SHARE_LIMIT_NAMES];
+
 /** The limits that are set for a queue. */
 export type QueueLimits = Partial<
-  Record<typeof QUEUE_LIMIT_NAMES[number], number>
+  Record<typeof ALL_LIMIT_NAMES[number], number>
 >;
 
 /** The sections from which limits are read. */
@@ -48,7 +59,7 @@ export function findQueueLimits(
   const settings = sources.namedSettings.get(toLimitsRow(sources, ref));
   if (settings === undefined) return undefined;
   const limits: QueueLimits = {};
-  for (const name of QUEUE_LIMIT_NAMES) {
+  for (const name of ALL_LIMIT_NAMES) {
     if (settings.has(name)) limits[name] = Number(settings.get(name));
   }
   return limits;

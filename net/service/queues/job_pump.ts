@@ -12,6 +12,7 @@ import type {
   JobDispatcher,
   JobStatus,
 } from "../../../core/cluster/queues/job_dispatcher.ts";
+import type { QueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
@@ -68,6 +69,7 @@ export interface JobPumpOptions {
   readonly assignmentDelayMs: () => number;
   /** Reports whether an operator has paused the queue. */
   readonly isPaused: () => boolean;
+  readonly findLimits: () => QueueLimits | undefined;
   /** Returns the limiter of the queue, if it has a limit. */
   readonly findThrottle: () => QueueThrottle | undefined;
   readonly onFailure: (cause: unknown) => void;
@@ -75,6 +77,8 @@ export interface JobPumpOptions {
 
 /** The scheduling loop of one queue. */
 export class JobPump implements ThrottledPartition {
+  /** The transient workers that wait for a job. Each is called once. */
+  readonly readyListeners = new Set<() => void>();
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
   readonly #share: JobShare;
@@ -86,6 +90,11 @@ export class JobPump implements ThrottledPartition {
   #cancelTimer: () => void = () => undefined;
   /** The limiter as of the current or last turn. */
   #throttle: QueueThrottle | undefined;
+  /** The limit on running jobs in this partition, as of the current or last turn. */
+  #runningMax = Infinity;
+  /** Whether the last turn found no reason to suspend assignments. */
+  #mayAssign = false;
+  #hasHadTransientWorker = false;
   #isWaitingForRecords = false;
   /** Whether the last scan stopped at a damaged or missing record. */
   #hasUnreadableRecord = false;
@@ -110,6 +119,7 @@ export class JobPump implements ThrottledPartition {
     this.#scanner = new JobScanner({
       ...options,
       share: this.#share,
+      ignoresDelays: () => options.findLimits()?.ignoresDelays === 1,
       onLost: (range) => this.#skip("deleted", range),
       onGap: (range) => this.#skip("done", range),
     });
@@ -119,6 +129,7 @@ export class JobPump implements ThrottledPartition {
     options.signal.addEventListener("abort", () => {
       this.#cancelTimer();
       this.#throttle?.remove(this);
+      this.#mayAssign = false;
     });
   }
 
@@ -146,7 +157,7 @@ export class JobPump implements ThrottledPartition {
   admitsClaim(offset: number): boolean {
     const { dispatcher, findThrottle } = this.#options;
     return dispatcher.get(offset)?.state === "running" ||
-      !findThrottle()?.isFull();
+      (dispatcher.runningCount < this.#runningMax && !findThrottle()?.isFull());
   }
 
   /** Whether a limit on waiting jobs prevents later ones from being read. */
@@ -226,13 +237,53 @@ export class JobPump implements ThrottledPartition {
     }
   }
 
+  /** Runs one turn, and returns the number of jobs that a transient worker may take. */
+  prepareTake(): number {
+    this.#hasHadTransientWorker = true;
+    this.#runTurn();
+    if (this.readyListeners.size > 0) this.wake();
+    return this.#countTakeable();
+  }
+
+  /** Charges the jobs that a transient worker has taken to the rate limit. */
+  recordTake(count: number): void {
+    this.#throttle?.recordStarts(this, count);
+  }
+
+  /** Calls and removes the `readyListeners`. */
+  notifyListeners(): void {
+    for (const listener of [...this.readyListeners]) {
+      if (this.readyListeners.delete(listener)) listener();
+    }
+  }
+
   /** Runs one turn, and schedules the next. */
   run(): void {
+    this.#runTurn();
+    if (this.readyListeners.size > 0 && this.#countTakeable() > 0) {
+      this.notifyListeners();
+    }
+  }
+
+  #countTakeable(): number {
+    if (!this.#mayAssign || !this.#options.dispatcher.firstReady) return 0;
+    const allowedCount = this.#throttle?.countAvailable() ?? Infinity;
+    return Math.min(allowedCount, this.#freeCount, MOVED_JOBS_MAX);
+  }
+
+  /** The number of jobs that the limit of this partition lets start. */
+  get #freeCount(): number {
+    return Math.max(0, this.#runningMax - this.runningCount);
+  }
+
+  #runTurn(): void {
     const { dispatcher, clock, signal, assignmentDelayMs } = this.#options;
     if (signal.aborted) return;
     const throttle = this.#options.findThrottle();
     if (throttle !== this.#throttle) this.#throttle?.remove(this);
     this.#throttle = throttle;
+    this.#runningMax = this.#options.findLimits()?.partitionRunningMax ??
+      Infinity;
     const nowMs = clock.wallMs();
     const waitMs = assignmentDelayMs();
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
@@ -260,9 +311,13 @@ export class JobPump implements ThrottledPartition {
       this.#coldRead === undefined;
     this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
     if (signal.aborted) return;
+    const isActive = waitMs === 0 && !this.#options.isPaused();
+    this.#mayAssign = isActive && isCleanupComplete;
     throttle?.update(this, {
-      isWaiting: waitMs === 0 && !this.#options.isPaused() &&
-        dispatcher.peek() !== undefined,
+      isWaiting: isActive && this.#freeCount > 0 &&
+        (this.readyListeners.size > 0
+            ? dispatcher.firstReady
+            : dispatcher.peek()) !== undefined,
     });
   }
 
@@ -306,7 +361,10 @@ export class JobPump implements ThrottledPartition {
     if (this.#options.isPaused()) return true;
     const { dispatcher } = this.#options;
     const assigned = new Map<string, AssignedJob[]>();
-    const allowedCount = this.#throttle?.countAllowed(this) ?? Infinity;
+    const allowedCount = Math.min(
+      this.#throttle?.countAllowed(this) ?? Infinity,
+      this.#freeCount,
+    );
     let [count, bytes, startedCount] = [0, 0, 0];
     for (; count < ASSIGNED_JOBS_MAX && bytes < ASSIGNED_BYTES_MAX; count++) {
       const candidate = dispatcher.peek();
@@ -429,9 +487,12 @@ export class JobPump implements ThrottledPartition {
 
   /** Commits the outcomes of the skipped offsets. */
   #reportSkipped(): void {
-    const { leases, writer } = this.#options;
-    if (this.#skipped.length === 0 || !leases.hasHadWorker) return;
-    writer.write(this.#skipped.splice(0));
+    if (this.#skipped.length === 0 || !this.#hasHadWorker) return;
+    this.#options.writer.write(this.#skipped.splice(0));
+  }
+
+  get #hasHadWorker(): boolean {
+    return this.#hasHadTransientWorker || this.#options.leases.hasHadWorker;
   }
 
   /**
@@ -440,7 +501,7 @@ export class JobPump implements ThrottledPartition {
    * it reached the work limit of one turn.
    */
   #dropDeleted({ mayReport }: { readonly mayReport: boolean }): boolean {
-    const { log, state, dispatcher, leases, writer } = this.#options;
+    const { log, state, dispatcher, writer } = this.#options;
     const end = log.lowestOffset;
     const isTrimmed = end !== this.#lastLowestOffset;
     this.#lastLowestOffset = end;
@@ -448,8 +509,11 @@ export class JobPump implements ThrottledPartition {
     if (end <= Math.max(floor, this.#reportedDeletedOffset)) return true;
     if (isTrimmed) {
       const { deferred, clock } = this.#options;
-      deferred.invalidate({ fromOffset: 0, endOffset: end }, clock.wallMs());
-      this.#deletedOffsets = dispatcher.listOffsetsBelow(end);
+      const range = { fromOffset: 0, endOffset: end };
+      deferred.invalidate(range, clock.wallMs());
+      this.#deletedOffsets = dispatcher.listRange(range).map((job) =>
+        job.offset
+      );
     }
     const offsets = this.#deletedOffsets;
     const inUse: number[] = [];
@@ -467,7 +531,7 @@ export class JobPump implements ThrottledPartition {
     if (!isComplete) return false;
     // Nothing is written before the first worker joins, so that inspecting a
     // queue has no side effects.
-    if (inUse.length > 0 || !mayReport || !leases.hasHadWorker) return true;
+    if (inUse.length > 0 || !mayReport || !this.#hasHadWorker) return true;
     this.#reportedDeletedOffset = end;
     writer.write([{ kind: "deleted", offset: floor, count: end - floor }]);
     return true;

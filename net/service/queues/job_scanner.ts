@@ -48,6 +48,8 @@ export interface JobScannerOptions {
   readonly dispatcher: JobDispatcher;
   readonly deferred: DeferredJobs;
   readonly share: JobShare;
+  /** Reports whether the queue ignores the header that delays a job. */
+  readonly ignoresDelays: () => boolean;
   /** Called for jobs that the scan skips because their loss has been accepted. */
   readonly onLost: (range: OffsetRange) => void;
   /** Called for offsets without a record, such as those of an aborted transaction. */
@@ -165,6 +167,7 @@ export class JobScanner {
       from: recordsStart,
       end: buffer.length,
     });
+    const ignoresDelays = this.#options.ignoresDelays();
     skipTo(batch.baseOffset, onGap);
     for (let index = 0; cursor.next(); index++) {
       const offset = recordOffset(batch, index);
@@ -173,7 +176,7 @@ export class JobScanner {
       next = offset + 1;
       if (state.finished.has(offset) || state.deadOffsets.has(offset)) continue;
       if (dispatcher.get(offset) !== undefined) continue;
-      const { attempts = 0, dueMs = readDueTime(cursor) } =
+      const { attempts = 0, dueMs = ignoresDelays ? 0 : readDueTime(cursor) } =
         state.failed.get(offset) ?? {};
       const key = state.isByKey ? readKey(cursor) : undefined;
       visit({ offset, key, attempts, dueMs });

@@ -15,6 +15,8 @@
  * 3. Only a failure caused by the job itself counts as an attempt.
  * 4. A success is accepted after the lease has expired, unless another worker
  *    holds the job.
+ *
+ * Transient workers follow the rules in transient_workers.ts instead of 3 and 4.
  */
 import {
   JobDispatcher,
@@ -24,6 +26,7 @@ import {
   encodeQueueCommand,
   type Outcome,
 } from "../../../core/cluster/queues/queue_commands.ts";
+import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -43,6 +46,7 @@ import {
   truncateStack,
 } from "./outcome_writer.ts";
 import { queueChangedError, ResultWriter } from "./result_writer.ts";
+import { TransientWorkers } from "./transient_workers.ts";
 import { WorkerLeases } from "./worker_leases.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 import { DeferredJobs } from "./deferred_jobs.ts";
@@ -115,6 +119,8 @@ type WorkerCommand =
 
 /** The live state of one work queue. */
 export class LeaderQueue {
+  /** The workers that take jobs without joining the queue. */
+  readonly transient: TransientWorkers;
   readonly #options: LeaderQueueOptions;
   readonly #state: QueueState;
   readonly #dispatcher = new JobDispatcher();
@@ -161,10 +167,18 @@ export class LeaderQueue {
       writer: this.#outcomeWriter,
       signal: this.#ended.signal,
       assignmentDelayMs: () => this.#assignmentDelayMs(),
+      findLimits: () => findQueueLimits(options.replica, state),
       isPaused: () =>
         options.replica.queues.pauses.has(state) ||
         this.#outcomeWriter.isBacklogged,
       onFailure,
+    });
+    this.transient = new TransientWorkers({
+      ...options,
+      dispatcher: this.#dispatcher,
+      pump: this.#pump,
+      writer: this.#outcomeWriter,
+      toOutcome: (result, attempts) => this.#toOutcome(result, attempts),
     });
     this.#deadLetterWriter = new DeadLetterWriter({
       ...options,
@@ -200,9 +214,9 @@ export class LeaderQueue {
     return this.#pump;
   }
 
-  /** The number of registered workers. */
+  /** The number of workers. */
   get workerCount(): number {
-    return this.#leases.size;
+    return this.#leases.size + this.transient.size;
   }
 
   /** Number of scanned jobs that are not due yet. */
@@ -244,10 +258,12 @@ export class LeaderQueue {
     return job.attempts === 0 ? job.dueMs : 0;
   }
 
-  /** Returns the jobs that one worker holds, or that all workers hold. */
+  /** Returns the jobs that one registered worker holds, or that all workers hold. */
   listRunningJobs(name?: string): JobStatus[] {
-    const names = name === undefined ? this.#state.workers.keys() : [name];
-    return [...names].flatMap((worker) => this.#dispatcher.jobsHeldBy(worker));
+    if (name !== undefined) return this.#dispatcher.jobsHeldBy(name);
+    return [...this.#state.workers.keys()]
+      .flatMap((worker) => this.#dispatcher.jobsHeldBy(worker))
+      .concat(this.transient.listJobs());
   }
 
   /** Resolves when the next due job is known, or when there is nothing more to read. */
@@ -463,6 +479,7 @@ export class LeaderQueue {
    */
   logChanged(): void {
     for (const link of this.#leases.links()) link.logChanged();
+    this.#pump.notifyListeners();
     this.#waiters.wakeAll();
     this.#pump.wake();
   }
@@ -485,8 +502,10 @@ export class LeaderQueue {
     this.#deadLetterWriter.stop();
     this.#outcomeWriter.stop(error);
     this.#leases.stop(error);
+    this.transient.stop();
     this.#waiters.wakeAll();
     this.#options.onEnd();
+    this.#pump.notifyListeners();
   }
 
   /**
@@ -597,7 +616,7 @@ export class LeaderQueue {
     if (result.outcome !== "done") {
       return job.worker === name && job.attempt === result.attempt;
     }
-    if (job.worker !== undefined) return job.worker === name;
+    if (job.state === "running") return job.worker === name;
     return result.epoch !== 0 || job.lastWorker === name;
   }
 
@@ -713,8 +732,7 @@ export class LeaderQueue {
       // while the outcome was being committed.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
       // A dead job blocks its key until its dead letter is written.
-      if (outcome.kind === "done") this.#dispatcher.finish(outcome.offset);
-      if (outcome.kind === "done") this.#waiters.wake(offset);
+      if (outcome.kind === "done") this.#finish(offset, offset + outcome.count);
       if (outcome.kind === "deleted") this.#waiters.wakeAll();
       if (outcome.kind === "retry") {
         this.#dispatcher.retry(outcome.offset, outcome);
@@ -722,6 +740,16 @@ export class LeaderQueue {
     }
     this.#deadLetterWriter.writePending();
     this.#pump.run();
+  }
+
+  /** Removes completed jobs. The range of a gap may be long, and has no jobs. */
+  #finish(offset: number, endOffset: number): void {
+    do {
+      this.#dispatcher.finish(offset);
+      this.#waiters.wake(offset);
+    } while (
+      ++offset < endOffset && this.describe(offset)?.state === "settling"
+    );
   }
 
   /**

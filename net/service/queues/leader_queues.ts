@@ -208,12 +208,13 @@ export class LeaderQueues {
     return throttle;
   }
 
-  /** Returns the queues of a topic that have workers, and opens them if necessary. */
+  /** Returns the queues of a topic that are open or have workers, and opens the latter. */
   #listPartitions({ logId, name }: CursorRef): LeaderQueue[] {
     const { topics, queues } = this.#options.replica;
     return (topics.findByLog(logId)?.topic.logIds ?? []).flatMap((logId) => {
       const state = queues.get({ logId, name });
-      return state?.workers.size ? [this.open(state)] : [];
+      const isActive = state && (state.workers.size > 0 || this.get(state));
+      return isActive ? [this.open(state)] : [];
     });
   }
 

@@ -59,6 +59,7 @@ export class OutcomeWriter {
   #pendingBytes = 0;
   /** Settles with the commit of `#pendingOutcomes`. */
   #committed = createHandledDeferred();
+  #lastBatchApplied = Promise.resolve();
   #isWriting = false;
   #failure: ProglogError | undefined;
   #nextUpgradeAttemptMs = -Infinity;
@@ -70,6 +71,11 @@ export class OutcomeWriter {
   /** Whether results arrive faster than they are committed. */
   get isBacklogged(): boolean {
     return this.#pendingBytes >= BACKLOG_BYTES_MAX;
+  }
+
+  /** Resolves when `onCommitted` has been called for the batch that was started last. */
+  get lastBatchApplied(): Promise<void> {
+    return this.#lastBatchApplied;
   }
 
   /** Resolves when the outcomes are committed. A rejection need not be handled. */
@@ -103,11 +109,12 @@ export class OutcomeWriter {
       this.#pendingBytes = 0;
       this.#committed = createHandledDeferred();
       const effective = this.#commit(outcomes);
-      await effective.then(() => committed.resolve(), committed.reject);
+      effective.then(() => committed.resolve(), committed.reject);
       // A worker must receive the confirmation of its result before it can get
       // the same job again.
-      await committed.promise;
-      this.#options.onCommitted(await effective);
+      this.#lastBatchApplied = committed.promise.then(() => effective)
+        .then(this.#options.onCommitted);
+      await this.#lastBatchApplied;
     }
     this.#isWriting = false;
   }
@@ -161,6 +168,7 @@ export function truncateStack(stack: string | undefined): string | undefined {
 }
 
 function truncate(text: string, bytesMax: number): string {
+  if (3 * text.length <= bytesMax) return text;
   const bytes = new Uint8Array(bytesMax);
   return text.slice(0, new TextEncoder().encodeInto(text, bytes).read);
 }

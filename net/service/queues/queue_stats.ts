@@ -103,11 +103,12 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
   for (const offset of candidates) {
     const dueMs = readDueTime(input, offset);
     if (isCold(dueMs)) return dueMs;
+    const job = queue?.describe(offset);
     jobs.push({
       offset,
       attempts: state.failed.get(offset)?.attempts ?? 0,
       ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
-      worker: queue?.describe(offset)?.worker,
+      worker: job?.worker ?? job?.lease?.worker,
     });
   }
   return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];

@@ -78,6 +78,11 @@ export class QueueThrottle {
     return Math.min(count, this.#roundShare ?? this.#toShare(count));
   }
 
+  /** Returns the number of jobs that may start now, regardless of whose turn it is. */
+  countAvailable(): number {
+    return this.#findCapacity().count;
+  }
+
   /** Records the jobs that a partition has started, which ends its turn. */
   recordStarts(partition: ThrottledPartition, count: number): void {
     if (count === 0) return;

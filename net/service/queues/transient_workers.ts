@@ -1,0 +1,209 @@
+/**
+ * Serves the transient workers of a queue, such as the members of a Kafka share group.
+ * A transient worker exists only while it holds jobs, and reads their records itself.
+ *
+ * Rules:
+ * 1. It is not in the replicated state, so a new leader does not wait for it.
+ * 2. Each job whose lease expires, or that it abandons, counts as a failed attempt.
+ * 3. It has no claim to a job after the lease has expired.
+ */
+import type {
+  JobDispatcher,
+  JobLease,
+  JobStatus,
+} from "../../../core/cluster/queues/job_dispatcher.ts";
+import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { OffsetRange } from "../../../core/pack/run.ts";
+import type { JobPump } from "./job_pump.ts";
+import type { JobOutcome, OutcomeWriter } from "./outcome_writer.ts";
+import type { JobResult } from "./worker_link.ts";
+
+/** Maximum number of turns of the scheduling loop in one call of `take`. */
+const TAKE_TURNS_MAX = 8;
+
+/** The dependencies of `TransientWorkers`. */
+export interface TransientWorkersOptions {
+  readonly dispatcher: JobDispatcher;
+  readonly pump: JobPump;
+  readonly writer: OutcomeWriter;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** Applies the attempt limit and the backoff to a failure. */
+  readonly toOutcome: (
+    result: Omit<JobResult, "attempt" | "epoch">,
+    attemptsBefore: number,
+  ) => JobOutcome;
+}
+
+/** The result of consecutive jobs. Neither "released" nor "renewed" counts as an attempt. */
+export interface RangeResult extends OffsetRange {
+  readonly outcome: JobResult["outcome"] | "renewed";
+}
+
+/** The transient workers of one queue. */
+export class TransientWorkers {
+  readonly #options: TransientWorkersOptions;
+  /** The leases that have jobs, each with the function that cancels its timer. */
+  readonly #leases = new Map<JobLease, () => void>();
+
+  constructor(options: TransientWorkersOptions) {
+    this.#options = options;
+  }
+
+  /** The number of workers that hold jobs or wait for one. */
+  get size(): number {
+    const names = new Set(this.#leases.keys().map(({ worker }) => worker));
+    return Math.max(names.size, this.#options.pump.readyListeners.size);
+  }
+
+  /** Returns the jobs that one worker holds, or that all workers hold. */
+  listJobs(worker?: string): JobStatus[] {
+    return [...this.#leases.keys()]
+      .filter((lease) => lease.worker === (worker ?? lease.worker))
+      .flatMap(({ jobs }) => [...jobs]);
+  }
+
+  /** Returns the offset of the next job, or undefined if none may start now. */
+  peek(): number | undefined {
+    const { pump, dispatcher } = this.#options;
+    return pump.prepareTake() > 0 ? dispatcher.firstReady?.offset : undefined;
+  }
+
+  /** Leases up to `countMax` due jobs below `endOffset`, and returns them in offset order. */
+  take(
+    worker: string,
+    { countMax, leaseMs, endOffset = Infinity }: {
+      readonly countMax: number;
+      readonly leaseMs: number;
+      readonly endOffset?: number;
+    },
+  ): readonly JobStatus[] {
+    const { pump, dispatcher } = this.#options;
+    const lease = this.#createLease(worker, leaseMs);
+    const { jobs } = lease;
+    for (let turn = 0; turn < TAKE_TURNS_MAX && jobs.size < countMax; turn++) {
+      const sizeBefore = jobs.size;
+      const sizeMax = Math.min(countMax, sizeBefore + pump.prepareTake());
+      while (jobs.size < sizeMax) {
+        const job = dispatcher.firstReady;
+        if (job === undefined || job.offset >= endOffset) break;
+        dispatcher.lease(job.offset, lease);
+      }
+      pump.recordTake(jobs.size - sizeBefore);
+      if (jobs.size === sizeBefore || dispatcher.hasReadyJob) break;
+    }
+    this.#startTimer(lease, leaseMs);
+    return [...jobs].sort((a, b) => a.offset - b.offset);
+  }
+
+  /**
+   * Calls `listener` once, when a job may start, the log is renamed or the queue ends.
+   * Returns a function that cancels the call.
+   */
+  whenReady(listener: () => void): () => void {
+    const { pump } = this.#options;
+    pump.readyListeners.add(listener);
+    pump.wake();
+    return () => void pump.readyListeners.delete(listener);
+  }
+
+  /** Reports whether a worker holds every job of a range. */
+  holds(worker: string, range: OffsetRange): boolean {
+    const count = range.endOffset - range.fromOffset;
+    return this.#findHeldJobs(worker, range).length === count;
+  }
+
+  /**
+   * Applies results to the jobs that a worker holds, and skips all others. A renewed
+   * lease lasts `leaseMs`. Resolves when the results are committed and in effect.
+   */
+  settle(
+    worker: string,
+    results: readonly RangeResult[],
+    leaseMs: number,
+  ): Promise<void> {
+    const { dispatcher, toOutcome } = this.#options;
+    const renewal = this.#createLease(worker, leaseMs);
+    const outcomes: JobOutcome[] = [];
+    for (const { outcome, ...range } of results) {
+      const verb = outcome === "dead" ? "rejected" : "released";
+      const reason = `${worker} ${verb} the job`;
+      for (const { offset, attempts } of this.#findHeldJobs(worker, range)) {
+        dispatcher.settle(offset);
+        if (outcome === "renewed") dispatcher.lease(offset, renewal);
+        else if (outcome === "released") dispatcher.release(offset);
+        else if (outcome === "done") appendDone(outcomes, offset);
+        else outcomes.push(toOutcome({ offset, outcome, reason }, attempts));
+      }
+    }
+    this.#startTimer(renewal, leaseMs);
+    return this.#commit(outcomes);
+  }
+
+  /** Fails the current attempt of each job that a worker holds. */
+  abandon(worker: string): Promise<void> {
+    return this.#fail(this.listJobs(worker), `${worker} abandoned the job`);
+  }
+
+  /** Ends all leases without counting an attempt. Call it when the queue ends. */
+  stop(): void {
+    const { dispatcher } = this.#options;
+    for (const { offset } of this.listJobs()) dispatcher.settle(offset);
+  }
+
+  /** Returns the jobs of a range on which a worker has an unexpired lease. */
+  #findHeldJobs(worker: string, range: OffsetRange): JobStatus[] {
+    const { dispatcher, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    return dispatcher.listRange(range).filter(({ lease }) =>
+      lease?.worker === worker && lease.endMs > nowMs
+    );
+  }
+
+  #createLease(worker: string, leaseMs: number): JobLease {
+    const lease: JobLease = {
+      worker,
+      endMs: this.#options.clock.monotonicMs() + leaseMs,
+      jobs: new Set(),
+      onEmpty: () => {
+        this.#leases.get(lease)?.();
+        this.#leases.delete(lease);
+      },
+    };
+    return lease;
+  }
+
+  #startTimer(lease: JobLease, leaseMs: number): void {
+    if (lease.jobs.size === 0) return;
+    const reason = `${lease.worker} exceeded its lease of ${leaseMs} ms`;
+    const expire = (): void => void this.#fail([...lease.jobs], reason);
+    this.#leases.set(lease, this.#options.scheduler.after(leaseMs, expire));
+  }
+
+  #fail(jobs: readonly JobStatus[], reason: string): Promise<void> {
+    const { dispatcher, toOutcome } = this.#options;
+    return this.#commit(jobs.map(({ offset, attempts }) => {
+      dispatcher.settle(offset);
+      const outcome = "retry";
+      return toOutcome({ offset, outcome, retryAfterMs: 0, reason }, attempts);
+    }));
+  }
+
+  /** Resolves when the outcomes are in effect. A rejection need not be handled. */
+  #commit(outcomes: readonly JobOutcome[]): Promise<void> {
+    const { writer, pump } = this.#options;
+    pump.wake();
+    if (outcomes.length === 0) return Promise.resolve();
+    const applied = writer.write(outcomes).then(() => writer.lastBatchApplied);
+    applied.catch(() => undefined);
+    return applied;
+  }
+}
+
+/** Adds a completed job to a list of outcomes, extending the last one if possible. */
+function appendDone(outcomes: JobOutcome[], offset: number): void {
+  const last = outcomes.at(-1);
+  if (last?.kind === "done" && last.offset + last.count === offset) {
+    (last as { count: number }).count += 1;
+  } else outcomes.push({ kind: "done", offset, count: 1 });
+}

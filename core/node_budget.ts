@@ -101,6 +101,12 @@ export class NodeBudget {
     this.#meters.push({ name, measure });
   }
 
+  /** Returns the part of a pool that none of its users holds. */
+  getFreeBytes(name: PoolName): number {
+    return this.#meters.filter((meter) => meter.name === name)
+      .reduce((free, { measure }) => free - measure(), this.limits[name]);
+  }
+
   /** Returns the usage of every pool. */
   measure(): PoolUsage[] {
     return (Object.keys(POOLS) as PoolName[]).map((name) => ({

@@ -143,6 +143,20 @@ export interface GroupDescription {
   readonly protocolType: string;
   readonly protocolName: string;
   readonly members: readonly StoredMember[];
-  /** The epochs and targets of a group of the consumer protocol. Absent for a classic group. */
+  /** The epochs and targets of a share group or a group of the consumer protocol. Absent for a classic group. */
   readonly consumer?: ConsumerGroupDetails;
+}
+
+/** The protocol of a group, by its Kafka name. */
+export type GroupType = "classic" | "consumer" | "share";
+
+/** Returns the protocol of a group. */
+export function getGroupType(
+  { consumer, protocolType }: Pick<
+    GroupDescription,
+    "consumer" | "protocolType"
+  >,
+): GroupType {
+  if (consumer === undefined) return "classic";
+  return protocolType === "share" ? "share" : "consumer";
 }

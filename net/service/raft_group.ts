@@ -156,6 +156,7 @@ export class RaftGroup {
     this.coordinator = new Coordinator({
       ...options,
       leaderTerm: this.leaderTerm,
+      nodeBudget: this.nodeBudget,
       store: generationStore(options.replica),
       consumerTiming: (groupId) =>
         readGroupSettings(this.replica, groupId).consumerTiming,

@@ -42,6 +42,10 @@ import {
   membershipOperations,
 } from "./kafka/consumer_groups/membership_operations.ts";
 import {
+  type ShareGroupOperations,
+  shareGroupOperations,
+} from "./kafka/share_groups/share_group_operations.ts";
+import {
   type GroupAdminOperations,
   groupAdminOperations,
 } from "./groups/group_admin_operations.ts";
@@ -137,6 +141,8 @@ export class Service {
   readonly consumerGroups: ConsumerGroupOperations;
   readonly groupAdmin: GroupAdminOperations;
   readonly membership: MembershipOperations;
+  /** The members and offsets of share groups. */
+  readonly shareGroups: ShareGroupOperations;
   readonly transactions: TransactionOperations;
   readonly transactionAdmin: TransactionAdminOperations;
   readonly queues: QueueOperations;
@@ -168,6 +174,7 @@ export class Service {
     this.consumerGroups = consumerGroupOperations(dispatcher);
     this.groupAdmin = groupAdminOperations(dispatcher);
     this.membership = membershipOperations(dispatcher);
+    this.shareGroups = shareGroupOperations(dispatcher);
     this.transactions = transactionOperations(dispatcher);
     this.transactionAdmin = transactionAdminOperations(dispatcher);
     this.queues = queueOperations(dispatcher);

@@ -159,6 +159,7 @@ export const FEATURES = {
   },
   imports: { level: 14, version: "0.8.0", name: "imports from Kafka" },
   ledgers: { level: 14, version: "0.8.0", name: "job IDs and schedules" },
+  shareGroups: { level: 14, version: "0.8.0", name: "share groups" },
   namedSettings: {
     level: 14,
     version: "0.8.0",

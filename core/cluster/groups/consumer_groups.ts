@@ -9,6 +9,7 @@
  * 2. No two groups have the same cursor name.
  * 3. A generation changes in one step, however many entries carry it.
  * 4. An import changes only an unused group, and every other write makes it used.
+ * 5. A share group has no offsets, never expires, and keeps its type until its deletion.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { concatBytes } from "../../bytes/bytes.ts";
@@ -44,7 +45,7 @@ import type {
 } from "./consumer_group_types.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { CursorObserver, Cursors } from "../cursors/cursors.ts";
-import { applyGenerationChange } from "./generation_changes.ts";
+import { applyGenerationChange, isShareGroup } from "./generation_changes.ts";
 import type { Logs } from "../logs/logs.ts";
 import type { Queues } from "../queues/queues.ts";
 import type {
@@ -170,9 +171,10 @@ export class ConsumerGroups implements TableSection, CursorObserver {
 
   /**
    * Reports whether a group has had no members and no commits since a time, and
-   * no native reader or open transaction uses its cursors.
+   * no native reader or open transaction uses its cursors. A share group is never idle.
    */
   isIdle(group: StoredGroup, sinceMs: number): boolean {
+    if (isShareGroup(group)) return false;
     if (group.activeMs >= sinceMs || hasMembers(group)) return false;
     if (this.#parts.transactions.hasPendingOffset(group.id)) return false;
     return !group.offsets.keys().some((logId) =>
@@ -275,10 +277,12 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     return fits ? "done" : "limit_reached";
   }
 
-  /** Reports whether another subject owns a group, or another group has its cursor name. */
+  /** Reports whether another subject owns a group, or a share group or another ID has its cursor name. */
   #isTaken({ id, cursorName, owner }: GroupIdentity): boolean {
     const existing = this.#groupsByCursorName.get(cursorName);
-    if (existing !== this.#groups.get(id)) return true;
+    if (existing !== this.#groups.get(id) || isShareGroup(existing)) {
+      return true;
+    }
     return existing !== undefined && existing.owner !== owner;
   }
 
@@ -395,6 +399,9 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     if (!existing && this.#groupsByCursorName.has(identity.cursorName)) {
       return reject("conflict", `${action}: another group has its cursor name`);
     }
+    if (existing && isShareGroup(existing) !== isShareGroup(change)) {
+      return reject("conflict", `${action}: its ID has another type of group`);
+    }
     const generation = applyGenerationChange(existing?.generation, change);
     const bytes = generationGrowth(existing?.generation, generation) +
       (existing ? 0 : groupBytes(identity));
@@ -466,7 +473,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     this.#upload = undefined;
     for (const group of this.#groups.values()) {
       group.activeMs = 0;
-      if (group.generation === undefined) continue;
+      if (group.generation === undefined || isShareGroup(group)) continue;
       const empty = { protocolName: "", leaderId: "", members: [] };
       this.#setGeneration(group, { ...group.generation, ...empty });
     }

@@ -7,6 +7,15 @@ import type { Generation } from "./consumer_group_types.ts";
 /** The `leaderId` of a group of the consumer protocol, whose coordinator assigns partitions. */
 export const COORDINATOR_LEADER_ID = "(coordinator)";
 
+/** The generation of a share group, which never changes. Its members are not stored. */
+export const SHARE_GENERATION: Generation = {
+  id: 0,
+  protocolType: "share",
+  protocolName: "simple",
+  leaderId: "(share)",
+  members: [],
+};
+
 /** A whole generation, or a patch of the stored one. */
 export interface GenerationChange {
   /**
@@ -23,6 +32,13 @@ export function isConsumerGeneration(
   generation: Generation | undefined,
 ): boolean {
   return generation?.leaderId === COORDINATOR_LEADER_ID;
+}
+
+/** Reports whether a group is a share group. */
+export function isShareGroup(
+  group: { readonly generation?: Generation | undefined } | undefined,
+): boolean {
+  return group?.generation?.leaderId === SHARE_GENERATION.leaderId;
 }
 
 /** Returns the generation after a change. Applying a change twice has no further effect. */

@@ -1,9 +1,10 @@
-/** Serves ConsumerGroupHeartbeat, the only membership request of the consumer protocol. */
+/** Serves ConsumerGroupHeartbeat and ShareGroupHeartbeat, the only membership requests of their protocols. */
 import {
   ASSIGNOR_NAMES,
   isAssignorName,
 } from "../../../core/kafka/assignors/assign.ts";
 import {
+  type HeartbeatResponse,
   JOIN_EPOCH,
   STATIC_LEAVE_EPOCH,
 } from "../../../core/kafka/consumer/types.ts";
@@ -13,8 +14,9 @@ import { GENERATION_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import { CONSUMER_GROUP_HEARTBEAT } from "../../protocol/kafka/messages/consumer_groups.ts";
+import { SHARE_GROUP_HEARTBEAT } from "../../protocol/kafka/messages/share_groups.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import { reportGroupError } from "./group_errors.ts";
+import { reportGroupFailure } from "./group_errors.ts";
 import { reportRejection } from "./membership.ts";
 import {
   type KafkaCall,
@@ -32,6 +34,13 @@ const CLIENT_MEMBER_ID_VERSION = 1;
 /** The rebalance timeout that means "unchanged". */
 const UNCHANGED_TIMEOUT = -1;
 
+/** Valid values for the fields that ShareGroupHeartbeat lacks. */
+const SHARE_DEFAULTS: Request = {
+  ...CONSUMER_GROUP_HEARTBEAT.request.defaultValue,
+  rebalanceTimeoutMs: 0,
+  topicPartitions: [],
+};
+
 /** The messages of the errors that have no more specific one. */
 const MESSAGES: Partial<Record<GroupError, string>> = {
   coordinator_full:
@@ -48,7 +57,7 @@ const MESSAGES: Partial<Record<GroupError, string>> = {
     "Another member has the instance ID: stop it, or wait until its session expires",
 };
 
-/** Returns the route of ConsumerGroupHeartbeat. */
+/** Returns the routes of the two heartbeats. */
 export function consumerHeartbeatRoutes(
   context: KafkaContext,
 ): readonly Route[] {
@@ -57,14 +66,42 @@ export function consumerHeartbeatRoutes(
       CONSUMER_GROUP_HEARTBEAT,
       (call, request) =>
         validate(call, request) ??
-          heartbeat(context, call, request).catch((error) => ({
-            errorCode: reportGroupError(call, error),
-            errorMessage: error.message,
-          })),
+          heartbeat(context, call, request).catch((error) =>
+            reportGroupFailure(call, error)
+          ),
     ),
     // Some clients use the consumer protocol whenever a broker advertises it.
     isAdvertised: () => context.service.membership.allowsConsumerProtocol(),
+  }, {
+    ...route(
+      SHARE_GROUP_HEARTBEAT,
+      (call, request) =>
+        shareHeartbeat(context, call, request).catch((error) =>
+          reportGroupFailure(call, error)
+        ),
+    ),
+    isAdvertised: () => context.service.shareGroups.isAllowed(),
   }];
+}
+
+async function shareHeartbeat(
+  context: KafkaContext,
+  call: KafkaCall,
+  request: RequestOf<typeof SHARE_GROUP_HEARTBEAT>,
+): Promise<Response> {
+  const topicNames = request.subscribedTopicNames ?? undefined;
+  const problem = request.memberEpoch === JOIN_EPOCH && !topicNames?.length
+    ? "a join needs topic names"
+    : findProblem(call, { ...SHARE_DEFAULTS, ...request });
+  if (problem !== undefined) return toInvalidRequest(problem);
+  const response = await context.service.shareGroups.heartbeat(call, {
+    ...request,
+    instanceId: undefined,
+    clientId: call.clientId,
+    rackId: request.rackId ?? undefined,
+    topicNames,
+  });
+  return toResponse(call, response, new TopicIds(context.getClusterId()));
 }
 
 async function heartbeat(
@@ -92,6 +129,14 @@ async function heartbeat(
       partitions,
     })),
   });
+  return toResponse(call, response, ids);
+}
+
+function toResponse(
+  call: KafkaCall,
+  response: HeartbeatResponse,
+  ids: TopicIds,
+): Response {
   if (!response.ok) {
     return {
       errorCode: reportRejection(call, response),
@@ -108,12 +153,7 @@ async function heartbeat(
 /** Returns the response to a request that no group could accept. */
 function validate(call: KafkaCall, request: Request): Response | undefined {
   const problem = findProblem(call, request);
-  if (problem !== undefined) {
-    return {
-      errorCode: KAFKA_ERROR.INVALID_REQUEST,
-      errorMessage: `Invalid heartbeat: ${problem}`,
-    };
-  }
+  if (problem !== undefined) return toInvalidRequest(problem);
   const { serverAssignor } = request;
   if (serverAssignor === null || isAssignorName(serverAssignor)) {
     return undefined;
@@ -124,6 +164,11 @@ function validate(call: KafkaCall, request: Request): Response | undefined {
       ASSIGNOR_NAMES.join(" or ")
     }`,
   };
+}
+
+function toInvalidRequest(problem: string): Response {
+  const errorMessage = `Invalid heartbeat: ${problem}`;
+  return { errorCode: KAFKA_ERROR.INVALID_REQUEST, errorMessage };
 }
 
 function findProblem(

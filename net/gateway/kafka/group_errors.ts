@@ -6,7 +6,7 @@ import {
   KAFKA_ERROR,
   type KafkaErrorCode,
 } from "../../protocol/kafka/error_codes.ts";
-import { type ErrorTable, reportError } from "./errors.ts";
+import { type ErrorFields, type ErrorTable, reportError } from "./errors.ts";
 import type { KafkaCall } from "./route.ts";
 
 /** The codes of the errors that concern a whole group. */
@@ -47,6 +47,15 @@ export function reportGroupError(
   const isNotReady = isProglogError(error, "unavailable") &&
     NOT_READY_KINDS.includes(error.details["kind"]);
   return isNotReady ? KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE : errorCode;
+}
+
+/** Like `reportGroupError`, for a response that also has a message. */
+export function reportGroupFailure(
+  call: KafkaCall,
+  error: ProglogError,
+): ErrorFields {
+  const errorCode = reportGroupError(call, error);
+  return { errorCode, errorMessage: error.message };
 }
 
 /**

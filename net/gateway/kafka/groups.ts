@@ -1,7 +1,11 @@
-/** Serves DescribeGroups, ConsumerGroupDescribe, ListGroups and DeleteGroups. */
+/** Serves DescribeGroups, ConsumerGroupDescribe, ShareGroupDescribe, ListGroups and DeleteGroups. */
 import { ProglogError } from "../../../core/errors.ts";
 import type { NamedPartitions } from "../../../core/kafka/consumer/types.ts";
-import type { GroupDescription } from "../../../core/kafka/types.ts";
+import {
+  getGroupType,
+  type GroupDescription,
+  type GroupType,
+} from "../../../core/kafka/types.ts";
 import { quoteName } from "../../../core/names.ts";
 import { filterInSteps, listDistinct } from "../../../core/timing/steps.ts";
 import {
@@ -19,6 +23,7 @@ import {
   DESCRIBE_GROUPS,
   LIST_GROUPS,
 } from "../../protocol/kafka/messages/groups.ts";
+import { SHARE_GROUP_DESCRIBE } from "../../protocol/kafka/messages/share_groups.ts";
 import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type {
   ConsumerGroupOperations,
@@ -53,6 +58,15 @@ interface FoundGroup {
 /** Returns the routes of the APIs that administer consumer groups. */
 export function groupRoutes(context: KafkaContext): readonly Route[] {
   const operations = context.service.consumerGroups;
+  const describeAs =
+    (type: GroupType) =>
+    async (call: KafkaCall, request: RequestOf<typeof DESCRIBE_GROUPS>) => {
+      const found = await findGroups(context, call, request);
+      const ids = new TopicIds(context.getClusterId());
+      return {
+        groups: mapLazily(found, (group) => toConsumerGroup(group, type, ids)),
+      };
+    };
   return [
     route(DESCRIBE_GROUPS, async (call, request) => {
       const found = await findGroups(context, call, request);
@@ -60,13 +74,8 @@ export function groupRoutes(context: KafkaContext): readonly Route[] {
         groups: mapLazily(found, (group) => toClassicGroup(group, call)),
       };
     }),
-    route(CONSUMER_GROUP_DESCRIBE, async (call, request) => {
-      const found = await findGroups(context, call, request);
-      const ids = new TopicIds(context.getClusterId());
-      return {
-        groups: mapLazily(found, (group) => toConsumerGroup(group, ids)),
-      };
-    }),
+    route(CONSUMER_GROUP_DESCRIBE, describeAs("consumer")),
+    route(SHARE_GROUP_DESCRIBE, describeAs("share")),
     route(LIST_GROUPS, (call, request) => list(context, call, request)),
     route(
       DELETE_GROUPS,
@@ -75,7 +84,7 @@ export function groupRoutes(context: KafkaContext): readonly Route[] {
   ];
 }
 
-/** Looks up the groups of either kind of describe request. */
+/** Looks up the groups of any kind of describe request. */
 async function findGroups(
   context: KafkaContext,
   call: KafkaCall,
@@ -133,14 +142,18 @@ function toClassicGroup(
   };
 }
 
+/** Describes a group of the consumer protocol, or a share group, which has fewer fields. */
 function toConsumerGroup(
   found: FoundGroup,
+  type: GroupType,
   ids: TopicIds,
 ): GroupOf<typeof CONSUMER_GROUP_DESCRIBE> {
   const { description, ...fields } = found;
   if (fields.errorCode !== undefined) return fields;
   if (fields.groupId === "") return { errorCode: KAFKA_ERROR.INVALID_GROUP_ID };
-  if (description?.consumer === undefined) return toNotFound(found);
+  if (!description?.consumer || getGroupType(description) !== type) {
+    return toNotFound(found);
+  }
   const toAssignment = (topics: readonly NamedPartitions[]) => ({
     topicPartitions: topics.map(({ topicId, topic, partitions }) => ({
       topicId: ids.fromLogId(topicId),
@@ -170,7 +183,7 @@ function toNotFound(
 ): FoundGroup & { errorMessage: string } {
   const reason = description === undefined
     ? "does not exist"
-    : `uses the ${description.consumer ? "consumer" : "classic"} protocol`;
+    : `uses the ${getGroupType(description)} protocol`;
   return {
     groupId,
     errorCode: KAFKA_ERROR.GROUP_ID_NOT_FOUND,

@@ -69,6 +69,7 @@ const SETUP_APIS: readonly Api[] = [
 const FEATURES_BY_API: Readonly<Record<string, string>> = {
   ConsumerGroupHeartbeat: "group.version",
   EndTxn: "transaction.version",
+  ShareGroupHeartbeat: "share.version",
 };
 const NO_METADATA: Call["metadata"] = {
   get: () => undefined,

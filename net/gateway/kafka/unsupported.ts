@@ -97,7 +97,6 @@ const REJECTIONS: readonly Rejection[] = [
       })),
     }),
   ),
-  reject(messages.SHARE_GROUP_DESCRIBE, "shareGroups", failGroups),
   reject(messages.STREAMS_GROUP_DESCRIBE, "streamsGroups", failGroups),
   reject(
     messages.DESCRIBE_SHARE_GROUP_OFFSETS,

@@ -1,7 +1,11 @@
 /** Resolves a cursor to the resource that it stands for, and authorizes access to it. */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { isShareGroup } from "../../../core/cluster/groups/generation_changes.ts";
 import { parseCursorName } from "../kafka/consumer_groups/cursor_names.ts";
-import { findOwningGroup } from "../kafka/consumer_groups/native_access.ts";
+import {
+  findOwningGroup,
+  toResource,
+} from "../kafka/consumer_groups/native_access.ts";
 import {
   type Access,
   authorizeResource,
@@ -49,11 +53,9 @@ export function resolveNewQueue(
     ...resource,
     isImplied: resource.kind === "cursor" && resource.createdBy === undefined,
   }));
-  return [...taken, {
-    ...toResource(raftGroup, cursor),
-    kind: "queue",
-    createdBy: undefined,
-  }];
+  if (isShareGroup(findOwningGroup(raftGroup, cursor))) return taken;
+  const queue = { ...toResource(raftGroup, cursor), createdBy: undefined };
+  return [...taken, resolveQueue(raftGroup, { ...queue, kind: "queue" })[0]!];
 }
 
 /**
@@ -98,10 +100,10 @@ export function resolveResources(
   cursor: CursorRef,
 ): Resource[] {
   const resource = toResource(raftGroup, cursor);
-  if (raftGroup.replica.queues.get(cursor) !== undefined) {
-    return [{ ...resource, kind: "queue" }];
-  }
   const stored = findOwningGroup(raftGroup, cursor);
+  if (raftGroup.replica.queues.get(cursor) && !isShareGroup(stored)) {
+    return resolveQueue(raftGroup, { ...resource, kind: "queue" });
+  }
   if (stored !== undefined) {
     const { id: name, owner: createdBy } = stored;
     return [{ ...resource, kind: "group", name, createdBy }];
@@ -119,12 +121,13 @@ export function resolveResources(
     }];
 }
 
-function toResource({ replica }: RaftGroup, cursor: CursorRef): Resource {
-  return {
-    kind: "cursor",
-    name: cursor.name,
-    log: replica.logs.get(cursor.logId)?.name,
-    topic: replica.topics.findByLog(cursor.logId)?.topic.name,
-    createdBy: replica.cursors.get(cursor)?.createdBy,
-  };
+/**
+ * Returns the resources whose rules apply to a queue that belongs to no group. With
+ * "grants-only", the queue of a future share group needs the grant on that group.
+ */
+function resolveQueue({ guard }: RaftGroup, queue: Resource): Resource[] {
+  const name = guard.rules?.view.isGrantsOnly && parseCursorName(queue.name);
+  return name
+    ? [{ ...queue, isImplied: true }, { ...queue, kind: "group", name }]
+    : [queue];
 }

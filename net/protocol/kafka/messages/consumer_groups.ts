@@ -21,7 +21,8 @@ import {
 
 const TOPIC_PARTITIONS = struct({ topicId: uuid, partitions: array(int32) });
 
-const DESCRIBED_ASSIGNMENT = struct({
+/** The partitions of a member in the description of a group. */
+export const DESCRIBED_ASSIGNMENT = struct({
   topicPartitions: arrayOf({
     topicId: uuid,
     topicName: string,

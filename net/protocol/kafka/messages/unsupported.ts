@@ -134,13 +134,6 @@ export const APIS_BY_FEATURE = {
     }),
   ],
   shareGroups: [
-    withOneError([76, "ShareGroupHeartbeat", 1, 1], {
-      ...HEAD,
-      memberId: nullableString,
-      memberEpoch: int32,
-      heartbeatIntervalMs: int32,
-      assignment: NULL_STRUCT,
-    }),
     withOneError([78, "ShareFetch", 1, 2], {
       ...HEAD,
       lockTimeoutMs: int32,
@@ -230,16 +223,6 @@ export const ALTER_PARTITION_REASSIGNMENTS = {
       name: string,
       partitions: arrayOf({ partitionIndex: int32, ...ERROR }),
     }),
-  }),
-} as const satisfies Api;
-
-/** Describes share groups. */
-export const SHARE_GROUP_DESCRIBE = {
-  ...identify([77, "ShareGroupDescribe", 1, 1]),
-  request: struct({ groupIds: array(string), includeOperations: boolean }),
-  response: struct({
-    throttleTimeMs: int32,
-    groups: arrayOf({ ...GROUP, assignor: string, members: EMPTY, operations }),
   }),
 } as const satisfies Api;
 

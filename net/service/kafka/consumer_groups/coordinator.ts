@@ -12,6 +12,7 @@ import type {
 import {
   type GenerationChange,
   isConsumerGeneration,
+  isShareGroup,
 } from "../../../../core/cluster/groups/generation_changes.ts";
 import type {
   GroupHost,
@@ -31,7 +32,7 @@ import {
   JOIN_EPOCH,
 } from "../../../../core/kafka/consumer/types.ts";
 import { timerSlackMs } from "../../../../core/timing/coalescing_scheduler.ts";
-import type { Clock, Random, Scheduler } from "../../../../core/env.ts";
+import type { Clock, Random } from "../../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import {
   GroupMachine,
@@ -58,6 +59,7 @@ import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../../replica.ts";
 import type { LeaderTerm } from "../../leader_term.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
+import { ShareMembers, type ShareMembersOptions } from "./share_members.ts";
 
 export type { GroupDescription, GroupError };
 
@@ -74,12 +76,11 @@ export interface GenerationStore {
 }
 
 /** The dependencies of a `Coordinator`. */
-export interface CoordinatorOptions extends GroupHost {
+export interface CoordinatorOptions extends GroupHost, ShareMembersOptions {
   readonly replica: Pick<GroupReplica, "isLeader" | "isSkippingCommands">;
   readonly leaderTerm: Pick<LeaderTerm, "confirm" | "confirmed">;
   readonly store: GenerationStore;
   readonly clock: Pick<Clock, "monotonicMs">;
-  readonly scheduler: Scheduler;
   readonly timeSlicer: TimeSlicer;
   readonly random: Random;
   /** Logs a warning for the operator. */
@@ -114,6 +115,8 @@ const LOAD_RETRY_MS = 1_000;
  * groups and rejects requests with `not_coordinator`. It does not authorize them.
  */
 export class Coordinator {
+  /** The members of share groups, which need no state machine. */
+  readonly shareMembers: ShareMembers;
   readonly #options: CoordinatorOptions;
   readonly #groups = new Map<string, ActiveGroup>();
   readonly #budget = new CoordinatorBudget();
@@ -133,6 +136,18 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
+    this.shareMembers = new ShareMembers(options);
+  }
+
+  /** Whether this node coordinates the groups. */
+  get isLoaded(): boolean {
+    return this.#load();
+  }
+
+  /** Reports whether an ID belongs to a share group, which may not be stored yet. */
+  isShareGroup(groupId: string): boolean {
+    return this.shareMembers.findLock(groupId) !== undefined ||
+      isShareGroup(this.#options.store.get(groupId));
   }
 
   /**
@@ -164,6 +179,7 @@ export class Coordinator {
     request: JoinRequest & { readonly subject: string },
   ): Promise<JoinResponse> {
     const group = this.#findForJoin(groupId, request.subject);
+    if (group === "group_not_found") return reject("inconsistent_protocol");
     if (typeof group === "string") return reject(group);
     if (group.machine instanceof ConsumerMachine && group.machine.isIdle) {
       const stored = this.#options.store.get(groupId)?.generation;
@@ -281,6 +297,7 @@ export class Coordinator {
     scope: CommitScope = {},
   ): GroupError | undefined {
     if (!this.#load()) return "not_coordinator";
+    if (this.isShareGroup(groupId)) return "group_not_found";
     const group = this.#findActive(groupId);
     if (group !== undefined) {
       return group.machine instanceof ConsumerMachine
@@ -307,6 +324,7 @@ export class Coordinator {
     if (group !== undefined) return group.machine.describe();
     const stored = this.#options.store.get(groupId);
     if (stored === undefined) return undefined;
+    if (isShareGroup(stored)) return this.shareMembers.describe(groupId);
     if (isConsumerGeneration(stored.generation)) {
       return this.#loadMachine(groupId).describe();
     }
@@ -383,6 +401,7 @@ export class Coordinator {
 
   #unload(): void {
     this.#isActivating = false;
+    this.shareMembers.clear();
     for (const group of this.#groups.values()) this.#closeGroup(group);
   }
 
@@ -402,6 +421,7 @@ export class Coordinator {
   /** Returns a group, and activates it if necessary. `subject` owns a new group. */
   #findForJoin(groupId: string, subject: string): ActiveGroup | GroupError {
     if (!this.#load()) return "not_coordinator";
+    if (this.isShareGroup(groupId)) return "group_not_found";
     const owner = this.#options.store.get(groupId)?.owner ?? subject;
     if (!this.#findActive(groupId) && !this.#budget.allowsGroup(owner)) {
       return "coordinator_full";

@@ -1,4 +1,5 @@
 /** The first steps of the operations on consumer groups and their offsets. */
+import { parseEndpoint } from "../../../../core/address.ts";
 import type { StoredMember } from "../../../../core/cluster/groups/consumer_group_types.ts";
 import type { Topic } from "../../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -154,4 +155,12 @@ export class PartitionResolver {
     }
     return findLiveTopic(this.#raftGroup, name);
   }
+}
+
+/** Returns the subject and the host by which a member is listed. */
+export function identifyClient(
+  { peer }: Call,
+): { subject: string; clientHost: string } {
+  const { subject = "", address } = peer;
+  return { subject, clientHost: `/${parseEndpoint(address)?.host ?? address}` };
 }

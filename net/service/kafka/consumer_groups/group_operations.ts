@@ -3,7 +3,11 @@
  * They run only on the leader, and a follower rejects them with `not_leader`.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
-import type { GroupDescription } from "../../../../core/kafka/types.ts";
+import {
+  getGroupType,
+  type GroupDescription,
+  type GroupType,
+} from "../../../../core/kafka/types.ts";
 import {
   collectInSteps,
   mapInSteps,
@@ -39,8 +43,7 @@ export type DescribedGroup = GroupDescription | ProglogError | undefined;
 export interface GroupSummary
   extends Pick<GroupDescription, "state" | "protocolType"> {
   readonly groupId: string;
-  /** The protocol of the group, by its Kafka name. */
-  readonly type: "classic" | "consumer";
+  readonly type: GroupType;
 }
 
 /** The operations on consumer groups, except for those of their members. */
@@ -148,10 +151,9 @@ function* summarizeGroups(
     (groupId): GroupSummary | undefined => {
       const found = raftGroup.coordinator.describe(groupId);
       if (found === undefined) return undefined;
-      const type = found.consumer === undefined ? "classic" : "consumer";
       return {
         groupId,
-        type,
+        type: getGroupType(found),
         state: found.state,
         protocolType: found.protocolType,
       };

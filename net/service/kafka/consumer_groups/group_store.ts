@@ -15,6 +15,7 @@ import {
 import {
   type GenerationChange,
   isConsumerGeneration,
+  isShareGroup,
 } from "../../../../core/cluster/groups/generation_changes.ts";
 import { crc32 } from "../../../../core/bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
@@ -85,7 +86,9 @@ export async function saveGeneration(
   }
   await requireFeature(
     replica,
-    isConsumerGeneration(generation)
+    isShareGroup({ generation })
+      ? FEATURES.shareGroups
+      : isConsumerGeneration(generation)
       ? FEATURES.consumerProtocol
       : FEATURES.consumerGroups,
   );
@@ -94,9 +97,9 @@ export async function saveGeneration(
     await replica.tables.run(claims, () => writeParts(replica, whole));
   } catch (error) {
     // A rejected group has nothing to store once its members have left.
-    if (!isTableGrowthError(error) || generation.members.length > 0) {
-      throw error;
-    }
+    const isNeeded = generation.members.length > 0 ||
+      isShareGroup({ generation });
+    if (!isTableGrowthError(error) || isNeeded) throw error;
   }
 }
 
@@ -159,7 +162,10 @@ export function findOwner(
 }
 
 /** Like `findOwner`, but includes a group that a commit in flight is creating. */
-function findCreator(raftGroup: Group, groupId: string): string | undefined {
+export function findCreator(
+  raftGroup: Group,
+  groupId: string,
+): string | undefined {
   return findOwner(raftGroup, groupId) ??
     raftGroup.offsetWriter.pendingOwner(groupId);
 }

@@ -2,7 +2,6 @@
  * The operations by which consumers join and leave a consumer group. They run only
  * on the leader and are not forwarded: clients find the coordinator themselves.
  */
-import { parseEndpoint } from "../../../../core/address.ts";
 import {
   FEATURES,
   LEVEL_ERROR_KINDS,
@@ -26,6 +25,7 @@ import type { Dispatcher, UnaryOperation } from "../../requests/dispatcher.ts";
 import type { Call } from "../../types.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { checkStateComplete } from "../../replica.ts";
+import { identifyClient } from "./group_access.ts";
 import { authorizeGroup, identifyGroup } from "./group_store.ts";
 import { findGroupClaims } from "../../limits/table_claims.ts";
 import type { RaftGroup } from "../../raft_group.ts";
@@ -162,15 +162,11 @@ function checkGroupLimit(
   raftGroup.replica.tables.check(findGroupClaims(raftGroup.replica, identity));
 }
 
-function identifyClient(
-  { peer }: Call,
-): { subject: string; clientHost: string } {
-  const { subject = "", address } = peer;
-  return { subject, clientHost: `/${parseEndpoint(address)?.host ?? address}` };
-}
-
 /** Returns an operation that runs on the confirmed leader, if the caller may use the group. */
-function onCoordinator<Request extends { readonly groupId: string }, Response>(
+export function onCoordinator<
+  Request extends { readonly groupId: string },
+  Response,
+>(
   dispatcher: Dispatcher,
   execute: (
     coordinator: Coordinator,

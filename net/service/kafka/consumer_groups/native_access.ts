@@ -1,8 +1,17 @@
 /** Protects the cursors of consumer groups from the native cursor and queue APIs. */
 import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import type { StoredGroup } from "../../../../core/cluster/groups/consumer_group_types.ts";
+import type { CursorState } from "../../../../core/cluster/cursors/cursors.ts";
+import type {
+  GroupIdentity,
+  StoredGroup,
+} from "../../../../core/cluster/groups/consumer_group_types.ts";
+import { isShareGroup } from "../../../../core/cluster/groups/generation_changes.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { quoteName } from "../../../../core/names.ts";
+import {
+  createAccessPredicate,
+  type Resource,
+} from "../../access/ownership.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import type { Caller } from "../../types.ts";
 import { currentMembers } from "./group_access.ts";
@@ -49,19 +58,20 @@ export function resolveCursorCreator(
   return findOwningGroup(raftGroup, cursor)?.owner ?? caller.subject;
 }
 
-/** Throws `conflict` if a cursor belongs to a consumer group. */
+/** Throws `conflict` if a cursor belongs to a consumer group other than a share group. */
 export function checkNotGroupCursor(
   raftGroup: RaftGroup,
   cursor: CursorRef,
 ): void {
   const stored = findOwningGroup(raftGroup, cursor);
-  if (stored === undefined) return;
+  if (stored === undefined || isShareGroup(stored)) return;
   throw conflictError(cursor, stored, "it cannot be a work queue");
 }
 
 /**
  * Returns the group that uses a cursor, or would create it. A cursor that only has
- * the name of a group's cursors belongs to its native readers.
+ * the name of a group's cursors belongs to its native readers, unless the group is a
+ * share group: see `authorizeAdoption`.
  */
 export function findOwningGroup(
   { replica }: RaftGroup,
@@ -69,7 +79,62 @@ export function findOwningGroup(
 ): StoredGroup | undefined {
   const stored = replica.consumerGroups.findByCursorName(cursor.name);
   if (stored === undefined || stored.offsets.has(cursor.logId)) return stored;
-  return replica.cursors.get(cursor) === undefined ? stored : undefined;
+  return isShareGroup(stored) || !replica.cursors.get(cursor)
+    ? stored
+    : undefined;
+}
+
+/** Returns the cursors of all logs that have a name. */
+export function listCursors(
+  { replica }: RaftGroup,
+  name: string,
+): CursorState[] {
+  return Iterator.from(replica.cursors.values()).filter((cursor) =>
+    cursor.name === name
+  ).toArray();
+}
+
+/**
+ * Throws `permission_denied` unless a new share group may adopt the cursors and queues
+ * of its name. Its owner can then reset and delete them, so the caller must already be
+ * permitted to manage each, or its creator must be permitted to use the group.
+ */
+export function authorizeAdoption(
+  raftGroup: RaftGroup,
+  caller: Caller,
+  { id, cursorName, owner }: GroupIdentity,
+): void {
+  const { guard, replica } = raftGroup;
+  const group: Resource = { kind: "group", name: id, createdBy: owner };
+  for (const cursor of listCursors(raftGroup, cursorName)) {
+    const { createdBy: subject } = cursor;
+    const resource = toResource(raftGroup, cursor);
+    const kind = replica.queues.get(cursor) ? "queue" : "cursor";
+    if (
+      createAccessPredicate(guard, caller)({ ...resource, kind }, "manage") ||
+      createAccessPredicate(guard, { ...caller, subject })(group, "use")
+    ) continue;
+    throw new ProglogError(
+      "permission_denied",
+      `Cannot create share group ${
+        quoteName(id)
+      }: another subject has created the ${kind} "${cursorName}", and needs the permission consume on the group to share it`,
+    );
+  }
+}
+
+/** Returns a cursor as a resource whose access can be decided. */
+export function toResource(
+  { replica }: RaftGroup,
+  cursor: CursorRef,
+): Resource {
+  return {
+    kind: "cursor",
+    name: cursor.name,
+    log: replica.logs.get(cursor.logId)?.name,
+    topic: replica.topics.findByLog(cursor.logId)?.topic.name,
+    createdBy: replica.cursors.get(cursor)?.createdBy,
+  };
 }
 
 function conflictError(

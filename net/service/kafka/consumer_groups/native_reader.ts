@@ -38,7 +38,10 @@ export async function ensureGroupOffset(
   });
   if (failure === undefined) return;
   if (failure instanceof ProglogError) throw failure;
+  const reason = failure === "group_not_found"
+    ? "it is a share group"
+    : "it has members";
   throw failure === "not_coordinator"
     ? new ProglogError("not_leader", `${action}: this node is not the leader`)
-    : new ProglogError("conflict", `${action}: it has members`);
+    : new ProglogError("conflict", `${action}: ${reason}`);
 }

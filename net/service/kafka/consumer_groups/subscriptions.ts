@@ -35,14 +35,8 @@ export async function resolveSubscription(
   request: ClientHeartbeat,
 ): Promise<Pick<HeartbeatRequest, "topics" | "refreshed"> | Rejected> {
   if (request.memberEpoch < JOIN_EPOCH) return {};
-  try {
-    for (const name of request.topicNames ?? []) {
-      raftGroup.guard.authorize(caller, name, "describe-offsets");
-    }
-  } catch (cause) {
-    if (!isDenial(cause)) throw cause;
-    return { ok: false, error: "topic_denied", cause };
-  }
+  const denial = authorizeTopics(raftGroup, caller, request.topicNames);
+  if (denial !== undefined) return denial;
   const known = request.memberEpoch === JOIN_EPOCH
     ? undefined
     : raftGroup.coordinator.getSettings(request.groupId, request.memberId);
@@ -67,6 +61,23 @@ export async function resolveSubscription(
   const { topics } = result;
   if (!isUnchanged || equalNames(topics, known.topics)) return { topics };
   return { topics, refreshed: await refreshGroup(raftGroup, request.groupId) };
+}
+
+/** Returns the rejection of a heartbeat that names a forbidden topic, if it does. */
+export function authorizeTopics(
+  raftGroup: RaftGroup,
+  caller: Caller,
+  topicNames: readonly string[] = [],
+): Rejected | undefined {
+  try {
+    for (const name of topicNames) {
+      raftGroup.guard.authorize(caller, name, "describe-offsets");
+    }
+  } catch (cause) {
+    if (!isDenial(cause)) throw cause;
+    return { ok: false, error: "topic_denied", cause };
+  }
+  return undefined;
 }
 
 /**

@@ -268,6 +268,7 @@ function checkMember(
   { coordinator }: RaftGroup,
   { groupId, claim, offsets }: CommitOffsetsRequest,
 ): CommitFailure {
+  if (coordinator.isShareGroup(groupId)) return "group_not_found";
   // Producers from before KIP-447 name no member.
   if (claim.generationId < 0 && claim.memberId === "") return undefined;
   const rejection = coordinator.checkCommit(groupId, claim, { offsets });

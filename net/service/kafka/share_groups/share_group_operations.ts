@@ -1,0 +1,29 @@
+/** The operations on share groups and their offsets. They run only on the leader. */
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import type { HeartbeatResponse } from "../../../../core/kafka/consumer/types.ts";
+import type { Dispatcher, UnaryOperation } from "../../requests/dispatcher.ts";
+import { onCoordinator } from "../consumer_groups/membership_operations.ts";
+import type { ClientHeartbeat } from "../consumer_groups/subscriptions.ts";
+import { shareHeartbeat } from "./share_group.ts";
+
+/** The operations that only share groups have, except for those on records. */
+export interface ShareGroupOperations {
+  readonly heartbeat: UnaryOperation<ClientHeartbeat, HeartbeatResponse>;
+  /** Reports whether the pin and the versions of the nodes allow share groups. */
+  isAllowed(): boolean;
+}
+
+/** Returns the operations on share groups. */
+export function shareGroupOperations(
+  dispatcher: Dispatcher,
+): ShareGroupOperations {
+  const raftGroup = () => dispatcher.node.raftGroup;
+  return {
+    heartbeat: onCoordinator(
+      dispatcher,
+      (_, call, request) => shareHeartbeat(raftGroup(), call, request),
+    ),
+    isAllowed: () =>
+      raftGroup().replica.featureGate.allows(FEATURES.shareGroups),
+  };
+}

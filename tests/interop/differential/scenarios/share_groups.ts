@@ -264,18 +264,18 @@ async function invalidOffsets(session: Session): Promise<void> {
   await describeOffsets(session, "share group from a reset");
   const cases = [
     { topicName: "$no" },
-    { partitionIndex: 9 },
     { startOffset: 99 },
     { startOffset: -1 },
   ];
   for (const fields of cases) {
     const name = describeFields(fields);
-    const { topicName = "$t", partitionIndex = 0 }: Message = fields;
     await alterOffset(session, name, fields);
     await describeOffsets(session, name, {
-      topics: { topicName, partitions: partitionIndex },
+      topics: { topicName: fields.topicName ?? "$t", partitions: 0 },
     });
   }
+  // Kafka needs 30 s to describe a missing partition.
+  await alterOffset(session, "partition 9", { partitionIndex: 9 });
   await alterOffset(session, "empty group ID", { groupId: "" });
   await deleteOffsets(session, "empty group ID", { groupId: "" });
   await deleteOffsets(session, "unknown topic", { topicName: "$no" });

@@ -1,6 +1,8 @@
 /** Scenarios for the delivery and acknowledgement of records in share groups. */
+import assert from "node:assert/strict";
 import { ATTRIBUTE, encodeBatch } from "../batches.ts";
 import type { Message } from "../codec.ts";
+import { HANG_TIMEOUT_MS as timeoutMs } from "../connection.ts";
 import type { Scenario, Session } from "../session.ts";
 import { describeFields, produceRequest } from "./requests.ts";
 import {
@@ -36,7 +38,13 @@ export const SHARE_RECORD_SCENARIOS: readonly Scenario[] = [
   { name: "record lock limit", apis, run: recordLockLimit },
   { name: "closed share sessions", apis, run: closedSessions },
   { name: "share start offsets", apis, run: startOffsets },
-  { name: "shared transactions", apis, run: transactions },
+  { name: "latest share offset", apis, run: latestOffset },
+  { name: "changed share topics", apis, run: changedTopics },
+  ...["read_committed", "read_uncommitted"].map((level) => ({
+    name: `share group with ${level}`,
+    apis,
+    run: (session: Session) => transactions(session, level),
+  })),
 ];
 
 async function validation(session: Session): Promise<void> {
@@ -328,15 +336,51 @@ async function startOffsets(session: Session): Promise<void> {
   await produce(session, 3);
   await session.send("DeleteRecords", {
     topics: { name: "$t", partitions: { offset: 5 } },
-    timeoutMs: 60_000,
+    timeoutMs,
   });
   await member.poll("after deleted records");
 }
 
-async function transactions(session: Session): Promise<void> {
-  await createShareGroup(session, {
-    "share.isolation.level": "read_committed",
-  });
+async function latestOffset(session: Session): Promise<void> {
+  await createShareGroup(session, { "share.auto.offset.reset": "latest" });
+  using member = new ShareMember(session, "a");
+  await produce(session, 2);
+  await member.fetch("start at the end", NO_WAIT);
+  // Kafka looks up the end in the background, so it may skip more records.
+  for (let step = 0;; step++) {
+    await produce(session, 1);
+    const { responses } = await session.send("ShareFetch", {
+      groupId: "$g",
+      memberId: "b",
+      maxWaitMs: 100,
+      maxRecords: 500,
+      batchSize: 500,
+      ...partitions([0]),
+    });
+    const [range] = responses[0].partitions[0].acquiredRecords;
+    assert(range ? range.firstOffset >= 2 : step < 500, "Wrong start offset");
+    if (range) return;
+  }
+}
+
+async function changedTopics(session: Session): Promise<void> {
+  await createShareGroup(session);
+  using member = new ShareMember(session, "a");
+  await member.fetch("empty topic", NO_WAIT);
+  await Promise.all([member.fetch("waiting fetch"), produce(session, 1)]);
+  await session.send("DeleteTopics", { topics: { name: "$t" }, timeoutMs });
+  await session.awaitMetadata();
+  await member.acknowledge("deleted topic", acknowledgements([0, 0, ACCEPT]));
+  await member.fetch("deleted topic", NO_WAIT);
+  await session.createTopic("$t", 1, { "cleanup.policy": "compact" });
+  const records = encodeBatch([{ key: "k" }]);
+  await session.send("Produce", produceRequest("$t", { records }));
+  await member.awaitAssignment();
+  await member.poll("compacted topic");
+}
+
+async function transactions(session: Session, level: string): Promise<void> {
+  await createShareGroup(session, { "share.isolation.level": level });
   using member = new ShareMember(session, "a");
   const producer = new Producer(session);
   await produce(session, 1);
@@ -354,8 +398,8 @@ async function transactions(session: Session): Promise<void> {
       transactionalId: header.transactionalId,
     }),
   );
-  await member.fetch("during a transaction", NO_WAIT);
+  await member.fetch(`${level} during a transaction`, NO_WAIT);
   await producer.end("for a share group", "abort");
   await produce(session, 1);
-  await member.poll("after an abort");
+  await member.poll(`${level} after an abort`);
 }

@@ -132,7 +132,10 @@ export class ShareMember implements Disposable {
   ): Promise<Message> {
     const response = await this.#session.check(api, name, request, {
       connection: this.#connection,
-      adjust: keepAcquired,
+      adjust(response) {
+        keepAcquired(response);
+        if (request.shareSessionEpoch === 0) dropIdlePartitions(response);
+      },
       ...options,
     });
     if (response.errorCode === 0) {
@@ -227,4 +230,14 @@ function keepAcquired({ responses }: Message): void {
       counts.has(offset)
     );
   }
+}
+
+/** Removes the partitions without records or an error. Kafka omits those that it is still loading. */
+function dropIdlePartitions(response: Message): void {
+  response.responses = response.responses.filter((topic: Message) => {
+    topic.partitions = topic.partitions.filter((data: Message) =>
+      data.acquiredRecords !== "" || listCodes(data).length > 0
+    );
+    return topic.partitions.length > 0;
+  });
 }

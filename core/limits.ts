@@ -238,6 +238,8 @@ export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
 export const QUEUE_RESULT_TTL_MAX_MS = 30 * DAY_MS;
 /** Maximum number of names with stored settings, such as queues with limits. */
 export const SETTINGS_ROWS_MAX = 4_096;
+/** Maximum number of groups whose settings one subject has created. */
+export const SETTINGS_ROWS_PER_SUBJECT_MAX = 1_024;
 /** Maximum size of the stored settings of one name. */
 export const SETTINGS_ROW_BYTES_MAX = 1_024;
 /** Maximum number of job failure reasons stored per queue. */

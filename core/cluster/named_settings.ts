@@ -19,7 +19,11 @@ import {
   variant,
 } from "../bytes/layout.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
-import { SETTINGS_ROW_BYTES_MAX, SETTINGS_ROWS_MAX } from "../limits.ts";
+import {
+  SETTINGS_ROW_BYTES_MAX,
+  SETTINGS_ROWS_MAX,
+  SETTINGS_ROWS_PER_SUBJECT_MAX,
+} from "../limits.ts";
 import { CURSOR_FIELDS, type CursorRef } from "./cursors/cursor_commands.ts";
 import { LABELS } from "./logs/log_commands.ts";
 import type {
@@ -33,6 +37,9 @@ const ROW_FIELDS = { ...CURSOR_FIELDS, settings: LABELS } as const;
 const ROW = struct(ROW_FIELDS);
 const COMMAND = union({ set: variant(1, ROW_FIELDS) });
 const SECTION = listToEnd(ROW);
+
+/** The key of the subject that a row counts against. Its first value stays. It is permanent. */
+export const CREATOR_KEY = "createdBy";
 
 /** The settings of one name. The log ID is 0 if they belong to no log. */
 export type SettingsRow = ValueOf<typeof ROW>;
@@ -63,6 +70,11 @@ export class NamedSettings implements ReplicatedState {
     return this.#rows.get(toKey(ref))?.settings;
   }
 
+  /** Returns all rows. */
+  values(): Iterable<SettingsRow> {
+    return this.#rows.values();
+  }
+
   /** Executes a command. The response is empty. */
   execute(bytes: Uint8Array): CommandResult {
     try {
@@ -76,9 +88,12 @@ export class NamedSettings implements ReplicatedState {
 
   #change({ logId, name, settings: changes }: SettingsRow): void {
     const key = toKey({ logId, name });
-    const merged = new Map([...this.get({ logId, name }) ?? [], ...changes]);
+    const previous = this.get({ logId, name });
+    const creator = (previous ?? changes).get(CREATOR_KEY) ?? "";
+    const merged = new Map([...previous ?? [], ...changes, [CREATOR_KEY, ""]]);
     const settings = new Map([...merged].filter(([, value]) => value !== ""));
     if (settings.size === 0) return void this.#rows.delete(key);
+    if (creator !== "") settings.set(CREATOR_KEY, creator);
     const row = { logId, name, settings };
     const action = `Cannot store the settings of "${name}"`;
     if (!this.#hasOwner(row)) {
@@ -93,7 +108,17 @@ export class NamedSettings implements ReplicatedState {
         `${action}: ${SETTINGS_ROWS_MAX} names already have settings. Restore the defaults of another`;
       throw new ProglogError("too_large", message);
     }
+    if (!previous && this.#count(creator) >= SETTINGS_ROWS_PER_SUBJECT_MAX) {
+      const message =
+        `${action}: ${creator} has given settings to ${SETTINGS_ROWS_PER_SUBJECT_MAX} names. Restore the defaults of another`;
+      throw new ProglogError("too_large", message);
+    }
     this.#rows.set(key, row);
+  }
+
+  #count(creator: string): number {
+    return [...this.values()]
+      .filter(({ settings }) => settings.get(CREATOR_KEY) === creator).length;
   }
 
   /** Removes the rows whose owner was deleted. */

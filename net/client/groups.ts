@@ -4,6 +4,7 @@ import {
   type Checks,
   invalidArgumentError,
   listOf,
+  mapOf,
   nonEmptyText,
   oneOf,
   optional,
@@ -23,6 +24,7 @@ import {
   type Lag as WireLag,
   type ResetGroupResponse,
 } from "../rpc/gen/proglog/v1/groups_pb.ts";
+import { ConfigOperation } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import { STARTS } from "../rpc/log_messages.ts";
 import type { MessageInitShape } from "../rpc/protobuf.ts";
 import { checkShift, type CursorPosition } from "./cursors.ts";
@@ -59,6 +61,8 @@ export interface GroupInfo {
   readonly topics: readonly GroupTopic[];
   /** The members. It is empty in the results of {@link Groups.list}. */
   readonly members: readonly GroupMember[];
+  /** The settings that are set, if any. It is absent in the results of {@link Groups.list}. */
+  readonly configs?: Readonly<Record<string, string>>;
 }
 
 /** The records that a group has not processed, in partitions with a committed offset. */
@@ -337,6 +341,29 @@ export class Groups {
   }
 
   /**
+   * Changes the settings of a group, which need not exist, and returns all that are set.
+   *
+   * @param configs The new values by Kafka's keys. An empty value restores the default.
+   * @param mode Pass "dry_run" to check the request without applying it.
+   * @throws {ProglogError} `invalid_argument` for an unknown key or an invalid value.
+   */
+  async set(
+    name: string,
+    configs: Readonly<Record<string, string>>,
+    mode: Mode = "do",
+  ): Promise<Record<string, string>> {
+    const { SET, DELETE } = ConfigOperation;
+    const response = await this.#callLeader(Service.method.configure, {
+      name: text(name, "name"),
+      changes: Object.entries(mapOf(text)(configs, "configs")).map((
+        [key, value],
+      ) => ({ key, value, operation: value === "" ? DELETE : SET })),
+      dryRun: isDryRun(mode),
+    });
+    return { ...response.configs };
+  }
+
+  /**
    * Deletes the matching groups with their offsets. Groups with members are kept.
    *
    * @param filter It must have at least one condition.
@@ -434,6 +461,8 @@ function toGroupInfo(group: WireGroup): GroupInfo {
       partitions: partitions.map(toPartition),
     })),
     members: group.members.map((member) => toMember(member, group)),
+    ...Object.keys(group.configs).length > 0 &&
+      { configs: { ...group.configs } },
   };
 }
 

@@ -16,7 +16,11 @@ import { formatTable, type TableOptions } from "../../text/table.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import type { Reader } from "./readers.ts";
 import { formatAge } from "../../text/times.ts";
-import { formatPartitionCount, type View } from "./topic_output.ts";
+import {
+  formatConfigs,
+  formatPartitionCount,
+  type View,
+} from "./topic_output.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;
@@ -88,6 +92,7 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
   const tables = [formatMembers(group, view), formatPartitions(group, view)];
   return [
     ...summary,
+    ...formatConfigs(group),
     ...tables.flatMap((lines) => lines.length > 1 ? ["", ...lines] : []),
   ];
 }

@@ -1,4 +1,4 @@
-/** `proglog groups`: lists, describes, resets and deletes consumer groups, cursors and queues. */
+/** `proglog groups`: lists, describes, configures, resets and deletes consumer groups, cursors and queues. */
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type {
@@ -26,13 +26,14 @@ import {
 import { parsePartition } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  addDryRunOption,
   addPlanOptions,
   confirmChange,
   readMode,
   throwIfRefused,
 } from "../../shared/plan.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
-import { parseDurationMs, parseText } from "../../text/units.ts";
+import { parseDurationMs, parseKeyValue, parseText } from "../../text/units.ts";
 import { changeCursor, deleteCursor, moveCursor } from "../logs/cursors.ts";
 import {
   readResetPosition,
@@ -48,6 +49,7 @@ import {
 } from "./group_output.ts";
 import { copyOffsets } from "./copy_offsets.ts";
 import { findCursorReader, listCursorReaders, type Reader } from "./readers.ts";
+import { formatConfigs } from "./topic_output.ts";
 
 /** Creates the `proglog groups` command. */
 export function groupsCommand(): AnyCommand {
@@ -57,6 +59,7 @@ export function groupsCommand(): AnyCommand {
   })
     .addCommand(listCommand(), { isDefault: true })
     .addCommand(describeCommand())
+    .addCommand(setCommand())
     .addCommand(resetCommand())
     .addCommand(deleteCommand());
 }
@@ -114,6 +117,33 @@ function describeCommand(): AnyCommand {
     const view = { nowMs: Date.now(), width: outputWidth() };
     formatGroupDetails(group, view).forEach(printEscaped);
   });
+}
+
+function setCommand(): AnyCommand {
+  const command = defineCommand("set", {
+    summary: "change the settings of a consumer group or a share group",
+    examples: ["proglog groups set mailers proglog.retry.backoff.ms=1000"],
+  }).argument("<group>", "name of the group, which need not exist")
+    .argument("<setting...>", "KEY=VALUE; an empty value restores the default");
+  return addDryRunOption(addClientOptions(command))
+    .action(async (name, texts, _, cmd) => {
+      const changes = Object.fromEntries(texts.map((text) => {
+        const pair = parseKeyValue(text);
+        return pair.ok ? pair.value : cmd.error(pair.message);
+      }));
+      const options = readClientOptions(cmd);
+      const mode = readMode(cmd);
+      const configs = await withClient(
+        options,
+        ({ groups }) => groups.set(name, changes, mode),
+      );
+      const done = mode === "do";
+      if (options.json) return printJson({ name, done, configs });
+      printEscaped(
+        `${done ? "changed" : "would change"} group ${quoteName(name)}`,
+      );
+      formatConfigs({ configs }).forEach(printEscaped);
+    });
 }
 
 function resetCommand(): AnyCommand {

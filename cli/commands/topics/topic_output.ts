@@ -90,7 +90,9 @@ export function formatTopicDetails(
 }
 
 /** Formats the keys that differ from their defaults, after an empty line. */
-export function formatConfigs({ configs }: TopicDefinition): string[] {
+export function formatConfigs(
+  { configs = {} }: Partial<TopicDefinition>,
+): string[] {
   const rows = Object.keys(configs).sort()
     .map((key) => [key, formatConfigValue(key, configs[key]!)]);
   if (rows.length === 0) return [];

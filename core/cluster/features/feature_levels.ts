@@ -163,7 +163,7 @@ export const FEATURES = {
   namedSettings: {
     level: 14,
     version: "0.8.0",
-    name: "the limits of queues",
+    name: "the limits of queues and the settings of groups",
     section: NAMED_SETTINGS,
   },
 } as const satisfies Readonly<Record<string, Feature>>;

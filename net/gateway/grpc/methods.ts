@@ -219,6 +219,7 @@ function groupMethods(binder: Binder, { groupAdmin }: Service): MethodEntry[] {
     binder.unary(method.shift, groupAdmin.shift),
     binder.unary(method.delete, groupAdmin.delete),
     binder.unary(method.importOffsets, groupAdmin.importOffsets),
+    binder.unary(method.configure, groupAdmin.configure),
   ];
 }
 

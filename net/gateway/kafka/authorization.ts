@@ -67,12 +67,7 @@ export function getAuthorizedOperations(
         ? permits("describe") && permits(action)
         : OPEN_ACTIONS.includes(action) || permits(action);
     }
-    if (kind !== "group" || !action.endsWith("-configs")) {
-      return permits(action);
-    }
-    // The settings of groups are public and read-only.
-    return action === "describe-configs" &&
-      service.findDenial(call, { kind, name }, action) === undefined;
+    return permits(action);
   };
   return [...RESOURCE_TYPES[kind].actions].filter(isAllowed).reduce(
     (bits, action) => bits | 1 << OPERATIONS[action],

@@ -1,6 +1,6 @@
 /**
  * Serves ListConfigResources, DescribeConfigs, AlterConfigs and
- * IncrementalAlterConfigs. Only the settings of topics can be changed.
+ * IncrementalAlterConfigs. Only the settings of topics and groups can be changed.
  */
 import { explainIgnoredConfig } from "../../../core/cluster/logs/ignored_configs.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -19,6 +19,7 @@ import {
   INCREMENTAL_ALTER_CONFIGS,
 } from "../../protocol/kafka/messages/topics.ts";
 import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
+import { GROUP_KEYS } from "../../service/kafka/consumer_groups/group_settings.ts";
 import {
   CONFIG_KEYS,
   configError,
@@ -42,6 +43,7 @@ import {
   route,
 } from "./route.ts";
 import {
+  hasBrokerSynonym,
   readOnlyError,
   readStaticConfigs,
   RESOURCE,
@@ -49,7 +51,17 @@ import {
   type StaticConfig,
 } from "./static_configs.ts";
 
-const SOURCE = { topic: 1, staticBroker: 4, default: 5, logger: 6 } as const;
+const SOURCE = {
+  topic: 1,
+  staticBroker: 4,
+  default: 5,
+  logger: 6,
+  group: 8,
+} as const;
+const GROUP_ERROR_CODES = {
+  permission_denied: KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED,
+  invalid_argument: KAFKA_ERROR.INVALID_REQUEST,
+} as const;
 /** The source of the read-only settings of a resource type, unless they are defaults. */
 const STATIC_SOURCES: Readonly<Record<number, number>> = {
   [RESOURCE.broker]: SOURCE.staticBroker,
@@ -153,12 +165,14 @@ async function describe(
     const overrides = { unavailable: KAFKA_ERROR.LEADER_NOT_AVAILABLE };
     return reportAdminError(call, topic, overrides);
   };
-  const describeStatic = async (resource: Resource) => {
-    const target = resource.resourceType === RESOURCE.group
-      ? { kind: "group", name: resource.resourceName } as const
-      : CLUSTER;
+  let catchingUp: Promise<unknown> | undefined;
+  const describeOther = async (resource: Resource) => {
+    if (resource.resourceType === RESOURCE.group) {
+      await (catchingUp ??= service.topics.catchUp());
+      return await describeGroup(context, call, resource.resourceName);
+    }
     const configs =
-      checkDenial(context, call, { ...target, action: "describe-configs" }) ??
+      checkDenial(context, call, { ...CLUSTER, action: "describe-configs" }) ??
         await readStaticConfigs(context, call, {
           ...resource,
           view,
@@ -167,11 +181,11 @@ async function describe(
       ? configs
       : configs.map((config) => describeStaticConfig(resource, config));
   };
-  const statics = await service.runSteps(
+  const rest = await service.runSteps(
     call,
     filterInSteps(distinct, (item) => !isTopic(item)),
   );
-  const others = (await mapItems(statics, describeStatic)).values();
+  const others = (await mapItems(rest, describeOther)).values();
   const found = await service.runSteps(
     call,
     collectInSteps(
@@ -215,23 +229,63 @@ export function describeTopicConfigs(
     "retention.bytes": formatLimit(inherits ? bytesMax : Infinity),
     "retention.ms": formatLimit(inherits ? ageMaxMs : Infinity),
   };
-  return [...CONFIG_KEYS].map(([name, { type, defaultValue }]) => {
-    const value = configs[name];
-    const synonyms = [
-      ...(value === undefined ? [] : [{ name, value, source: SOURCE.topic }]),
-      { name, value: defaults[name] ?? defaultValue, source: SOURCE.default },
-    ];
-    return {
-      name,
-      value: synonyms[0]!.value,
-      readOnly: false,
-      isDefault: value === undefined,
-      configSource: synonyms[0]!.source,
-      configType: TYPES[type],
-      synonyms,
-      documentation: explainIgnoredConfig(name, configs),
-    };
-  });
+  return [...CONFIG_KEYS].map(([name, { type, defaultValue }]) => ({
+    ...describeConfig(
+      { name, type, value: configs[name], source: SOURCE.topic },
+      { name, value: defaults[name] ?? defaultValue },
+    ),
+    documentation: explainIgnoredConfig(name, configs),
+  }));
+}
+
+/** Describes every setting of a group, including those that have their default. */
+async function describeGroup(
+  { service }: KafkaContext,
+  call: KafkaCall,
+  groupId: string,
+): Promise<ConfigDescription[] | ErrorFields> {
+  if (groupId === "") return invalidRequest("The group ID is empty");
+  try {
+    const configs = await service.groupAdmin.findConfigs(call, groupId);
+    return [...GROUP_KEYS].map(([name, { type, defaultValue }]) =>
+      describeConfig({
+        name,
+        type,
+        value: configs.get(name),
+        source: SOURCE.group,
+      }, {
+        name: hasBrokerSynonym(name) ? `group.${name}` : name,
+        value: defaultValue,
+      })
+    );
+  } catch (error) {
+    return reportAdminError(call, error, GROUP_ERROR_CODES);
+  }
+}
+
+/** Describes a setting that can be changed. `value` is undefined unless it is set. */
+function describeConfig(
+  { name, type, value, source }: {
+    readonly name: string;
+    readonly type: ConfigKey["type"];
+    readonly value: string | undefined;
+    readonly source: number;
+  },
+  fallback: { readonly name: string; readonly value: string },
+): ConfigDescription {
+  const synonyms = [
+    ...(value === undefined ? [] : [{ name, value, source }]),
+    { ...fallback, source: SOURCE.default },
+  ];
+  return {
+    name,
+    value: synonyms[0]!.value,
+    readOnly: false,
+    isDefault: value === undefined,
+    configSource: synonyms[0]!.source,
+    configType: TYPES[type],
+    synonyms,
+  };
 }
 
 function describeStaticConfig(
@@ -250,7 +304,7 @@ function describeStaticConfig(
   };
 }
 
-/** Lists topics and brokers. No group or metrics subscription has settings of its own. */
+/** Lists topics, brokers, and the groups that have settings of their own. */
 async function listResources(
   context: KafkaContext,
   call: KafkaCall,
@@ -266,18 +320,29 @@ async function listResources(
   const topics = types.has(RESOURCE.topic)
     ? await context.service.topics.list(call)
     : [];
+  if (types.has(RESOURCE.group)) await context.service.topics.catchUp();
+  const groups = types.has(RESOURCE.group)
+    ? await context.service.groupAdmin.listConfigured(call)
+    : [];
   const brokerResources = [RESOURCE.brokerLogger, RESOURCE.broker].filter((
     type,
   ) => types.has(type))
     .flatMap((resourceType) =>
       brokers.map(({ id }) => ({ resourceType, resourceName: `${id}` }))
     );
+  const others = [
+    ...groups.map((resourceName) => ({
+      resourceType: RESOURCE.group,
+      resourceName,
+    })),
+    ...brokerResources,
+  ];
   const at = (index: number) =>
-    brokerResources[index] ?? {
+    others[index] ?? {
       resourceType: RESOURCE.topic,
-      resourceName: topics[index - brokerResources.length]!.name,
+      resourceName: topics[index - others.length]!.name,
     };
-  return { resources: { length: brokerResources.length + topics.length, at } };
+  return { resources: { length: others.length + topics.length, at } };
 }
 
 async function alter(
@@ -290,7 +355,8 @@ async function alter(
   },
 ): Promise<LazyResponseOf<typeof ALTER_CONFIGS>> {
   const run = async (resource: Alteration): Promise<Partial<ErrorFields>> => {
-    if (resource.resourceType !== RESOURCE.topic) {
+    const isGroup = resource.resourceType === RESOURCE.group;
+    if (resource.resourceType !== RESOURCE.topic && !isGroup) {
       const error = readOnlyError(resource);
       warn(call, "rejected a change of Kafka settings", error.errorMessage);
       return error;
@@ -307,7 +373,8 @@ async function alter(
     const { applied = [], skipped = [] } = Object.groupBy(
       entries,
       ({ name, configOperation }) =>
-        configOperation === OPERATION.delete && !CONFIG_KEYS.has(name)
+        configOperation === OPERATION.delete &&
+          !(isGroup ? GROUP_KEYS : CONFIG_KEYS).has(name)
           ? "skipped"
           : "applied",
     );
@@ -316,6 +383,10 @@ async function alter(
     ));
     try {
       const request = { name: resource.resourceName, changes, replace };
+      if (isGroup) {
+        await service.groupAdmin.configure(call, { ...request, dryRun });
+        return {};
+      }
       await changeWithLagCheck(
         { entries, dryRun },
         (options) => service.topics.configure(call, { ...request, ...options }),
@@ -330,7 +401,11 @@ async function alter(
       return {};
     } catch (error) {
       const overrides = { invalid_argument: KAFKA_ERROR.INVALID_CONFIG };
-      return reportAdminError(call, error, overrides);
+      return reportAdminError(
+        call,
+        error,
+        isGroup ? GROUP_ERROR_CODES : overrides,
+      );
     }
   };
   const identify = ({ resourceType, resourceName }: Alteration) => (

@@ -1,10 +1,9 @@
 /**
- * Describes the settings of every resource except a topic. They come from the agent's
+ * Describes the settings of every resource except topics and groups. They come from the agent's
  * options or are constants, so Kafka clients cannot change them.
  */
 import { formatEndpoint } from "../../../core/address.ts";
 import {
-  CONSUMER_TIMING,
   INITIAL_DELAY_MS,
   MEMBERS_MAX,
   SESSION_TIMEOUT_MAX_MS,
@@ -13,6 +12,7 @@ import {
 import type { KafkaListener } from "../../../core/membership/kafka_tags.ts";
 import { quoteName } from "../../../core/names.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
+import { GROUP_KEYS } from "../../service/kafka/consumer_groups/group_settings.ts";
 import type { ConfigKey } from "../../service/topics/config_keys.ts";
 import { formatLimit } from "../../service/topics/config_mapping.ts";
 import { CLUSTER_ERROR_CODES, invalidRequest } from "./admin_results.ts";
@@ -48,23 +48,15 @@ const READ_ONLY_REASONS: Readonly<Record<number, string>> = {
     "Cannot change the loggers of a broker: use `proglog cluster log-level`",
   [RESOURCE.clientMetrics]:
     "Cannot subscribe to client metrics: client telemetry is not supported",
-  [RESOURCE.group]:
-    "Cannot change the settings of a group: they are the same for all groups",
 };
 
-const GROUP_CONFIGS: readonly StaticConfig[] = [[
-  "consumer.heartbeat.interval.ms",
-  "int",
-  CONSUMER_TIMING.heartbeatIntervalMs,
-], ["consumer.session.timeout.ms", "int", CONSUMER_TIMING.sessionTimeoutMs]];
-
-/** Returns the error for a change to a resource that is not a topic. */
+/** Returns the error for a change to a resource that is neither a topic nor a group. */
 export function readOnlyError({ resourceType }: Resource): ErrorFields {
   const reason = READ_ONLY_REASONS[resourceType];
   return reason ? invalidRequest(reason) : unknownTypeError(resourceType);
 }
 
-/** Returns the settings of a resource that is not a topic. */
+/** Returns the settings of a resource that is neither a topic nor a group. */
 export async function readStaticConfigs(
   context: KafkaContext,
   call: KafkaCall,
@@ -81,7 +73,6 @@ export async function readStaticConfigs(
       ? []
       : invalidRequest("The name of the resource is empty");
   }
-  if (resourceType === RESOURCE.group) return GROUP_CONFIGS;
   if (resourceType === RESOURCE.clientMetrics) return [];
   const broker = view.brokers.find(({ id }) => `${id}` === resourceName);
   if (broker === undefined) {
@@ -101,6 +92,11 @@ export async function readStaticConfigs(
   }
 }
 
+/** Reports whether the default of a group setting is the broker setting "group.NAME". */
+export function hasBrokerSynonym(name: string): boolean {
+  return !name.startsWith("proglog.") && GROUP_KEYS.get(name)?.type === "int";
+}
+
 function readBroker(
   context: KafkaContext,
   { voterIds, broker }: ClusterView & { readonly broker: Broker },
@@ -117,9 +113,9 @@ function readBroker(
     ["compression.type", "string", "producer"],
     ["default.replication.factor", "int", voterIds.length],
     ["delete.topic.enable", "boolean", true],
-    ...GROUP_CONFIGS.map(([name, ...rest]) =>
-      [`group.${name}`, ...rest] as const
-    ),
+    ...[...GROUP_KEYS].filter(([name]) => hasBrokerSynonym(name)).map((
+      [name, { type, defaultValue }],
+    ) => [`group.${name}`, type, defaultValue] as const),
     ["group.initial.rebalance.delay.ms", "int", INITIAL_DELAY_MS],
     ["group.max.session.timeout.ms", "int", SESSION_TIMEOUT_MAX_MS],
     ["group.max.size", "int", MEMBERS_MAX],

@@ -35,9 +35,16 @@ export interface Resource extends ResourceName {
 
 /**
  * The kind of access to a resource. "use" reads with it, commits to it or takes its
- * jobs, and creates it if necessary. "manage" reconfigures or resets it.
+ * jobs, and creates it if necessary. "manage" reconfigures or resets it. The last two
+ * concern the settings of a group.
  */
-export type Access = "describe" | "use" | "manage" | "delete";
+export type Access =
+  | "describe"
+  | "use"
+  | "manage"
+  | "delete"
+  | "describe-configs"
+  | "alter-configs";
 
 /** Reports whether a caller may access a resource. */
 export type AccessPredicate = (resource: Resource, access: Access) => boolean;
@@ -145,7 +152,8 @@ export function decideAccess(
     const reserved = byGrant("create") ?? byFile("create");
     if (reserved !== undefined) return reserved;
   }
-  const isUse = isUsing(access) && resource.createdBy !== undefined;
+  const isUse = (isUsing(access) || access === "describe-configs") &&
+    resource.createdBy !== undefined;
   return (isUse && byFile(use)) || byFile("admin") ||
     findOverride(rules, subject, resource) || NO_RULE;
 }
@@ -164,7 +172,7 @@ function needsGrant(
 function getNeededAction(
   { kind, createdBy }: Resource,
   access: Access,
-): PolicyAction | "describe" | "delete" {
+): PolicyAction | Exclude<Access, "use" | "manage"> {
   if (access !== "use") return access === "manage" ? "admin" : access;
   // As in Kafka, a grant to use a group or a transactional ID also creates it.
   const isKafka = kind === "group" || kind === "transaction";
@@ -232,7 +240,7 @@ function explainDenial(
   }
   const [verb, action] = createdBy === undefined
     ? ["create", "create"]
-    : isUsing(access)
+    : isUsing(access) || access === "describe-configs"
     ? ["use", "consume"]
     : ["change", "admin"];
   const [description, object] = kind === "group"

@@ -135,6 +135,8 @@ function requireAll(decisions: readonly Decision[]): Decision {
 
 function toAccess(kind: string, action: Action): Access {
   if (action === "create" || action === getUseAction(kind)) return "use";
+  const isConfigs = action === "describe-configs" || action === "alter-configs";
+  if (kind === "group" && isConfigs) return action;
   return action === "describe" || action === "delete" ? action : "manage";
 }
 

@@ -3,11 +3,15 @@ import * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import {
   type ApiOperation,
   type Dispatcher,
+  type UnaryOperation,
   unlessDryRun,
 } from "../requests/dispatcher.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import { deleteGroups } from "../kafka/consumer_groups/deletions.ts";
+import { readGroupConfigs } from "../kafka/consumer_groups/group_settings.ts";
+import { authorizeGroup } from "../kafka/consumer_groups/group_store.ts";
+import { configureGroup, listConfiguredGroups } from "./configure_group.ts";
 import { inspectGroup, listGroupPage } from "./group_listing.ts";
 import { importOffsets } from "./import_offsets.ts";
 import { resetGroup, shiftGroup } from "./reset_group.ts";
@@ -26,6 +30,14 @@ export interface GroupAdminOperations {
     api.ImportOffsetsRequest,
     api.ImportOffsetsResponse
   >;
+  readonly configure: ApiOperation<
+    api.ConfigureGroupRequest,
+    api.ConfigureGroupResponse
+  >;
+  /** Returns the settings that are set for a group ID, as this node knows them. */
+  readonly findConfigs: UnaryOperation<string, ReadonlyMap<string, string>>;
+  /** Lists the IDs of the groups that have settings, as this node knows them. */
+  readonly listConfigured: UnaryOperation<void, string[]>;
 }
 
 /** Returns the operations that manage consumer groups. */
@@ -58,6 +70,18 @@ export function groupAdminOperations(
     ),
     importOffsets: dispatcher.onLeader(
       { authorize, method: method.importOffsets, execute: importOffsets },
+    ),
+    configure: dispatcher.onLeader(
+      { ...change, method: method.configure, execute: configureGroup },
+    ),
+    findConfigs: dispatcher.withoutMethod({}, (call, groupId) => {
+      const { raftGroup } = dispatcher.node;
+      authorizeGroup(raftGroup, call.peer, groupId, "describe-configs");
+      return readGroupConfigs(raftGroup.replica, groupId);
+    }),
+    listConfigured: dispatcher.withoutMethod(
+      {},
+      (call) => listConfiguredGroups(dispatcher.node.raftGroup, call),
     ),
   };
 }

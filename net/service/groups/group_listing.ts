@@ -23,6 +23,7 @@ import {
   listAssignments,
   selectGroups,
 } from "../kafka/consumer_groups/group_filter.ts";
+import { readGroupConfigs } from "../kafka/consumer_groups/group_settings.ts";
 import {
   authorizeGroup,
   findOwner,
@@ -121,6 +122,7 @@ export async function inspectGroup(
   const progress = await readProgress(raftGroup, call, snapshot);
   return {
     ...summarize(snapshot, progress),
+    configs: Object.fromEntries(readGroupConfigs(raftGroup.replica, name)),
     topics: progress.map((item) => ({
       ...summarizeTopic(item),
       partitions: describePartitions(raftGroup, item),

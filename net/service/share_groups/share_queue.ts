@@ -1,15 +1,18 @@
 /**
- * Creates the queues of a share group, on the leader. The group's settings are copied
+ * Creates and updates the queues of a share group, on the leader. The group's settings are copied
  * into a queue's own settings and limits, which then decide. A queue that a native
- * client has created keeps its own.
+ * client has created keeps its own, until a setting of the group is changed.
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import { encodeSettingsChange } from "../../../core/cluster/named_settings.ts";
 import {
   encodeQueueCommand,
-  type QueueSettings,
 } from "../../../core/cluster/queues/queue_commands.ts";
-import { toLimitsRow } from "../../../core/cluster/queues/queue_limits.ts";
+import {
+  findQueueLimits,
+  toLimitsRow,
+} from "../../../core/cluster/queues/queue_limits.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
 import {
@@ -18,6 +21,9 @@ import {
 } from "../../../core/cluster/topics/compaction_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
+import { createAccessPredicate } from "../access/ownership.ts";
+import { resolveResources } from "../cursors/cursor_access.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
@@ -25,6 +31,8 @@ import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
 import {
+  GROUP_KEYS,
+  type GroupKey,
   type GroupSettings,
   readGroupSettings,
 } from "../kafka/consumer_groups/group_settings.ts";
@@ -71,14 +79,15 @@ async function createQueue(
     const message = formatGapsConflict("a share group", log.name);
     throw new ProglogError("invalid_argument", message);
   }
-  const settings = readGroupSettings(replica, groupId);
   const row = toLimitsRow(replica, ref);
   // A partition that was added after the group began to read the topic is read in full.
   const isAdded = log.createdMs >
     (replica.cursors.get(row)?.createdMs ?? Infinity);
   const offset = startOffset ?? await findStartOffset(raftGroup, call, {
     logId: ref.logId,
-    reset: isAdded ? "earliest" : settings.offsetReset,
+    reset: isAdded
+      ? "earliest"
+      : readGroupSettings(replica, groupId).offsetReset,
   });
   if (replica.queues.get(ref) !== undefined) return;
   const { owner } = identifyGroup(raftGroup, call.peer, groupId);
@@ -91,19 +100,29 @@ async function createQueue(
   }
   // A new partition takes the settings of partition 0, as in a native queue.
   const model = replica.queues.get(row);
-  const { attemptsMax, retryMs, isByKey } = model ?? toQueueSettings(settings);
+  const settings = readGroupSettings(replica, groupId);
+  const { attemptsMax, retryMs, isByKey } = model ??
+    { ...settings, attemptsMax: settings.deliveryMax };
   const bytes = encodeQueueCommand({
     ...{ kind: "open", ...ref, offset, createdBy: owner },
     ...{ attemptsMax, retryMs, isByKey },
   });
   const needsLimits = !model && !replica.namedSettings.get(row);
+  if (needsLimits && replica.namedSettings.size >= SETTINGS_ROWS_MAX) {
+    const message =
+      `Cannot create queue "${ref.name}": ${SETTINGS_ROWS_MAX} queues and groups already have settings`;
+    throw new ProglogError("too_large", message);
+  }
   // The limits need a cursor, so they follow it in the same step.
   await Promise.all([
     executeOnce(raftGroup, ref, { section: QUEUES, bytes }),
     needsLimits && executeOnce(
       raftGroup,
       row,
-      encodeSettingsChange({ ...row, settings: toLimits(settings) }),
+      encodeSettingsChange({
+        ...row,
+        settings: toLimits(settings, GROUP_KEYS),
+      }),
     ),
   ]);
 }
@@ -138,17 +157,94 @@ function executeOnce(
   return write;
 }
 
-function toQueueSettings(
-  { deliveryMax, retryMs, isByKey }: GroupSettings,
-): QueueSettings {
-  return { attemptsMax: deliveryMax, retryMs, isByKey };
+/**
+ * Copies the settings with the given keys into the existing queues of a group. It skips
+ * a queue of another creator than the group's owner, unless the caller may manage it.
+ */
+export async function updateShareQueues(
+  raftGroup: RaftGroup,
+  call: Call,
+  groupId: string,
+  keys: ReadonlySet<string>,
+): Promise<void> {
+  const { replica, guard, shareQueueWrites, timeSlicer } = raftGroup;
+  // A queue that is being created may have the previous settings.
+  await Promise.allSettled(shareQueueWrites.values());
+  const { owner, cursorName } = identifyGroup(raftGroup, call.peer, groupId);
+  const mayAccess = createAccessPredicate(guard, call.peer);
+  const queues = [...replica.queues.values()].filter((queue) =>
+    queue.name === cursorName &&
+    resolveResources(raftGroup, queue).every((resource) =>
+      resource.createdBy === owner || mayAccess(resource, "manage")
+    )
+  );
+  const topics = Map.groupBy(queues, (ref) => toLimitsRow(replica, ref).logId);
+  for (const partitions of topics.values()) {
+    await timeSlicer.yieldIfDue();
+    const settings = readGroupSettings(replica, groupId);
+    await updateTopic(raftGroup, partitions, { settings, keys });
+  }
 }
 
-/** Returns the limits of a queue in their stored form, in which "" is no limit. */
-function toLimits(settings: GroupSettings): Map<string, string> {
-  return new Map([
-    ["partitionRunningMax", `${settings.recordLocksMax}`],
-    ["ignoresDelays", settings.allowsDelays ? "" : "1"],
-    ["rateMax", settings.rateMax === 0 ? "" : `${settings.rateMax}`],
-  ]);
+async function updateTopic(
+  { replica, consumers }: RaftGroup,
+  partitions: readonly QueueState[],
+  { settings, keys }: {
+    readonly settings: GroupSettings;
+    readonly keys: ReadonlySet<string>;
+  },
+): Promise<void> {
+  const pick = <T>(key: GroupKey, value: T, current: T) =>
+    keys.has(key) && value !== current ? value : undefined;
+  await Promise.all(partitions.map(async (queue) => {
+    const changes = {
+      attemptsMax: pick(
+        "share.delivery.count.limit",
+        settings.deliveryMax,
+        queue.attemptsMax,
+      ),
+      retryMs: pick(
+        "proglog.retry.backoff.ms",
+        settings.retryMs,
+        queue.retryMs,
+      ),
+      isByKey: pick("proglog.order.by.key", settings.isByKey, queue.isByKey),
+    };
+    const cursor = replica.cursors.get(queue);
+    if (!cursor || Object.values(changes).every((it) => it === undefined)) {
+      return;
+    }
+    const bytes = encodeQueueCommand({ kind: "open", ...cursor, ...changes });
+    await executeCommand(replica, { section: QUEUES, bytes });
+    if (changes.isByKey !== undefined) consumers.queues.restart(queue);
+  }));
+  const row = toLimitsRow(replica, partitions[0]!);
+  const limits = toLimits(settings, keys);
+  if (limits.size === 0) return;
+  const previous = findQueueLimits(replica, row) ?? {};
+  await executeCommand(
+    replica,
+    encodeSettingsChange({ ...row, settings: limits }),
+  );
+  consumers.queues.limitsChanged(row, previous);
+  // The jobs that were already scanned would keep their due times.
+  if (findQueueLimits(replica, row)?.ignoresDelays !== previous.ignoresDelays) {
+    for (const queue of partitions) consumers.queues.restart(queue);
+  }
+}
+
+/** Returns the limits that follow from the settings with the given keys. "" is no limit. */
+function toLimits(
+  { recordLocksMax, allowsDelays, rateMax }: GroupSettings,
+  keys: { has(key: GroupKey): boolean },
+): Map<string, string> {
+  const limits = [
+    ["share.partition.max.record.locks", "partitionRunningMax", recordLocksMax],
+    ["proglog.delays.enable", "ignoresDelays", allowsDelays ? 0 : 1],
+    ["proglog.rate.max", "rateMax", rateMax],
+  ] as const;
+  return new Map(
+    limits.filter(([key]) => keys.has(key))
+      .map(([, name, value]) => [name, value === 0 ? "" : `${value}`]),
+  );
 }

@@ -145,15 +145,17 @@ export function isOnlyCompacted(
 export function applyConfigChanges(
   current: TopicConfigs,
   changes: readonly Plain<ConfigChange>[],
+  requireKey: typeof requireConfigKey = requireConfigKey,
 ): TopicConfigs {
   const configs = new Map(current);
   for (const change of changes) {
     const { key, operation } = change;
-    const { type, defaultValue } = requireConfigKey(key);
+    const definition = requireKey(key);
+    const { type, defaultValue } = definition;
     if (operation === ConfigOperation.DELETE) {
       configs.delete(key);
     } else if (operation === ConfigOperation.SET) {
-      configs.set(key, parseConfigValue(key, change.value));
+      configs.set(key, parseConfigValue(key, change.value, definition));
     } else if (type === "list") {
       const list = editList(configs.get(key) ?? defaultValue, change);
       configs.set(key, parseConfigValue(key, list));

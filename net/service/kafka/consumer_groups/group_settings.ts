@@ -7,9 +7,11 @@ import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands
 import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { CONSUMER_TIMING } from "../../../../core/kafka/limits.ts";
+import { quoteName } from "../../../../core/names.ts";
 import { executeCommand, type GroupReplica } from "../../replica.ts";
 import {
   boolean,
+  configError,
   type ConfigKey,
   int,
   oneOf,
@@ -20,7 +22,7 @@ const SESSION_RANGE = { min: 45_000n, max: 60_000n };
 const HEARTBEAT_RANGE = { min: 5_000n, max: 15_000n };
 /** An ISO 8601 duration. The groups capture days, hours, minutes and seconds. */
 const DURATION =
-  /^P(?!$)(?:(\d+)D)?(?:T(?!$)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{0,9})?)S)?)?$/i;
+  /^P(?!$)(?:(\d+)D)?(?:T(?!$)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:[.,]\d{0,9})?)S)?)?$/i;
 
 const KEYS = {
   "consumer.heartbeat.interval.ms": int(
@@ -50,10 +52,20 @@ const KEYS = {
   "share.session.timeout.ms": int(45_000n, SESSION_RANGE),
 } as const satisfies Readonly<Record<string, ConfigKey>>;
 
+/** A key that groups accept. */
+export type GroupKey = keyof typeof KEYS;
+
 /** All keys that a group accepts, in alphabetical order. They are permanent. */
 export const GROUP_KEYS: ReadonlyMap<string, ConfigKey> = new Map(
   Object.entries(KEYS),
 );
+
+/** The keys of Kafka that groups do not accept, with the reason. */
+const UNSUPPORTED_KEYS = [
+  [/^errors\.deadletterqueue\./, "dead letters always go to TOPIC.dead"],
+  [/^streams\./, "the streams group protocol is not supported"],
+  [/^(consumer|share)\.assign(ment|or)\./, "assignments are computed at once"],
+] as const;
 
 /** The settings of a group, with the defaults for those that are not set. */
 export interface GroupSettings {
@@ -85,8 +97,7 @@ export function readGroupSettings(
   groupId: string,
 ): GroupSettings {
   const stored = namedSettings.get(toSettingsRow(groupId));
-  const text = (key: keyof typeof KEYS) =>
-    stored?.get(key) ?? KEYS[key].defaultValue;
+  const text = (key: GroupKey) => stored?.get(key) ?? KEYS[key].defaultValue;
   return {
     consumerTiming: {
       sessionTimeoutMs: Number(text("consumer.session.timeout.ms")),
@@ -104,6 +115,27 @@ export function readGroupSettings(
     isByKey: text("proglog.order.by.key") === "true",
     rateMax: Number(text("proglog.rate.max")),
   };
+}
+
+/** Returns the settings of a group that are set, by their keys. */
+export function readGroupConfigs(
+  { namedSettings }: Pick<GroupReplica, "namedSettings">,
+  groupId: string,
+): ReadonlyMap<string, string> {
+  const stored = namedSettings.get(toSettingsRow(groupId)) ?? [];
+  return new Map([...stored].filter(([key]) => GROUP_KEYS.has(key)));
+}
+
+/** Returns the definition of a key. Throws `invalid_argument` if groups do not accept it. */
+export function requireGroupKey(key: string): ConfigKey {
+  const definition = GROUP_KEYS.get(key);
+  if (definition !== undefined) return definition;
+  const reason = UNSUPPORTED_KEYS.find(([pattern]) => pattern.test(key))?.[1];
+  throw configError(
+    reason === undefined
+      ? `Unknown group configuration ${quoteName(key)}`
+      : `Cannot set ${quoteName(key)}: ${reason}`,
+  );
 }
 
 /** Returns the row that stores the settings of a group. */
@@ -129,7 +161,7 @@ function parseOffsetReset(
   if (value === "latest" || value === "earliest") return value;
   const match = DURATION.exec(/^by_duration:(.*)/.exec(value)?.[1] ?? "");
   if (match === null) return undefined;
-  const part = (index: number) => Number(match[index] ?? 0);
+  const part = (index: number) => Number(match[index]?.replace(",", ".") ?? 0);
   const seconds = ((part(1) * 24 + part(2)) * 60 + part(3)) * 60 + part(4);
   return { ageMs: Math.round(seconds * 1_000) };
 }

@@ -44,7 +44,7 @@ import {
 import {
   type ShareGroupOperations,
   shareGroupOperations,
-} from "./kafka/share_groups/share_group_operations.ts";
+} from "./share_groups/share_group_operations.ts";
 import {
   type GroupAdminOperations,
   groupAdminOperations,

@@ -1,9 +1,9 @@
 /** The operations on share groups and their offsets. They run only on the leader. */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
-import type { HeartbeatResponse } from "../../../../core/kafka/consumer/types.ts";
-import type { Dispatcher, UnaryOperation } from "../../requests/dispatcher.ts";
-import { onCoordinator } from "../consumer_groups/membership_operations.ts";
-import type { ClientHeartbeat } from "../consumer_groups/subscriptions.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import type { HeartbeatResponse } from "../../../core/kafka/consumer/types.ts";
+import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
+import { onCoordinator } from "../kafka/consumer_groups/membership_operations.ts";
+import type { ClientHeartbeat } from "../kafka/consumer_groups/subscriptions.ts";
 import { shareHeartbeat } from "./share_group.ts";
 
 /** The operations that only share groups have, except for those on records. */

@@ -2,34 +2,34 @@
 import {
   isShareGroup,
   SHARE_GENERATION,
-} from "../../../../core/cluster/groups/generation_changes.ts";
-import { ProglogError } from "../../../../core/errors.ts";
-import { sortNames } from "../../../../core/kafka/consumer/member_record.ts";
+} from "../../../core/cluster/groups/generation_changes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { sortNames } from "../../../core/kafka/consumer/member_record.ts";
 import {
   type HeartbeatResponse,
   JOIN_EPOCH,
-} from "../../../../core/kafka/consumer/types.ts";
-import { isLogName, quoteName } from "../../../../core/names.ts";
-import type { Access } from "../../access/ownership.ts";
-import type { RaftGroup } from "../../raft_group.ts";
-import type { Call } from "../../types.ts";
+} from "../../../core/kafka/consumer/types.ts";
+import { isLogName, quoteName } from "../../../core/names.ts";
+import type { Access } from "../access/ownership.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
 import {
   identifyClient,
   noSuchGroupError,
-} from "../consumer_groups/group_access.ts";
-import { readGroupSettings } from "../consumer_groups/group_settings.ts";
+} from "../kafka/consumer_groups/group_access.ts";
+import { readGroupSettings } from "../kafka/consumer_groups/group_settings.ts";
 import {
   authorizeGroup,
   findCreator,
   identifyGroup,
   saveGeneration,
-} from "../consumer_groups/group_store.ts";
-import { authorizeAdoption } from "../consumer_groups/native_access.ts";
-import { mayConsume } from "../consumer_groups/pattern_matches.ts";
+} from "../kafka/consumer_groups/group_store.ts";
+import { authorizeAdoption } from "../kafka/consumer_groups/native_access.ts";
+import { mayConsume } from "../kafka/consumer_groups/pattern_matches.ts";
 import {
   authorizeTopics,
   type ClientHeartbeat,
-} from "../consumer_groups/subscriptions.ts";
+} from "../kafka/consumer_groups/subscriptions.ts";
 
 /**
  * Authorizes access to a share group, and reports whether it exists. Throws like

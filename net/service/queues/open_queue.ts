@@ -3,6 +3,7 @@
  * the leader.
  */
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
+import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import {
   excludesQueuesAndStreams,
   formatGapsConflict,
@@ -94,7 +95,7 @@ export async function openQueue(
   if (existing === undefined) {
     checkNotGroupCursor(raftGroup, ref);
     authorizeNewQueue(raftGroup, call.peer, ref);
-    checkCursorNotLeased(raftGroup, openedLog, options.queue);
+    checkCursorNotLeased(raftGroup, ref);
   } else {
     const access = changes.length === 0 ? "use" : "manage";
     authorizeCursor(raftGroup, call.peer, { cursor: ref, access });
@@ -139,7 +140,8 @@ export function parseSettings(
   };
 }
 
-function changedSettings(
+/** Returns the names of the requested settings that differ from the existing ones. */
+export function changedSettings(
   existing: QueueSettings,
   requested: Partial<QueueSettings>,
 ): (keyof QueueSettings)[] {
@@ -149,12 +151,12 @@ function changedSettings(
   );
 }
 
-function checkCursorNotLeased(
+/** Throws `conflict` if a reader holds the cursor that would become a queue. */
+export function checkCursorNotLeased(
   raftGroup: RaftGroup,
-  { state }: OpenedLog,
-  name: string,
+  { logId, name }: CursorRef,
 ): void {
-  const cursor = raftGroup.replica.cursors.get({ logId: state.id, name });
+  const cursor = raftGroup.replica.cursors.get({ logId, name });
   const holder = cursor?.holder ?? "";
   if (holder !== "") {
     throw new ProglogError(

@@ -1,18 +1,19 @@
 /**
- * Creates and updates the queues of a share group, on the leader. The group's settings are copied
- * into a queue's own settings and limits, which then decide. A queue that a native
- * client has created keeps its own, until a setting of the group is changed.
+ * Creates and updates the queues of a share group, on the leader. The group's settings
+ * are copied into a queue's own settings and limits, which then decide. A queue that a
+ * native client has created keeps its own, except for those that are set afterwards.
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { isShareGroup } from "../../../core/cluster/groups/generation_changes.ts";
 import { encodeSettingsChange } from "../../../core/cluster/named_settings.ts";
 import {
   encodeQueueCommand,
+  type QueueSettings,
 } from "../../../core/cluster/queues/queue_commands.ts";
 import {
   findQueueLimits,
   toLimitsRow,
 } from "../../../core/cluster/queues/queue_limits.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
 import {
@@ -25,6 +26,7 @@ import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
 import { createAccessPredicate } from "../access/ownership.ts";
 import { resolveResources } from "../cursors/cursor_access.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";
+import { changedSettings, checkCursorNotLeased } from "../queues/open_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { executeCommand } from "../replica.ts";
@@ -49,17 +51,25 @@ export interface SharePartition {
 /**
  * Returns the queue of a share group in a partition, and creates it if necessary. The
  * caller must have authorized the group and the topic. Throws `invalid_argument` for a
- * compacted topic, and `conflict` if another reader has a cursor of the queue's name.
+ * compacted topic, and `conflict` if a reader holds a cursor of the queue's name.
  */
 export async function openShareQueue(
   raftGroup: RaftGroup,
   call: Call,
-  partition: SharePartition,
+  { groupId, logId, startOffset }: SharePartition,
 ): Promise<LeaderQueue> {
   const { replica, consumers } = raftGroup;
-  const ref = { logId: partition.logId, name: toCursorName(partition.groupId) };
+  const ref = { logId, name: toCursorName(groupId) };
   if (replica.queues.get(ref) === undefined) {
-    await createQueue(raftGroup, call, { ...partition, ...ref });
+    const offset = startOffset ??
+      await findStart(raftGroup, call, groupId, ref);
+    const { owner } = identifyGroup(raftGroup, call.peer, groupId);
+    const settings = readGroupSettings(replica, groupId);
+    await createQueue(
+      raftGroup,
+      { ...ref, offset, createdBy: owner },
+      settings,
+    );
   }
   const state = replica.queues.get(ref);
   if (state !== undefined) return consumers.queues.open(state);
@@ -67,81 +77,64 @@ export async function openShareQueue(
   throw new ProglogError("unavailable", message);
 }
 
-async function createQueue(
+/** Returns the offset at which a new queue starts. */
+async function findStart(
   raftGroup: RaftGroup,
   call: Call,
-  { groupId, startOffset, ...ref }: SharePartition & CursorRef,
+  groupId: string,
+  ref: CursorRef,
+): Promise<number> {
+  const { replica, clock } = raftGroup;
+  const log = replica.logById(ref.logId);
+  const { lowestOffset, stableOffset } = log;
+  const { offsetReset: reset } = readGroupSettings(replica, groupId);
+  // As in Kafka, a partition that was added to a topic of the group is read in full.
+  const sinceMs = replica.cursors.get(toLimitsRow(replica, ref))?.createdMs;
+  const isAdded = sinceMs !== undefined &&
+    (replica.logs.get(ref.logId)?.createdMs ?? 0) >= sinceMs;
+  if (isAdded || reset === "earliest") return lowestOffset;
+  if (reset === "latest") return stableOffset;
+  const timeMs = Math.max(0, clock.wallMs() - reset.ageMs);
+  const found = await findByRecordTime(raftGroup, log, call, { timeMs }, {});
+  return found?.offset ?? stableOffset;
+}
+
+/** Creates a queue, unless a concurrent request has created it. */
+async function createQueue(
+  raftGroup: RaftGroup,
+  queue: CursorRef & { readonly offset: number; readonly createdBy: string },
+  group: GroupSettings,
 ): Promise<void> {
   const { replica } = raftGroup;
-  const log = replica.logs.get(ref.logId);
+  if (replica.queues.get(queue) !== undefined) return;
+  const log = replica.logs.get(queue.logId);
   if (log === undefined) throw new ProglogError("not_found", "No such log");
   if (excludesQueuesAndStreams(replica, log)) {
     const message = formatGapsConflict("a share group", log.name);
     throw new ProglogError("invalid_argument", message);
   }
-  const row = toLimitsRow(replica, ref);
-  // A partition that was added after the group began to read the topic is read in full.
-  const isAdded = log.createdMs >
-    (replica.cursors.get(row)?.createdMs ?? Infinity);
-  const offset = startOffset ?? await findStartOffset(raftGroup, call, {
-    logId: ref.logId,
-    reset: isAdded
-      ? "earliest"
-      : readGroupSettings(replica, groupId).offsetReset,
-  });
-  if (replica.queues.get(ref) !== undefined) return;
-  const { owner } = identifyGroup(raftGroup, call.peer, groupId);
-  const cursor = replica.cursors.get(ref);
-  if (cursor && (cursor.holder !== "" || cursor.createdBy !== owner)) {
-    throw new ProglogError(
-      "conflict",
-      `Cannot create queue "${ref.name}": a cursor of that name in log "${log.name}" belongs to another reader`,
-    );
-  }
+  checkCursorNotLeased(raftGroup, queue);
+  const row = toLimitsRow(replica, queue);
   // A new partition takes the settings of partition 0, as in a native queue.
   const model = replica.queues.get(row);
-  const settings = readGroupSettings(replica, groupId);
-  const { attemptsMax, retryMs, isByKey } = model ??
-    { ...settings, attemptsMax: settings.deliveryMax };
-  const bytes = encodeQueueCommand({
-    ...{ kind: "open", ...ref, offset, createdBy: owner },
-    ...{ attemptsMax, retryMs, isByKey },
-  });
   const needsLimits = !model && !replica.namedSettings.get(row);
   if (needsLimits && replica.namedSettings.size >= SETTINGS_ROWS_MAX) {
     const message =
-      `Cannot create queue "${ref.name}": ${SETTINGS_ROWS_MAX} queues and groups already have settings`;
+      `Cannot create queue "${row.name}": ${SETTINGS_ROWS_MAX} queues and groups already have settings`;
     throw new ProglogError("too_large", message);
   }
+  const { options, settings } = toQueueSettings(group, GROUP_KEYS);
+  const bytes = encodeQueueCommand({
+    kind: "open",
+    ...model ?? options,
+    ...queue,
+  });
   // The limits need a cursor, so they follow it in the same step.
   await Promise.all([
-    executeOnce(raftGroup, ref, { section: QUEUES, bytes }),
-    needsLimits && executeOnce(
-      raftGroup,
-      row,
-      encodeSettingsChange({
-        ...row,
-        settings: toLimits(settings, GROUP_KEYS),
-      }),
-    ),
+    executeOnce(raftGroup, queue, { section: QUEUES, bytes }),
+    needsLimits &&
+    executeOnce(raftGroup, row, encodeSettingsChange({ ...row, settings })),
   ]);
-}
-
-async function findStartOffset(
-  raftGroup: RaftGroup,
-  call: Call,
-  { logId, reset }: {
-    readonly logId: LogId;
-    readonly reset: GroupSettings["offsetReset"];
-  },
-): Promise<number> {
-  const log = raftGroup.replica.logById(logId);
-  const { lowestOffset, stableOffset } = log;
-  if (reset === "earliest") return lowestOffset;
-  if (reset === "latest") return stableOffset;
-  const timeMs = Math.max(0, raftGroup.clock.wallMs() - reset.ageMs);
-  const found = await findByRecordTime(raftGroup, log, call, { timeMs }, {});
-  return found?.offset ?? stableOffset;
 }
 
 /** Executes a command, or waits for the one in flight for the same section and target. */
@@ -158,8 +151,8 @@ function executeOnce(
 }
 
 /**
- * Copies the settings with the given keys into the existing queues of a group. It skips
- * a queue of another creator than the group's owner, unless the caller may manage it.
+ * Copies the settings with the given keys into the existing queues of a group. Until the
+ * share group exists, it changes only the queues of its name that the caller may manage.
  */
 export async function updateShareQueues(
   raftGroup: RaftGroup,
@@ -167,84 +160,57 @@ export async function updateShareQueues(
   groupId: string,
   keys: ReadonlySet<string>,
 ): Promise<void> {
-  const { replica, guard, shareQueueWrites, timeSlicer } = raftGroup;
+  const { replica, guard, consumers, shareQueueWrites } = raftGroup;
   // A queue that is being created may have the previous settings.
   await Promise.allSettled(shareQueueWrites.values());
-  const { owner, cursorName } = identifyGroup(raftGroup, call.peer, groupId);
+  const name = toCursorName(groupId);
+  const exists = isShareGroup(replica.consumerGroups.get(groupId));
   const mayAccess = createAccessPredicate(guard, call.peer);
-  const queues = [...replica.queues.values()].filter((queue) =>
-    queue.name === cursorName &&
-    resolveResources(raftGroup, queue).every((resource) =>
-      resource.createdBy === owner || mayAccess(resource, "manage")
-    )
-  );
+  const mayManage = (queue: CursorRef) =>
+    resolveResources(raftGroup, queue).every((it) => mayAccess(it, "manage"));
+  const queues = [...replica.queues.values()]
+    .filter((queue) => queue.name === name && (exists || mayManage(queue)));
   const topics = Map.groupBy(queues, (ref) => toLimitsRow(replica, ref).logId);
-  for (const partitions of topics.values()) {
-    await timeSlicer.yieldIfDue();
-    const settings = readGroupSettings(replica, groupId);
-    await updateTopic(raftGroup, partitions, { settings, keys });
-  }
-}
-
-async function updateTopic(
-  { replica, consumers }: RaftGroup,
-  partitions: readonly QueueState[],
-  { settings, keys }: {
-    readonly settings: GroupSettings;
-    readonly keys: ReadonlySet<string>;
-  },
-): Promise<void> {
-  const pick = <T>(key: GroupKey, value: T, current: T) =>
-    keys.has(key) && value !== current ? value : undefined;
-  await Promise.all(partitions.map(async (queue) => {
-    const changes = {
-      attemptsMax: pick(
-        "share.delivery.count.limit",
-        settings.deliveryMax,
-        queue.attemptsMax,
-      ),
-      retryMs: pick(
-        "proglog.retry.backoff.ms",
-        settings.retryMs,
-        queue.retryMs,
-      ),
-      isByKey: pick("proglog.order.by.key", settings.isByKey, queue.isByKey),
-    };
-    const cursor = replica.cursors.get(queue);
-    if (!cursor || Object.values(changes).every((it) => it === undefined)) {
-      return;
-    }
-    const bytes = encodeQueueCommand({ kind: "open", ...cursor, ...changes });
-    await executeCommand(replica, { section: QUEUES, bytes });
-    if (changes.isByKey !== undefined) consumers.queues.restart(queue);
-  }));
-  const row = toLimitsRow(replica, partitions[0]!);
-  const limits = toLimits(settings, keys);
-  if (limits.size === 0) return;
-  const previous = findQueueLimits(replica, row) ?? {};
-  await executeCommand(
-    replica,
-    encodeSettingsChange({ ...row, settings: limits }),
-  );
-  consumers.queues.limitsChanged(row, previous);
-  // The jobs that were already scanned would keep their due times.
-  if (findQueueLimits(replica, row)?.ignoresDelays !== previous.ignoresDelays) {
+  for (const [logId, partitions] of topics) {
+    const group = readGroupSettings(replica, groupId);
+    const { options, settings } = toQueueSettings(group, keys);
+    await Promise.all(partitions.map(async (queue) => {
+      const changes = changedSettings(queue, options);
+      const cursor = replica.cursors.get(queue);
+      if (cursor === undefined || changes.length === 0) return;
+      const bytes = encodeQueueCommand({ kind: "open", ...cursor, ...options });
+      await executeCommand(replica, { section: QUEUES, bytes });
+      if (changes.includes("isByKey")) consumers.queues.restart(queue);
+    }));
+    if (settings.size === 0) continue;
+    const row = { logId, name, settings };
+    const previous = findQueueLimits(replica, row) ?? {};
+    await executeCommand(replica, encodeSettingsChange(row));
+    consumers.queues.limitsChanged(row, previous);
+    // The jobs that were already scanned would keep their due times.
+    const { ignoresDelays } = findQueueLimits(replica, row) ?? {};
+    if (ignoresDelays === previous.ignoresDelays) continue;
     for (const queue of partitions) consumers.queues.restart(queue);
   }
 }
 
-/** Returns the limits that follow from the settings with the given keys. "" is no limit. */
-function toLimits(
-  { recordLocksMax, allowsDelays, rateMax }: GroupSettings,
+/** Returns the options and the stored limits of a queue that follow from some keys. */
+function toQueueSettings(
+  { deliveryMax, retryMs, isByKey, ...group }: GroupSettings,
   keys: { has(key: GroupKey): boolean },
-): Map<string, string> {
-  const limits = [
-    ["share.partition.max.record.locks", "partitionRunningMax", recordLocksMax],
-    ["proglog.delays.enable", "ignoresDelays", allowsDelays ? 0 : 1],
-    ["proglog.rate.max", "rateMax", rateMax],
-  ] as const;
-  return new Map(
-    limits.filter(([key]) => keys.has(key))
-      .map(([, name, value]) => [name, value === 0 ? "" : `${value}`]),
-  );
+): { options: Partial<QueueSettings>; settings: Map<string, string> } {
+  const settings = new Map<string, string>();
+  const copy = (key: GroupKey, limit: string, value: number) => {
+    if (keys.has(key)) settings.set(limit, value === 0 ? "" : `${value}`);
+  };
+  const locksMax = group.recordLocksMax;
+  copy("share.partition.max.record.locks", "partitionRunningMax", locksMax);
+  copy("proglog.delays.enable", "ignoresDelays", group.allowsDelays ? 0 : 1);
+  copy("proglog.rate.max", "rateMax", group.rateMax);
+  const options = {
+    ...keys.has("share.delivery.count.limit") && { attemptsMax: deliveryMax },
+    ...keys.has("proglog.retry.backoff.ms") && { retryMs },
+    ...keys.has("proglog.order.by.key") && { isByKey },
+  };
+  return { options, settings };
 }

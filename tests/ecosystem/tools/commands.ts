@@ -91,8 +91,7 @@ export const COMMANDS: readonly Command[] = [
   ],
   [
     "configs @ --alter --group billing --add-config consumer.session.timeout.ms=50000",
-    /the same for all groups/,
-    1,
+    /Completed updating config for group billing/,
   ],
   [
     "configs @ --alter --user alice --add-config producer_byte_rate=1000000",

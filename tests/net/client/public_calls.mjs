@@ -167,6 +167,7 @@ export function listCalls(archive = "file:///archive") {
       args: ["g", { topics: ["events"], by: 1 }, "do"],
       deletes,
     },
+    "Groups.set": { args: ["g", { "proglog.rate.max": "5" }, "do"] },
     "Groups.list": { args: [{}] },
     "Groups.describe": { args: ["g"] },
     "Groups.delete": { args: [{ topic: "events" }, "do"], deletes },

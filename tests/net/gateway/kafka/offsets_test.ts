@@ -256,11 +256,11 @@ test("DescribeGroups and ListGroups report members, states and filters", async (
       group.protocolName,
       group.authorizedOperations,
     ]),
-    [[0, "Stable", "range", 1352], [0, "Empty", "", 1352], [
+    [[0, "Stable", "range", 3400], [0, "Empty", "", 3400], [
       0,
       "Dead",
       "",
-      1352,
+      3400,
     ]],
   );
   assert.equal(groups[0]?.members[0]?.memberId, memberId);

@@ -272,7 +272,21 @@ function groupOperations(
       versionMin,
     });
   const member = { groupId, groupInstanceId: "i", memberId: "unknown" };
+  const resource = { resourceType: 32, resourceName: groupId };
+  const configs = [{ name: "proglog.rate.max", value: "5" }];
   const withoutMembers = [
+    row(
+      kafka(topics.DESCRIBE_CONFIGS, { resources: [resource] }),
+      mayUse,
+      "any node",
+    ),
+    ...[topics.ALTER_CONFIGS, topics.INCREMENTAL_ALTER_CONFIGS].map((api) =>
+      row(
+        kafka(api, { resources: [{ ...resource, configs }] }),
+        mayDelete,
+        "leader",
+      )
+    ),
     row(
       kafka(offsets.OFFSET_COMMIT, {
         groupId,

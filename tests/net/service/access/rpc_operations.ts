@@ -619,6 +619,10 @@ function groupOperations(
   const { method } = Groups;
   const reset = { name, topics: [log], start: "START_EARLIEST" };
   const resets = allOf(mayUse, CONSUME);
+  const configure = {
+    name,
+    changes: [{ key: "proglog.rate.max", value: "5" }],
+  };
   const filter = { names: [name] };
   const byPrefix = { filter: { prefix: name }, dryRun: true };
   return [
@@ -645,6 +649,13 @@ function groupOperations(
       }),
       allOf(mayUse, ADMIN),
       "leader",
+    ),
+    row(rpc(method.configure, configure), mayDelete, "leader"),
+    row(
+      rpc(method.configure, { ...configure, dryRun: true }),
+      mayDelete,
+      "leader",
+      DRY_RUN,
     ),
     row(rpc(method.delete, byPrefix), mayDelete, "leader", {
       variant: "by prefix",

@@ -3,7 +3,10 @@ import {
   encodeSettingsChange,
   NamedSettings,
 } from "../../../core/cluster/named_settings.ts";
-import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
+import {
+  SETTINGS_ROWS_MAX,
+  SETTINGS_ROWS_PER_SUBJECT_MAX,
+} from "../../../core/limits.ts";
 
 const encode = (settings, name = "q") =>
   encodeSettingsChange({
@@ -39,4 +42,19 @@ Deno.test("NamedSettings rejects a row without an owner, a large row and too man
   }
   assert.equal(table.execute(encode({ a: "1" }, "new")).reason, "too_large");
   assert.ok(table.execute(encode({ a: "2" })).ok);
+});
+
+Deno.test("NamedSettings limits the rows of one creator", () => {
+  const table = new NamedSettings(() => true);
+  const set = (name, createdBy, a = "1") =>
+    table.execute(encode({ a, createdBy }, name));
+  for (let n = 0; n < SETTINGS_ROWS_PER_SUBJECT_MAX; n++) {
+    assert.ok(set(`g${n}`, "alice").ok);
+  }
+  assert.ok(set("g0", "bob", "2").ok, "a change keeps the creator");
+  assert.equal(set("new", "alice").reason, "too_large");
+  assert.ok(set("other", "bob").ok);
+  set("g0", "alice", "");
+  assert.equal(table.get({ logId: 7, name: "g0" }), undefined);
+  assert.ok(set("new", "alice").ok);
 });

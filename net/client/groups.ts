@@ -40,7 +40,7 @@ export interface GroupInfo {
    * "CompletingRebalance" in a classic group, and otherwise "Assigning" or "Reconciling".
    */
   readonly state: string;
-  /** The group protocol: "classic", or "consumer" (KIP-848); undefined before agent 0.7.0. */
+  /** The group protocol: "classic", "consumer" (KIP-848) or "share"; undefined before agent 0.7.0. */
   readonly type?: string | undefined;
   /** The subject that owns the group; undefined if none does. */
   readonly owner: string | undefined;

@@ -79,7 +79,7 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
   const summary = formatEscapedTable([
     [group.kind ?? "group", name || '""'],
     ["state", protocol === "" ? state : `${state} (${protocol})`],
-    ...group.type === "consumer" ? [["type", group.type]] : [],
+    ...group.type && group.type !== "classic" ? [["type", group.type]] : [],
     ["members", `${group.memberCount}`],
     ["lag", formatTotalLag(group)],
     ...lag.timeToLossMs === undefined

@@ -73,6 +73,7 @@ function describeGroup(group: Group): string {
     memberCount > 0 && pluralize(memberCount, "member"),
     memberCount > 0 && protocol !== "" && `${protocol} assignment`,
     group.type === "consumer" && "consumer protocol",
+    group.type === "share" && "share group",
     memberCount === 0 && `last active ${formatAge(Number(activeMs))}`,
     owner !== "" && `owned by ${owner}`,
   ].filter(Boolean).join(", ");

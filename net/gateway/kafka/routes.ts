@@ -17,6 +17,7 @@ import type { KafkaContext, Route } from "./route.ts";
 import { transactionListingRoutes } from "./transaction_listing.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { replicaRoutes } from "./replicas.ts";
+import { shareOffsetRoutes } from "./share_offsets.ts";
 import { unsupportedRoutes } from "./unsupported.ts";
 import { quotaRoutes } from "./quotas.ts";
 import { scramCredentialRoutes } from "./scram_credentials.ts";
@@ -41,6 +42,7 @@ const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   groupRoutes,
   membershipRoutes,
   consumerHeartbeatRoutes,
+  shareOffsetRoutes,
   transactionRoutes,
   transactionListingRoutes,
 ];

@@ -38,7 +38,7 @@ const ERRORS = {
   ],
   shareGroups: [
     "UNSUPPORTED_VERSION",
-    "Share groups are not supported: use a consumer group or a proglog queue",
+    "There is no share coordinator: the state of a share group is kept in its queues",
   ],
   streamsGroups: [
     "UNSUPPORTED_VERSION",
@@ -98,12 +98,6 @@ const REJECTIONS: readonly Rejection[] = [
     }),
   ),
   reject(messages.STREAMS_GROUP_DESCRIBE, "streamsGroups", failGroups),
-  reject(
-    messages.DESCRIBE_SHARE_GROUP_OFFSETS,
-    "shareGroups",
-    ({ groups }, error) =>
-      failGroups({ groupIds: groups.map(({ groupId }) => groupId) }, error),
-  ),
   ...messages.SHARE_STATE_APIS.map((api) =>
     reject(api, "shareGroups", ({ topics }, error) => ({
       topics: topics.map(({ topicId, partitions }) => ({

@@ -321,7 +321,7 @@ export function checkNotQueue({ replica }: RaftGroup, cursor: CursorRef): void {
 
 /** Throws `offset_out_of_range` for an offset that no reader can have reached. */
 export function checkCommitOffset(
-  { log, name }: OpenedLog,
+  { log, name }: Pick<OpenedLog, "log" | "name">,
   offset: number,
 ): void {
   if (offset <= log.endOffset) return;

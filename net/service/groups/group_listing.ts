@@ -3,7 +3,10 @@ import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import type { GroupDescription } from "../../../core/kafka/types.ts";
+import {
+  getGroupType,
+  type GroupDescription,
+} from "../../../core/kafka/types.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { readWhenWarm } from "../cold_reads.ts";
@@ -15,6 +18,7 @@ import type { Call } from "../types.ts";
 import type { Assignment } from "../../../core/kafka/consumer_protocol.ts";
 import {
   groupBarrier,
+  listGroupLogs,
   noSuchGroupError,
   pauseScan,
 } from "../kafka/consumer_groups/group_access.ts";
@@ -151,7 +155,7 @@ function takeSnapshot(
     owner: findOwner(raftGroup, name) ?? "",
     activeMs: stored?.activeMs ?? 0,
     assignments: listAssignments(description),
-    logIds: [...stored?.offsets.keys() ?? []],
+    logIds: listGroupLogs(raftGroup, name),
   };
 }
 
@@ -185,6 +189,8 @@ async function readProgress(
     for (const { topic, partitions } of assignments[index] ?? []) {
       await pauseScan(raftGroup, call);
       const memberIds = open(topic)?.memberIds;
+      // The partitions of a share group have no single member.
+      if (raftGroup.coordinator.isShareGroup(name)) continue;
       for (const partition of partitions) memberIds?.set(partition, id);
     }
   }
@@ -245,21 +251,22 @@ function readPosition(
   logId: LogId,
 ): Position | undefined | Cold {
   const { consumerGroups, cursors, logs, retention } = raftGroup.replica;
-  const committedOffset = findCommittedOffset(
-    raftGroup.replica,
-    groupId,
-    logId,
-  );
+  const name = consumerGroups.get(groupId)?.cursorName ?? "";
+  const queue = raftGroup.coordinator.isShareGroup(groupId)
+    ? raftGroup.replica.queues.get({ logId, name })
+    : undefined;
+  const committedOffset = queue?.finished.floor ??
+    findCommittedOffset(raftGroup.replica, groupId, logId);
   if (committedOffset === undefined) return undefined;
-  const name = consumerGroups.get(groupId)!.cursorName;
   const cursor = cursors.get({ logId, name })!;
   const state = logs.get(logId);
   const log = state && raftGroup.log(state.name);
   if (state === undefined || log === undefined) return undefined;
   const nowMs = raftGroup.clock.wallMs();
-  const input = { cursor, queue: undefined, state, log, retention, nowMs };
-  const lag = computeLag(input);
-  if (isCold(lag)) return lag;
+  const total = computeLag({ cursor, queue, state, log, retention, nowMs });
+  if (isCold(total)) return total;
+  const records = total.records - (queue?.finished.countAboveFloor ?? 0);
+  const lag = { ...total, records: Math.max(0, records) };
   return { committedOffset, nextOffset: log.stableOffset, lag };
 }
 
@@ -275,7 +282,7 @@ function summarize(
     owner,
     protocolType,
     activeMs,
-    type: snapshot.consumer === undefined ? "classic" : "consumer",
+    type: getGroupType(snapshot),
     protocol: snapshot.protocolName,
     memberCount: snapshot.members.length,
     lag: topics.map(({ lag }) => lag).reduce(addLag, NO_LAG),

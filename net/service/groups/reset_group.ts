@@ -46,6 +46,7 @@ import {
   commitOffsets,
   NO_MEMBER,
 } from "../kafka/consumer_groups/commit_offsets.ts";
+import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
 import {
   currentMembers,
   groupBarrier,
@@ -192,7 +193,17 @@ function findTargets(
   call: Call,
   request: Pick<Request, "name" | "topics" | "partitions">,
 ): Target[] {
-  const { topics, partitions } = request;
+  const { name, topics, partitions } = request;
+  if (raftGroup.coordinator.isShareGroup(name)) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot reset share group ${
+        quoteName(name)
+      } as a consumer group: reset its queue with \`proglog groups reset ${
+        toCursorName(name)
+      } --topic TOPIC\``,
+    );
+  }
   if (partitions.length > 0 && topics.length !== 1) {
     throw new ProglogError(
       "invalid_argument",

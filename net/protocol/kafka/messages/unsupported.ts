@@ -146,14 +146,6 @@ export const APIS_BY_FEATURE = {
       topics: EMPTY,
       nodeEndpoints: EMPTY,
     }),
-    withOneError([91, "AlterShareGroupOffsets", 0, 0], {
-      ...HEAD,
-      topics: EMPTY,
-    }),
-    withOneError([92, "DeleteShareGroupOffsets", 0, 0], {
-      ...HEAD,
-      topics: EMPTY,
-    }),
   ],
   streamsGroups: [
     withOneError([88, "StreamsGroupHeartbeat", 0, 1], {
@@ -245,16 +237,6 @@ export const STREAMS_GROUP_DESCRIBE = {
       topologyDescriptionStatus: since(1, int8),
       assignor: since(1, nullableString),
     }),
-  }),
-} as const satisfies Api;
-
-/** Lists the offsets of share groups. */
-export const DESCRIBE_SHARE_GROUP_OFFSETS = {
-  ...identify([90, "DescribeShareGroupOffsets", 0, 1]),
-  request: struct({ groups: arrayOf({ groupId: string, topics: TOPICS }) }),
-  response: struct({
-    throttleTimeMs: int32,
-    groups: arrayOf({ groupId: string, topics: EMPTY, ...ERROR }),
   }),
 } as const satisfies Api;
 

@@ -1,14 +1,21 @@
 /** Deletes consumer groups and their offsets on the leader, on request or by expiry. */
 import {
+  type CursorRef,
+  encodeCursorCommand,
+} from "../../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../../core/cluster/section_tags.ts";
+import {
   isProglogError,
   ProglogError,
   withOutcome,
 } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { quoteName } from "../../../../core/names.ts";
+import { filterInSteps } from "../../../../core/timing/steps.ts";
 import type * as api from "../../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../../rpc/types.ts";
 import type { RaftGroup } from "../../raft_group.ts";
+import { executeCommand } from "../../replica.ts";
 import type { Call } from "../../types.ts";
 import {
   CONSUMER_PROTOCOL,
@@ -27,6 +34,8 @@ import {
   type GroupFilter,
   selectGroups,
 } from "./group_filter.ts";
+import { toCursorName } from "./cursor_names.ts";
+import { deleteGroupSettings } from "./group_settings.ts";
 import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
 
 /** The number of groups that fit in one "expire" command. */
@@ -143,6 +152,10 @@ async function removeGroup(
   raftGroup: RaftGroup,
   groupId: string,
 ): Promise<void> {
+  if (raftGroup.coordinator.isShareGroup(groupId)) {
+    const remove = () => removeShareGroup(raftGroup, groupId);
+    return await raftGroup.coordinator.shareMembers.lock(groupId, remove);
+  }
   const logIds = raftGroup.replica.consumerGroups.get(groupId)?.offsets.keys();
   if (logIds !== undefined) {
     const notifyReaders = prepareNotification(raftGroup, groupId, [...logIds]);
@@ -150,6 +163,43 @@ async function removeGroup(
     notifyReaders();
   }
   forgetIfDeleted(raftGroup, groupId);
+}
+
+/** Deletes a share group last, so that a repeated request completes a partial deletion. */
+async function removeShareGroup(
+  raftGroup: RaftGroup,
+  groupId: string,
+): Promise<void> {
+  const { replica, timeSlicer } = raftGroup;
+  const term = await raftGroup.leaderTerm.confirm();
+  const name = toCursorName(groupId);
+  const scan = filterInSteps(
+    replica.cursors.values(),
+    (it) => it.name === name,
+  );
+  await deleteCursors(raftGroup, await timeSlicer.run(scan));
+  await deleteGroupSettings(replica, groupId);
+  // Another leader may have created queues in the meantime.
+  term.throwIfAborted();
+  await changeGroups(replica, { kind: "delete", groupId });
+}
+
+/** Deletes cursors with their queues, and ends their readers. It skips missing ones. */
+export async function deleteCursors(
+  { replica, consumers, leaderTerm }: RaftGroup,
+  refs: readonly CursorRef[],
+): Promise<void> {
+  const term = await leaderTerm.confirm();
+  for (const chunk of toChunks(refs, CONCURRENT_DELETIONS_MAX)) {
+    term.throwIfAborted();
+    await Promise.all(chunk.map(async (ref) => {
+      if (replica.cursors.get(ref) === undefined) return;
+      const bytes = encodeCursorCommand({ ...ref, kind: "delete" });
+      await executeCommand(replica, { section: CURSORS, bytes });
+      consumers.leases.cursorChanged(ref);
+      consumers.queues.cursorChanged(ref);
+    }));
+  }
 }
 
 /**
@@ -165,7 +215,9 @@ export async function deleteOffsets(
   await groupBarrier(raftGroup, call, [groupId]);
   authorizeGroup(raftGroup, call.peer, groupId, "delete");
   const description = raftGroup.coordinator.describe(groupId);
-  if (description === undefined) throw noSuchGroupError(groupId);
+  if (!description || raftGroup.coordinator.isShareGroup(groupId)) {
+    throw noSuchGroupError(groupId);
+  }
   const { members, protocolType } = description;
   if (members.length > 0 && protocolType !== CONSUMER_PROTOCOL) {
     throw hasMembersError(groupId);

@@ -1,6 +1,7 @@
 /** The first steps of the operations on consumer groups and their offsets. */
 import { parseEndpoint } from "../../../../core/address.ts";
 import type { StoredMember } from "../../../../core/cluster/groups/consumer_group_types.ts";
+import { isShareGroup } from "../../../../core/cluster/groups/generation_changes.ts";
 import type { Topic } from "../../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
@@ -92,6 +93,18 @@ export function currentMembers(
     ? raftGroup.replica.consumerGroups.get(groupId)?.generation
     : raftGroup.coordinator.describe(groupId);
   return source?.members ?? [];
+}
+
+/** Returns the logs in which a group has an offset, or a share group has a queue. */
+export function listGroupLogs(
+  { replica }: RaftGroup,
+  groupId: string,
+): LogId[] {
+  const stored = replica.consumerGroups.get(groupId);
+  if (!isShareGroup(stored)) return [...stored?.offsets.keys() ?? []];
+  return [...replica.queues.values()]
+    .filter(({ name }) => name === stored!.cursorName)
+    .map(({ logId }) => logId);
 }
 
 /** Returns the error for a group that does not exist. */

@@ -17,7 +17,12 @@ import {
   CONSUMER_PROTOCOL,
   decodeAssignment,
 } from "../../../../core/kafka/consumer_protocol.ts";
-import { currentMembers, pauseScan, runScan } from "./group_access.ts";
+import {
+  currentMembers,
+  listGroupLogs,
+  pauseScan,
+  runScan,
+} from "./group_access.ts";
 import { findOwner, toGroupResource } from "./group_store.ts";
 
 /** The conditions that a group must meet. Empty fields match every group. */
@@ -90,8 +95,14 @@ export function createMatcher(
 
 /** Returns the assignments of each member, which are empty unless they are consumers. */
 export function listAssignments(
-  { protocolType, members }: Pick<GroupDescription, "protocolType" | "members">,
+  { protocolType, members, consumer }: Pick<
+    GroupDescription,
+    "protocolType" | "members" | "consumer"
+  >,
 ): Assignment[][] {
+  if (consumer && protocolType !== CONSUMER_PROTOCOL) {
+    return consumer.members.map((it) => [...it.assignment]);
+  }
   return members.map(({ assignment }) =>
     protocolType === CONSUMER_PROTOCOL ? decodeAssignment(assignment) : []
   );
@@ -116,9 +127,8 @@ function usesTopic(
   groupId: string,
   name: string,
 ): boolean {
-  const { consumerGroups, topics } = raftGroup.replica;
-  const logIds = consumerGroups.get(groupId)?.offsets.keys() ?? [];
-  for (const logId of logIds) {
+  const { topics } = raftGroup.replica;
+  for (const logId of listGroupLogs(raftGroup, groupId)) {
     if (topics.findByLog(logId)?.topic.name === name) return true;
   }
   const description = raftGroup.coordinator.describe(groupId);

@@ -162,7 +162,7 @@ function checkGroupLimit(
   raftGroup.replica.tables.check(findGroupClaims(raftGroup.replica, identity));
 }
 
-/** Returns an operation that runs on the confirmed leader, if the caller may use the group. */
+/** Returns an operation that runs on the confirmed leader, if the caller may access the group. */
 export function onCoordinator<
   Request extends { readonly groupId: string },
   Response,
@@ -173,8 +173,9 @@ export function onCoordinator<
     call: Call,
     request: Request,
   ) => Response | Promise<Response>,
+  access: "use" | "describe" = "use",
 ): UnaryOperation<Request, Response> {
-  const spec = { servesRecords: true };
+  const spec = { servesRecords: access === "use" };
   return dispatcher.withoutMethod(spec, async (call, request) => {
     if (request.groupId === "") {
       throw new ProglogError("invalid_argument", "The group ID is empty");
@@ -185,7 +186,7 @@ export function onCoordinator<
     }
     checkStateComplete(raftGroup);
     // No `await` may follow this check, or two subjects could both create the group.
-    authorizeGroup(raftGroup, call.peer, request.groupId);
+    authorizeGroup(raftGroup, call.peer, request.groupId, access);
     return execute(raftGroup.coordinator, call, request);
   });
 }

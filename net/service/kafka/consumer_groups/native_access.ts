@@ -1,6 +1,5 @@
 /** Protects the cursors of consumer groups from the native cursor and queue APIs. */
 import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import type { CursorState } from "../../../../core/cluster/cursors/cursors.ts";
 import type {
   GroupIdentity,
   StoredGroup,
@@ -84,16 +83,6 @@ export function findOwningGroup(
     : undefined;
 }
 
-/** Returns the cursors of all logs that have a name. */
-export function listCursors(
-  { replica }: RaftGroup,
-  name: string,
-): CursorState[] {
-  return Iterator.from(replica.cursors.values()).filter((cursor) =>
-    cursor.name === name
-  ).toArray();
-}
-
 /**
  * Throws `permission_denied` unless a new share group may adopt the cursors and queues
  * of its name. Its owner can then reset and delete them, so the caller must already be
@@ -106,7 +95,8 @@ export function authorizeAdoption(
 ): void {
   const { guard, replica } = raftGroup;
   const group: Resource = { kind: "group", name: id, createdBy: owner };
-  for (const cursor of listCursors(raftGroup, cursorName)) {
+  for (const cursor of replica.cursors.values()) {
+    if (cursor.name !== cursorName) continue;
     const { createdBy: subject } = cursor;
     const resource = toResource(raftGroup, cursor);
     const kind = replica.queues.get(cursor) ? "queue" : "cursor";

@@ -15,9 +15,7 @@ const FIELDS = {
 const APIS_BY_STATUS: Record<string, readonly Api[]> = {
   DELEGATION_TOKEN_AUTH_DISABLED: APIS.delegationTokens,
   GROUP_ID_NOT_FOUND: [
-    messages.SHARE_GROUP_DESCRIBE,
     messages.STREAMS_GROUP_DESCRIBE,
-    messages.DESCRIBE_SHARE_GROUP_OFFSETS,
   ],
   INVALID_REQUEST: APIS.telemetry,
   INVALID_UPDATE_VERSION: APIS.featureUpdates,

@@ -1,0 +1,199 @@
+/** Reads, resets and deletes the start offsets of share groups, on the leader. */
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { isDenial } from "../access/guard.ts";
+import { changeCursor, checkCommitOffset } from "../cursors/cursor_changes.ts";
+import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { deleteCursors } from "../kafka/consumer_groups/deletions.ts";
+import * as access from "../kafka/consumer_groups/group_access.ts";
+import { type Outcome, toFailure } from "../kafka/partition_lookup.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
+import { authorizeShareGroup, ensureShareGroup } from "./share_group.ts";
+import { openShareQueue } from "./share_queue.ts";
+
+/** The progress of a share group in a partition. */
+export interface ShareOffset {
+  readonly partition: number;
+  /** The offset below which all records are finished. Absent before the first fetch. */
+  readonly startOffset?: number;
+  /** The number of unfinished records. */
+  readonly lag?: number;
+  readonly error?: ProglogError;
+}
+
+/** The partitions of one topic in a request or a response. */
+export interface ShareTopic {
+  readonly name: string;
+  readonly partitions?: readonly ShareOffset[];
+  /** The ID of the topic's first log, if the caller may see the topic. */
+  readonly topicId?: LogId;
+  readonly error?: ProglogError;
+}
+
+/** A request about some topics of a share group. */
+export interface ShareOffsetsRequest {
+  readonly groupId: string;
+  /** The topics. Null selects the partitions in which the group has a queue. */
+  readonly topics: readonly ShareTopic[] | null;
+}
+
+/** Returns start offsets and lags. An unknown group or partition has none. */
+export async function describeShareOffsets(
+  raftGroup: RaftGroup,
+  call: Call,
+  { groupId, topics }: ShareOffsetsRequest,
+): Promise<ShareTopic[]> {
+  await access.groupBarrier(raftGroup, call);
+  const { replica, coordinator } = raftGroup;
+  const name = toCursorName(groupId);
+  const read = (logId: LogId) => {
+    const queue = replica.queues.get({ logId, name });
+    if (!queue || !coordinator.isShareGroup(groupId)) return {};
+    const { floor, countAboveFloor } = queue.finished;
+    const log = replica.logById(logId);
+    const records = log.countRecords(Math.max(floor, log.lowestOffset));
+    return { startOffset: floor, lag: Math.max(0, records - countAboveFloor) };
+  };
+  const selected = topics ?? listTopics(raftGroup, groupId);
+  const results = await visit(
+    raftGroup,
+    call,
+    selected,
+    "describe-offsets",
+    read,
+  );
+  return results.filter(({ topicId }) => topics || topicId);
+}
+
+/**
+ * Moves start offsets, which discards the state of their records, and creates the group
+ * if necessary. A negative offset deletes the queue. Throws like `ensureShareGroup`, and
+ * `conflict` if the group has members.
+ */
+export async function alterShareOffsets(
+  raftGroup: RaftGroup,
+  call: Call,
+  { groupId, topics }: ShareOffsetsRequest,
+): Promise<ShareTopic[]> {
+  await access.groupBarrier(raftGroup, call, [groupId]);
+  await ensureShareGroup(raftGroup, call, groupId);
+  const { replica } = raftGroup;
+  const reset = async (logId: LogId, { startOffset = -1 }: ShareOffset) => {
+    const ref = { logId, name: toCursorName(groupId) };
+    if (startOffset < 0) return await deleteCursors(raftGroup, [ref]);
+    const log = replica.logById(logId);
+    checkCommitOffset({ log, name: replica.logs.name(logId)! }, startOffset);
+    const offset = Math.max(startOffset, log.lowestOffset);
+    if (replica.cursors.get(ref) !== undefined) {
+      await changeCursor(raftGroup, { kind: "reset", ...ref, offset });
+    }
+    await openShareQueue(raftGroup, call, {
+      groupId,
+      logId,
+      startOffset: offset,
+    });
+  };
+  return await whileEmpty(
+    raftGroup,
+    call,
+    groupId,
+    "use",
+    () => visit(raftGroup, call, topics ?? [], "consume", reset),
+  );
+}
+
+/**
+ * Deletes the queues of a group in whole topics. Throws like `authorizeShareGroup`,
+ * `not_found`, and `conflict` if the group has members.
+ */
+export async function deleteShareOffsets(
+  raftGroup: RaftGroup,
+  call: Call,
+  { groupId, topics }: ShareOffsetsRequest,
+): Promise<ShareTopic[]> {
+  await access.groupBarrier(raftGroup, call);
+  return await whileEmpty(raftGroup, call, groupId, "delete", async () => {
+    const { cursors, topics: table } = raftGroup.replica;
+    const name = toCursorName(groupId);
+    const remove = (firstLogId: LogId) => {
+      const refs = table.findByLog(firstLogId)!.topic.logIds
+        .flatMap((logId) => cursors.get({ logId, name }) ?? []);
+      if (refs.length > 0) return deleteCursors(raftGroup, refs);
+      throw new ProglogError(
+        "not_found",
+        "The group has no offsets in the topic",
+      );
+    };
+    const partitions = [{ partition: 0 }];
+    const selected = (topics ?? []).map(({ name }) => ({ name, partitions }));
+    const results = await visit(raftGroup, call, selected, "consume", remove);
+    return results.map((topic) => {
+      const { error } = topic.partitions![0]!;
+      return error ? { name: topic.name, error } : topic;
+    });
+  });
+}
+
+/** Runs a change of an existing share group that has no members, and locks them out. */
+function whileEmpty<T>(
+  raftGroup: RaftGroup,
+  call: Call,
+  groupId: string,
+  kind: "use" | "delete",
+  change: () => Promise<T>,
+): Promise<T> {
+  if (!authorizeShareGroup(raftGroup, call, groupId, kind)) {
+    throw access.noSuchGroupError(groupId);
+  }
+  return raftGroup.coordinator.shareMembers.lock(groupId, change);
+}
+
+/** Applies a function to each permitted partition. A read ignores unknown ones. */
+async function visit(
+  raftGroup: RaftGroup,
+  call: Call,
+  topics: readonly ShareTopic[],
+  action: "consume" | "describe-offsets",
+  apply: (logId: LogId, item: ShareOffset) => object | Promise<void>,
+): Promise<ShareTopic[]> {
+  const results: ShareTopic[] = [];
+  for (const { name: topic, partitions: requested = [] } of topics) {
+    // A resolver caches topics, which may be replaced during a wait.
+    const resolve = (partition: number): Outcome<LogId> =>
+      new access.PartitionResolver(raftGroup, call.peer, action)
+        .resolve({ topic, partition });
+    await access.pauseScan(raftGroup, call);
+    const topicId = resolve(0);
+    const partitions: ShareOffset[] = [];
+    for (const item of requested) {
+      await access.pauseScan(raftGroup, call);
+      const { partition } = item;
+      try {
+        const logId = resolve(partition);
+        if (typeof logId === "number") {
+          partitions.push({ partition, ...await apply(logId, item) as object });
+        } else if (action === "consume" || isDenial(logId)) throw logId;
+        else partitions.push({ partition });
+      } catch (error) {
+        // Clients find a new coordinator only after an error of the whole request.
+        if (raftGroup.leaderTerm.confirmed === undefined) throw error;
+        partitions.push({ partition, error: toFailure(error) });
+      }
+    }
+    const isVisible = typeof topicId === "number";
+    results.push({ name: topic, partitions, ...isVisible && { topicId } });
+  }
+  return results;
+}
+
+/** Returns the topics in which a share group has a queue, with all their partitions. */
+function listTopics(raftGroup: RaftGroup, groupId: string): ShareTopic[] {
+  if (!raftGroup.coordinator.isShareGroup(groupId)) return [];
+  const topics = access.listGroupLogs(raftGroup, groupId)
+    .flatMap((logId) => raftGroup.replica.topics.findByLog(logId)?.topic ?? []);
+  return [...new Set(topics)].map(({ name, logIds }) => ({
+    name,
+    partitions: logIds.map((_, partition) => ({ partition })),
+  }));
+}

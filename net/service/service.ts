@@ -73,6 +73,10 @@ import {
   partitionOperations,
 } from "./kafka/partitions/partition_operations.ts";
 import {
+  type ShareRecordOperations,
+  shareRecordOperations,
+} from "./share_groups/record_operations.ts";
+import {
   type QueueOperations,
   queueOperations,
 } from "./queues/queue_operations.ts";
@@ -134,6 +138,7 @@ export class Service {
   readonly atomicWrites: AtomicWriteOperations;
   readonly topicRecords: TopicRecordOperations;
   readonly partitions: PartitionOperations;
+  readonly shareRecords: ShareRecordOperations;
   readonly logs: LogOperations;
   readonly topics: TopicOperations;
   readonly streams: StreamOperations;
@@ -167,6 +172,7 @@ export class Service {
     this.atomicWrites = atomicWriteOperations(dispatcher);
     this.topicRecords = topicRecordOperations(dispatcher);
     this.partitions = partitionOperations(dispatcher);
+    this.shareRecords = shareRecordOperations(dispatcher);
     this.logs = logOperations(dispatcher);
     this.topics = topicOperations(dispatcher, options.scheduler);
     this.streams = streamOperations(dispatcher);

@@ -121,6 +121,8 @@ export interface Call {
 /** The permission to build a response of up to `bytes`. */
 export interface ResponseGrant {
   readonly bytes: number;
+  /** Returns all but `usedBytes`, for a response that is built but cannot be sent yet. */
+  readonly shrink?: (usedBytes: number) => void;
   /**
    * Must be called once, in the turn in which the response is returned. `usedBytes` is
    * the size of its records, and defaults to `bytes`.

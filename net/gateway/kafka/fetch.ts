@@ -134,20 +134,23 @@ export function fetchRoutes(context: KafkaContext): readonly Route[] {
     sessions: new FetchSessions(context),
     delays: new WeakMap(),
   };
-  let clusterIds = new TopicIds("");
-  const getIds = (): TopicIds => {
-    const clusterId = context.getClusterId();
-    if (clusterId !== clusterIds.clusterId) {
-      clusterIds = new TopicIds(clusterId);
-    }
-    return clusterIds;
-  };
+  const getIds = cacheTopicIds(context);
   return [
     route(FETCH, (call, request) => {
       const ids = call.apiVersion < TOPIC_ID_VERSION_MIN ? undefined : getIds();
       return serveFetch(server, { call, request, ids });
     }),
   ];
+}
+
+/** Returns a function that returns the topic IDs of the node's current cluster. */
+export function cacheTopicIds(context: KafkaContext): () => TopicIds {
+  let ids = new TopicIds("");
+  return () => {
+    const clusterId = context.getClusterId();
+    if (clusterId !== ids.clusterId) ids = new TopicIds(clusterId);
+    return ids;
+  };
 }
 
 async function serveFetch(
@@ -158,16 +161,10 @@ async function serveFetch(
   const { partitions } = context.service;
   const admission = sessions.admit(fetch);
   if (!admission.ok) return { errorCode: admission.errorCode };
-  // A throttled connection keeps its place in the queue until its next fetch.
-  const delay = delays.get(call.connection) ??
-    partitions.quota.scheduleRead(call.peer);
-  if (delay !== undefined) {
-    const throttleTimeMs = await waitForQuota(context, call, delay);
-    if (throttleTimeMs > 0) {
-      delays.set(call.connection, delay);
-      return { throttleTimeMs, sessionId: sessions.throttle(fetch) };
-    }
-    delays.delete(call.connection);
+  const quotaWait = waitForQuota(context, call, delays);
+  const delayMs = quotaWait === undefined ? 0 : await quotaWait;
+  if (delayMs > 0) {
+    return { throttleTimeMs: delayMs, sessionId: sessions.throttle(fetch) };
   }
   const { session } = admission;
   const reads = session?.partitions ?? listReads(fetch);
@@ -190,15 +187,27 @@ async function serveFetch(
   });
 }
 
-/** Waits a limited time for the caller's byte quota, and returns the remaining delay. */
-async function waitForQuota(
-  { scheduler }: KafkaContext,
-  { signal }: KafkaCall,
-  delay: QuotaDelay,
-): Promise<number> {
+/**
+ * Waits a limited time for the caller's byte quota, and resolves to the remaining delay.
+ * Returns undefined if the caller is within its quota.
+ */
+export function waitForQuota(
+  { service, scheduler }: KafkaContext,
+  call: KafkaCall,
+  delays: FetchServer["delays"],
+): Promise<number> | undefined {
+  // A throttled connection keeps its place in the queue until its next fetch.
+  const delay = delays.get(call.connection) ??
+    service.partitions.quota.scheduleRead(call.peer);
+  if (delay === undefined) return undefined;
   const waitMs = Math.min(delay.getRemainingMs(), THROTTLE_DELAY_MAX_MS);
-  if (waitMs > 0) await sleep(scheduler, waitMs, signal);
-  return delay.getRemainingMs();
+  const slept = waitMs > 0 ? sleep(scheduler, waitMs, call.signal) : undefined;
+  return Promise.resolve(slept).then(() => {
+    const remainingMs = delay.getRemainingMs();
+    if (remainingMs > 0) delays.set(call.connection, delay);
+    else delays.delete(call.connection);
+    return remainingMs;
+  });
 }
 
 function listReads({ request, ids }: IncomingFetch): PartitionRead[] {
@@ -215,17 +224,13 @@ function toRequest(
   reads: FetchPartitionsRequest["reads"],
 ): FetchPartitionsRequest {
   const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
-  const byteRate = context.service.partitions.quota.getByteRate(
-    call.peer,
-    "consume",
-  );
-  const quotaBytes = Math.max(byteRate, THROTTLED_BYTES_MIN);
+  const limits = limitBytes(context, call, request.maxBytes);
   return {
     connection: call.connection,
     reads,
     bytesMin: request.minBytes,
-    bytesMax: Math.min(request.maxBytes, quotaBytes),
-    firstBatchBytesMax: Math.min(CONSUME_BATCH_BYTES_MAX, quotaBytes),
+    bytesMax: limits.bytesMax,
+    firstBatchBytesMax: limits.firstBatchBytesMax,
     waitMaxMs: request.maxWaitMs,
     includesOpen: isUncommitted && context.servesUncommitted,
     onWithheld: (logId, inFlightMs) =>
@@ -235,7 +240,21 @@ function toRequest(
         needsDefaults: isUncommitted,
       }),
     rack: request.rackId ? context.viewRack(call, request.rackId) : undefined,
-    encoder: createEncoder(call),
+    encoder: createEncoder(call, call.apiVersion),
+  };
+}
+
+/** Returns the size limits of a response, given the caller's request and quota. */
+export function limitBytes(
+  { service }: KafkaContext,
+  { peer }: KafkaCall,
+  requestedBytes: number,
+): Pick<FetchPartitionsRequest, "bytesMax" | "firstBatchBytesMax"> {
+  const byteRate = service.partitions.quota.getByteRate(peer, "consume");
+  const quotaBytes = Math.max(byteRate, THROTTLED_BYTES_MIN);
+  return {
+    bytesMax: Math.min(requestedBytes, quotaBytes),
+    firstBatchBytesMax: Math.min(CONSUME_BATCH_BYTES_MAX, quotaBytes),
   };
 }
 
@@ -305,11 +324,12 @@ function needsHint({ errorCode }: PartitionResponse): boolean {
   return errorCode === KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER;
 }
 
-function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {
-  const consumer = {
-    fetchVersion: apiVersion,
-    softwareName: connection.softwareName,
-  };
+/** Returns the encoder for a consumer that has the codecs of a version of Fetch. */
+export function createEncoder(
+  { connection }: KafkaCall,
+  fetchVersion: number,
+): RecordEncoder {
+  const consumer = { fetchVersion, softwareName: connection.softwareName };
   return {
     consumer,
     encodeBatch,
@@ -324,7 +344,7 @@ function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {
  * Returns the throttle time for a connection beyond its subject's limit. The response
  * is also delayed, because not every client observes the throttle time.
  */
-async function throttle(
+export async function throttle(
   { scheduler }: KafkaContext,
   call: KafkaCall,
   error: ProglogError,

@@ -28,7 +28,7 @@ const INITIAL_EPOCH = 0;
 const COUNTER_MAX = 2 ** 31 - 1;
 
 type FetchRequest = RequestOf<typeof FETCH>;
-type TopicName = Pick<FetchRequest["topics"][number], "name" | "topicId">;
+type TopicName = { readonly name?: string; readonly topicId: Uint8Array };
 
 /** A Fetch request with its call. */
 export interface IncomingFetch {
@@ -62,12 +62,12 @@ export class FetchSessions {
   readonly #slots = new WeakMap<KafkaConnection, Slot>();
   readonly #bytes = new SubjectCounts();
   readonly #stats: FetchSessionStats;
-  readonly #bytesMax: number;
+  readonly #budget: KafkaContext["nodeBudget"];
   #lastId = 0;
 
   constructor({ fetchSessionStats, nodeBudget }: KafkaContext) {
     this.#stats = fetchSessionStats;
-    this.#bytesMax = nodeBudget.limits.fetch_sessions;
+    this.#budget = nodeBudget;
     nodeBudget.track("fetch_sessions", () => this.#bytes.total);
   }
 
@@ -149,10 +149,7 @@ export class FetchSessions {
 
   /** Reports whether a subject may use `bytes` more, and counts a refusal. */
   #admitGrowth(subject: string, bytes: number): boolean {
-    const ownBytes = this.#bytes.get(subject);
-    const availableBytes = this.#bytesMax - this.#bytes.total + ownBytes;
-    const fits = bytes <= 0 ||
-      ownBytes + bytes <= availableBytes * SUBJECT_FRACTION;
+    const fits = fitsSessionPool(this.#budget, this.#bytes.get(subject), bytes);
     if (!fits) this.#stats.refusedCount += 1;
     return fits;
   }
@@ -172,6 +169,17 @@ export class FetchSessions {
     slot.partitions.close();
     this.#charge(slot);
   }
+}
+
+/** Reports whether a subject whose sessions use `ownBytes` may use `bytes` more. */
+export function fitsSessionPool(
+  budget: KafkaContext["nodeBudget"],
+  ownBytes: number,
+  bytes: number,
+): boolean {
+  if (bytes <= 0) return true;
+  const availableBytes = budget.getFreeBytes("fetch_sessions") + ownBytes;
+  return ownBytes + bytes <= availableBytes * SUBJECT_FRACTION;
 }
 
 /** Returns the reads of one topic of a request. */
@@ -199,8 +207,9 @@ export function toTopicId(key: TopicKey, ids: TopicIds): Uint8Array {
     : Uint8Array.from(key, (char) => char.charCodeAt(0));
 }
 
-function toKey(topic: TopicName, ids: TopicIds | undefined): TopicKey {
-  if (ids === undefined) return topic.name;
+/** Returns the key of a topic of a request. */
+export function toKey(topic: TopicName, ids: TopicIds | undefined): TopicKey {
+  if (ids === undefined) return topic.name ?? "";
   return ids.toLogId(topic.topicId) || String.fromCharCode(...topic.topicId);
 }
 
@@ -214,6 +223,7 @@ function addReads(
   }
 }
 
-function increment(counter: number): number {
+/** Returns the next session ID or epoch. */
+export function increment(counter: number): number {
   return counter % COUNTER_MAX + 1;
 }

@@ -42,7 +42,7 @@ export class ResponseMemory {
 
   #tryGrant(wantedBytes: number): ResponseGrant | undefined {
     const freeBytes = this.#budget.maxBytes / 2 - this.#budget.heldBytes;
-    const bytes = Math.min(
+    let bytes = Math.min(
       wantedBytes,
       Math.max(GRANT_BYTES_MIN, Math.floor(freeBytes * GRANT_FRACTION)),
     );
@@ -54,7 +54,12 @@ export class ResponseMemory {
       if (usedBytes < GRANT_BYTES_MIN) this.#release(bytes);
       else this.#releaseAfterWrite(bytes);
     };
-    return { bytes, release };
+    const shrink = (usedBytes: number): void => {
+      const unusedBytes = Math.max(0, bytes - usedBytes);
+      bytes -= unusedBytes;
+      this.#release(unusedBytes);
+    };
+    return { bytes, shrink, release };
   }
 
   /**

@@ -18,6 +18,7 @@ import { transactionListingRoutes } from "./transaction_listing.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { replicaRoutes } from "./replicas.ts";
 import { shareOffsetRoutes } from "./share_offsets.ts";
+import { shareRecordRoutes } from "./share_records.ts";
 import { unsupportedRoutes } from "./unsupported.ts";
 import { quotaRoutes } from "./quotas.ts";
 import { scramCredentialRoutes } from "./scram_credentials.ts";
@@ -37,6 +38,7 @@ const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   unsupportedRoutes,
   produceRoutes,
   fetchRoutes,
+  shareRecordRoutes,
   partitionOffsetRoutes,
   offsetRoutes,
   groupRoutes,

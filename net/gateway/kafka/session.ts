@@ -28,6 +28,7 @@ import {
   SASL_HANDSHAKE,
 } from "../../protocol/kafka/messages/connection.ts";
 import { FETCH, PRODUCE } from "../../protocol/kafka/messages/records.ts";
+import { SHARE_FETCH } from "../../protocol/kafka/messages/share_records.ts";
 import type {
   Api,
   RequestOf,
@@ -566,7 +567,7 @@ function toPath(api: Api): string {
 
 /** Reports whether an API is on the record path, whose messages are coded in one step. */
 function carriesRecords({ key }: Api): boolean {
-  return key === PRODUCE.key || key === FETCH.key;
+  return key === PRODUCE.key || key === FETCH.key || key === SHARE_FETCH.key;
 }
 
 function servesVersion(api: Api, version: number): boolean {

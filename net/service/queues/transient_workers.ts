@@ -18,9 +18,6 @@ import type { JobPump } from "./job_pump.ts";
 import type { JobOutcome, OutcomeWriter } from "./outcome_writer.ts";
 import type { JobResult } from "./worker_link.ts";
 
-/** Maximum number of turns of the scheduling loop in one call of `take`. */
-const TAKE_TURNS_MAX = 8;
-
 /** The dependencies of `TransientWorkers`. */
 export interface TransientWorkersOptions {
   readonly dispatcher: JobDispatcher;
@@ -63,37 +60,33 @@ export class TransientWorkers {
       .flatMap(({ jobs }) => [...jobs]);
   }
 
-  /** Returns the offset of the next job, or undefined if none may start now. */
-  peek(): number | undefined {
+  /** Returns the first run of up to `countMax` consecutive jobs that may start now. */
+  peek(countMax: number): OffsetRange | undefined {
     const { pump, dispatcher } = this.#options;
-    return pump.prepareTake() > 0 ? dispatcher.firstReady?.offset : undefined;
+    const count = Math.min(countMax, pump.prepareTake());
+    if (count <= 0) return undefined;
+    const fromOffset = dispatcher.firstReady!.offset;
+    let endOffset = fromOffset + 1;
+    while (
+      endOffset - fromOffset < count &&
+      dispatcher.get(endOffset)?.state === "ready"
+    ) endOffset += 1;
+    return { fromOffset, endOffset };
   }
 
-  /** Leases up to `countMax` due jobs below `endOffset`, and returns them in offset order. */
-  take(
-    worker: string,
-    { countMax, leaseMs, endOffset = Infinity }: {
-      readonly countMax: number;
-      readonly leaseMs: number;
-      readonly endOffset?: number;
-    },
-  ): readonly JobStatus[] {
+  /**
+   * Leases the jobs of a run that `peek` has just returned, or of a part of it, and
+   * returns them in offset order.
+   */
+  take(worker: string, run: OffsetRange, leaseMs: number): JobStatus[] {
     const { pump, dispatcher } = this.#options;
     const lease = this.#createLease(worker, leaseMs);
-    const { jobs } = lease;
-    for (let turn = 0; turn < TAKE_TURNS_MAX && jobs.size < countMax; turn++) {
-      const sizeBefore = jobs.size;
-      const sizeMax = Math.min(countMax, sizeBefore + pump.prepareTake());
-      while (jobs.size < sizeMax) {
-        const job = dispatcher.firstReady;
-        if (job === undefined || job.offset >= endOffset) break;
-        dispatcher.lease(job.offset, lease);
-      }
-      pump.recordTake(jobs.size - sizeBefore);
-      if (jobs.size === sizeBefore || dispatcher.hasReadyJob) break;
+    for (let offset = run.fromOffset; offset < run.endOffset; offset++) {
+      dispatcher.lease(offset, lease);
     }
+    pump.recordTake(lease.jobs.size);
     this.#startTimer(lease, leaseMs);
-    return [...jobs].sort((a, b) => a.offset - b.offset);
+    return [...lease.jobs];
   }
 
   /**
@@ -110,7 +103,8 @@ export class TransientWorkers {
   /** Reports whether a worker holds every job of a range. */
   holds(worker: string, range: OffsetRange): boolean {
     const count = range.endOffset - range.fromOffset;
-    return this.#findHeldJobs(worker, range).length === count;
+    return count <= this.#options.dispatcher.runningCount &&
+      this.#findHeldJobs(worker, range).length === count;
   }
 
   /**

@@ -133,20 +133,6 @@ export const APIS_BY_FEATURE = {
       errorCode: int16,
     }),
   ],
-  shareGroups: [
-    withOneError([78, "ShareFetch", 1, 2], {
-      ...HEAD,
-      lockTimeoutMs: int32,
-      topics: EMPTY,
-      nodeEndpoints: EMPTY,
-    }),
-    withOneError([79, "ShareAcknowledge", 1, 2], {
-      ...HEAD,
-      lockTimeoutMs: since(2, int32),
-      topics: EMPTY,
-      nodeEndpoints: EMPTY,
-    }),
-  ],
   streamsGroups: [
     withOneError([88, "StreamsGroupHeartbeat", 0, 1], {
       ...HEAD,

@@ -15,6 +15,7 @@ import {
   confirmState,
   type Outcome,
   outOfRangeError,
+  type Partition,
   PartitionLookup,
 } from "../partition_lookup.ts";
 import {
@@ -35,12 +36,12 @@ import { chargePartition } from "./transcode_cost.ts";
 /** Maximum size of the records in a response, unless the first one is larger. */
 export const FETCH_BYTES_MAX = 8 * 1024 * 1024;
 /** Maximum time that a fetch waits for records. */
-const FETCH_WAIT_MAX_MS = 300_000;
+export const FETCH_WAIT_MAX_MS = 300_000;
 /**
  * The time that a fetch waits for storage if it would otherwise be empty, even
  * if the caller asked for less.
  */
-const LOAD_WAIT_MS = 500;
+export const LOAD_WAIT_MS = 500;
 /** The interval at which a fetch that waits on a follower checks the node's health. */
 const FOLLOWER_CHECK_INTERVAL_MS = 1_000;
 /** How long and how often a fetch delays other partitions for a cold one. */
@@ -67,10 +68,10 @@ export interface FetchPartitionsRequest {
 }
 
 /** A fetch and its dependencies. */
-export interface FetchTask {
+export interface FetchTask<Request = FetchPartitionsRequest> {
   readonly raftGroup: RaftGroup;
   readonly call: Call;
-  readonly request: FetchPartitionsRequest;
+  readonly request: Request;
   readonly history: FetchHistory;
   readonly waiter: FetchWaiter;
   readonly buffers: BufferSource;
@@ -229,31 +230,15 @@ export class PartitionFetch {
           "The request has no leader epoch",
         );
       }
-      const { offset, bytesMax } = read;
-      const { log, settings } = partition;
+      const { offset } = read;
+      const { log } = partition;
       if (offset < log.lowestOffset || offset > log.endOffset) {
         return rangeError ??= outOfRangeError(log, offset);
       }
       if (history.staleOffsets.isStale(read, partition.logId)) {
         return rangeError ??= staleOffsetError(read);
       }
-      const cursor = {
-        partition,
-        offset,
-        bytesMax,
-        request,
-        includesOpen: request.includesOpen ?? false,
-        // A batch that exceeds a limit is decoded, so that it can be split.
-        keepsBatch: (
-          batch: Uint8Array,
-          limit = Math.min(bytesMax, responseBytesMax),
-        ) =>
-          batch.length <= limit &&
-          settings.keepsCompression &&
-          request.encoder.canSendCompressed(batch, settings),
-        parts: [],
-        error: undefined,
-      };
+      const cursor = createCursor(partition, read, request, responseBytesMax);
       cursors.push(cursor);
       return cursor;
     });
@@ -428,6 +413,32 @@ export class PartitionFetch {
       ),
     });
   }
+}
+
+/** Returns the cursor of a partition that has not been read yet. */
+export function createCursor(
+  partition: Partition,
+  { offset, bytesMax }: Pick<PartitionRead, "offset" | "bytesMax">,
+  request: Pick<
+    FetchPartitionsRequest,
+    "bytesMax" | "firstBatchBytesMax" | "encoder" | "includesOpen"
+  >,
+  responseBytesMax: number,
+): PartitionCursor {
+  const { settings } = partition;
+  return {
+    partition,
+    offset,
+    bytesMax,
+    request,
+    includesOpen: request.includesOpen ?? false,
+    // A batch that exceeds a limit is decoded, so that it can be split.
+    keepsBatch: (batch, limit = Math.min(bytesMax, responseBytesMax)) =>
+      batch.length <= limit && settings.keepsCompression &&
+      request.encoder.canSendCompressed(batch, settings),
+    parts: [],
+    error: undefined,
+  };
 }
 
 function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {

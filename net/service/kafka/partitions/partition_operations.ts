@@ -15,13 +15,14 @@ import {
 } from "../../requests/dispatcher.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import type { PrepaidQuota } from "../../limits/subject_limits.ts";
+import type { Call } from "../../types.ts";
 import { CompressionGate } from "./compression_gate.ts";
 import {
   type FetchPartitionsRequest,
   type FetchTask,
   PartitionFetch,
 } from "./fetch_partitions.ts";
-import type { FetchResult } from "./fetch_types.ts";
+import type { Fetched, FetchResult } from "./fetch_types.ts";
 import { FetchWaiter } from "./fetch_waiter.ts";
 import { type Outcome, toFailure } from "../partition_lookup.ts";
 import {
@@ -165,27 +166,37 @@ function writeOperation(
 /** The state that a connection keeps between its fetches. */
 type FetchConnection = Pick<FetchTask, "history" | "waiter">;
 
-function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
+/** Returns a function that adds the dependencies and the connection's state to a fetch. */
+export function createTaskBuilder<Request extends { connection: object }>(
+  dispatcher: Dispatcher,
+): (call: Call, request: Request) => FetchTask<Request> {
   const connections = new WeakMap<object, FetchConnection>();
   const buffers = new ScratchBuffer();
+  return (call, request) => {
+    const { raftGroup } = dispatcher.node;
+    let connection = connections.get(request.connection);
+    if (connection === undefined) {
+      const history = new FetchHistory(new ReadAhead(raftGroup, call));
+      connection = { history, waiter: new FetchWaiter(raftGroup) };
+      connections.set(request.connection, connection);
+    }
+    const { history, waiter } = connection;
+    return { raftGroup, call, request, history, waiter, buffers };
+  };
+}
+
+function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
+  const toTask = createTaskBuilder<FetchPartitionsRequest>(dispatcher);
   return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
-    { ...READ_SPEC, responseBytes: fetchedBytes },
-    (call, request) => {
-      const { raftGroup } = dispatcher.node;
-      let connection = connections.get(request.connection);
-      if (connection === undefined) {
-        const history = new FetchHistory(new ReadAhead(raftGroup, call));
-        connection = { history, waiter: new FetchWaiter(raftGroup) };
-        connections.set(request.connection, connection);
-      }
-      const { history, waiter } = connection;
-      const task = { raftGroup, call, request, history, waiter, buffers };
-      return new PartitionFetch(task).run();
-    },
+    { ...READ_SPEC, responseBytes: ({ outcomes }) => countBytes(outcomes) },
+    (call, request) => new PartitionFetch(toTask(call, request)).run(),
   );
 }
 
-function fetchedBytes({ outcomes }: FetchResult): number {
+/** Returns the size of the records in the outcomes of a fetch. */
+export function countBytes(
+  outcomes: Iterable<Outcome<Pick<Fetched, "parts">>>,
+): number {
   let bytes = 0;
   for (const outcome of outcomes) {
     if (!("parts" in outcome)) continue;

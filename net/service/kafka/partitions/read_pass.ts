@@ -69,6 +69,8 @@ export interface PartitionCursor extends ReadPosition {
   readonly keepsBatch: (batch: Uint8Array, bytesMax?: number) => boolean;
   /** Whether the fetch reads past the stable offset. */
   readonly includesOpen: boolean;
+  /** The offset at which to stop, if it is not the end of the partition. */
+  endOffset?: Offset;
   /** The encoded records. */
   readonly parts: Uint8Array[];
   error: ProglogError | undefined;
@@ -140,6 +142,12 @@ export class ReadPass {
     this.#forEachUnread(cursors, (cursor) => this.#visit(cursor));
     history.starvedLogId = this.#starvedLogId;
     history.coldSinceMs = this.#coldSinceMs;
+  }
+
+  /** Like `run`, in the given order. Each cursor is read before the next is requested. */
+  runInOrder(cursors: Iterable<PartitionCursor>): void {
+    for (const cursor of cursors) this.#visit(cursor);
+    this.#options.history.coldSinceMs = this.#coldSinceMs;
   }
 
   /** Records that the pass has become a response, and schedules the reads of the next. */
@@ -424,9 +432,9 @@ function getStoredBytes({ buffer, recordsStart }: RecordBatch): number {
 
 /** Returns the offset at which the reads of a partition stop. */
 function getReadableEnd(
-  { partition: { log }, includesOpen }: PartitionCursor,
+  { partition: { log }, includesOpen, endOffset }: PartitionCursor,
 ): Offset {
-  return includesOpen ? log.endOffset : log.stableOffset;
+  return endOffset ?? (includesOpen ? log.endOffset : log.stableOffset);
 }
 
 /**

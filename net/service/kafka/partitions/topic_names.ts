@@ -16,7 +16,10 @@ export class TopicNames {
   readonly #names = new Map<number, string>();
 
   /** Sets the topic of a read that has an ID. The name is empty if the ID is unknown. */
-  resolve(read: PartitionRead, replica: Pick<GroupReplica, "topics">): void {
+  resolve(
+    read: Pick<PartitionRead, "topic" | "topicId">,
+    replica: Pick<GroupReplica, "topics">,
+  ): void {
     const { topicId } = read;
     if (topicId === undefined) return;
     read.topic = this.#names.get(topicId) ?? this.#learn(topicId, replica);

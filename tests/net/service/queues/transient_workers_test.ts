@@ -2,9 +2,15 @@ import assert from "node:assert/strict";
 import { formatJobs, LEASE_MS, testQueue } from "./queue_fixture.ts";
 
 /** Takes jobs, and formats them as "offset/attempt". */
-function take({ queue }, worker, countMax, more = {}) {
-  const options = { countMax, leaseMs: LEASE_MS, ...more };
-  return formatJobs({ jobs: queue.transient.take(worker, options) });
+function take({ queue: { transient } }, worker, countMax, more = {}) {
+  const { leaseMs = LEASE_MS, endOffset = Infinity } = more;
+  const jobs = [];
+  for (let run; (run = transient.peek(countMax - jobs.length));) {
+    if (run.fromOffset >= endOffset) break;
+    const part = { ...run, endOffset: Math.min(run.endOffset, endOffset) };
+    jobs.push(...transient.take(worker, part, leaseMs));
+  }
+  return formatJobs({ jobs });
 }
 
 /** Settles ranges that are given as `[fromOffset, endOffset, outcome]`. */

@@ -16,6 +16,7 @@ import { PasswordVerifier } from "../../../../../net/gateway/kafka/password_veri
 import { produceRoutes } from "../../../../../net/gateway/kafka/produce.ts";
 import { RequestStats } from "../../../../../net/gateway/kafka/request_stats.ts";
 import { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";
+import { shareRecordRoutes } from "../../../../../net/gateway/kafka/share_records.ts";
 import { transactionListingRoutes } from "../../../../../net/gateway/kafka/transaction_listing.ts";
 import { transactionRoutes } from "../../../../../net/gateway/kafka/transactions.ts";
 import { toMessageVersion } from "../../../../../net/protocol/kafka/header.ts";
@@ -184,6 +185,7 @@ export class TestBroker {
     this.#routes = [
       produceRoutes,
       fetchRoutes,
+      shareRecordRoutes,
       partitionOffsetRoutes,
       offsetRoutes,
       membershipRoutes,

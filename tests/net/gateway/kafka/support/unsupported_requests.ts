@@ -26,7 +26,6 @@ const APIS_BY_STATUS: Record<string, readonly Api[]> = {
     messages.ALTER_PARTITION_REASSIGNMENTS,
   ],
   UNSUPPORTED_VERSION: [
-    ...APIS.shareGroups,
     ...APIS.streamsGroups,
     ...messages.SHARE_STATE_APIS,
   ],

@@ -74,15 +74,20 @@ async function generate(outputDirectory: string): Promise<void> {
   await runBuf(["generate", ".", "--template", JSON.stringify(template)]);
   const paths = (await listFiles(outputDirectory)).sort();
   const usedSchemas = await findUsedSchemas();
+  const codes = new Map<string, string>();
   for (const path of paths) {
     const text = await Deno.readTextFile(join(outputDirectory, path));
-    const code = stripBoilerplate(path, text);
+    codes.set(path, stripBoilerplate(text));
+  }
+  const clientTypes = await findClientTypes(codes.values());
+  for (const [path, commented] of codes) {
+    const code = keepCommentsOf(commented, clientTypes);
     await Deno.writeTextFile(
       join(outputDirectory, path),
       // The v1alpha reflection service reuses the messages of v1.
       path.includes("/v1alpha/")
         ? keepFileDescriptor(code)
-        : removeUnusedSchemas(code, usedSchemas),
+        : abbreviateMethods(path, removeUnusedSchemas(code, usedSchemas)),
     );
   }
   await Deno.writeTextFile(
@@ -151,21 +156,59 @@ function keepFileDescriptor(code: string): string {
 ${descriptor}`;
 }
 
+/** Matches a top-level declaration with its comment, and captures its name. */
+const DECLARATION =
+  /^(?:\/\*\*(?:(?!\*\/)[^])*\*\/\n)?export (?:type|enum|const) (\w+)[^]*?(?=\n\n|\n$(?![^]))/gm;
+const COMMENT = /^ *\/\*\*[^]*?\*\/\n/gm;
+
 /**
- * Generated files whose types the client exports. They keep their comments,
- * which editors display.
+ * Returns the names of the generated types that the client exports, and of their
+ * fields' types. They keep their comments, which editors display.
  */
-const CLIENT_EXPORTED_FILES = [
-  "log/v1/log",
-  "proglog/v1/admin",
-  "proglog/v1/storage",
-  "proglog/v1/plan",
-  "proglog/v1/transactions",
-]
-  .map((name) => `${name}_pb.ts`);
+async function findClientTypes(codes: Iterable<string>): Promise<Set<string>> {
+  const names = new Set<string>();
+  const index = await Deno.readTextFile(join(ROOT, "net/client/mod.ts"));
+  for (const [, list] of index.matchAll(/\{([^{}]*)\} from "[^"]*_pb\.ts"/g)) {
+    for (const [name] of list!.matchAll(/\w+/g)) names.add(name);
+  }
+  const types = new Map<string, string>();
+  for (const [text, name] of [...codes].join("\n").matchAll(DECLARATION)) {
+    const code = text.replaceAll(COMMENT, "");
+    if (!code.startsWith("export const")) types.set(name!, code);
+  }
+  for (const name of names) {
+    for (const [word] of types.get(name)?.matchAll(/\w+/g) ?? []) {
+      names.add(word);
+    }
+  }
+  return names.intersection(types);
+}
+
+/** Removes the comments of all other declarations. The .proto files have them. */
+function keepCommentsOf(code: string, names: ReadonlySet<string>): string {
+  return code.replaceAll(
+    DECLARATION,
+    (text, name: string) =>
+      names.has(name) ? text : text.replaceAll(COMMENT, ""),
+  );
+}
+
+/** Replaces the object type that is repeated for each method with the generic type `Method`. */
+function abbreviateMethods(path: string, code: string): string {
+  const result = code.replaceAll(
+    /\{\n +methodKind: ("\w+");\n +input: GenMessage<(\w+)>;\n +output: GenMessage<(\w+)>;\n +\}/g,
+    "Method<$1, $2, $3>",
+  );
+  if (result === code) return code;
+  const source = `${"../".repeat(path.split("/").length)}method.ts`;
+  return removeUnusedImports(result).replace(
+    /^import /m,
+    `import type { Method } from "${source}";\nimport `,
+  );
+}
 
 /** Removes boilerplate comments and blank lines from a generated file. */
-function stripBoilerplate(path: string, code: string): string {
+function stripBoilerplate(code: string): string {
   const commentPattern = /^( *)\/\*\*\n(.*?) *\*\/\n/gms;
   return code.slice(code.indexOf("// @generated"))
     .replaceAll(commentPattern, (_, indent: string, body: string) => {
@@ -173,7 +216,7 @@ function stripBoilerplate(path: string, code: string): string {
         .replaceAll(/^@generated.*\n/gm, "")
         .replaceAll(/^(Describes the \w+ \S+$|Use `create\(.*$)\n/gm, "")
         .trim();
-      if (text === "" || !CLIENT_EXPORTED_FILES.includes(path)) return "";
+      if (text === "") return "";
       const lines = text.split("\n").map((line) =>
         `${indent} * ${line}`.trimEnd()
       );

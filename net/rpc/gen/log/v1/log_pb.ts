@@ -2,6 +2,7 @@
 // @generated from file log/v1/log.proto (package log.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
@@ -11,32 +12,13 @@ export const file_log_v1_log: GenFile = /*@__PURE__*/
 
 export type Record = Message<"log.v1.Record"> & {
   value: Uint8Array;
-  /** Set by the server; ignored in requests. */
   offset: bigint;
-  /** Unused; kept for clients of the book's service. */
   term: bigint;
-  /** Stored as given, normally 0; kept for clients of the book's service. */
   type: number;
-  /** Optional key; empty means none, unless `flags` has the value 2. */
   key: Uint8Array;
   headers: Header[];
-  /**
-   * The producer's own time, milliseconds since the epoch; 0 means none, unless `flags`
-   * has the value 4.
-   */
   timestampMs: bigint;
-  /**
-   * A bit set. The value 1 marks a tombstone: a record without a value that deletes its
-   * key from a compacted log. The values 2, 4 and 8 represent Kafka's empty key, timestamp
-   * 0 and timestamp -1. Other bits are reserved, and are stored as given. JSON responses
-   * omit the field if it is 0.
-   */
   flags: number;
-  /**
-   * A producer's time before 1970, in milliseconds before the epoch. It applies only if
-   * `timestamp_ms` is 0 and `flags` has the value 8, so clients that do not know this
-   * field see no timestamp. JSON responses omit the field if it is 0.
-   */
   preEpochMs: bigint;
 };
 
@@ -46,10 +28,6 @@ export const RecordSchema: GenMessage<Record> = /*@__PURE__*/
 export type Header = Message<"log.v1.Header"> & {
   name: string;
   value: Uint8Array;
-  /**
-   * Whether the empty `value` represents Kafka's null value. It is ignored if `value` is
-   * not empty.
-   */
   isNull: boolean;
 };
 
@@ -58,88 +36,30 @@ export const HeaderSchema: GenMessage<Header> = /*@__PURE__*/
 
 export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   record?: Record | undefined;
-  /** Log name; empty means "default". */
   log: string;
-  /** Many records as one atomic batch. Either `record` or `records`. */
   records: Record[];
-  /**
-   * Idempotency key: a request with the same (producer_id, sequence) is appended once,
-   * and a retry gets the original offset. 0 means none. The sequence starts
-   * at 1 and grows by one with each request.
-   * The cluster remembers the last 128 requests of a producer for a week after its
-   * last one, and up to 100,000 producers. The request of a forgotten producer fails
-   * with ABORTED (OUT_OF_ORDER, expectedSequence 1) and was not appended: continue
-   * with a new id. Beyond 1,280,000 requests in total, the producers that have been
-   * idle longest keep only their last 5.
-   */
   producerId: bigint;
   sequence: bigint;
-  /**
-   * The epoch of a producer that keeps its ID across restarts, or that replaces another
-   * one. The first request of a higher epoch, with sequence 1, ends all lower epochs.
-   * Their requests fail with FAILED_PRECONDITION (reason FENCED, metadata["epoch"]) and
-   * append nothing. Each start needs a higher epoch, such as that of a lease.
-   */
   producerEpoch: bigint;
-  /**
-   * Appends only if the first record gets this offset. Otherwise the request fails with
-   * ABORTED (reason CONFLICT, metadata["next_offset"]) and appends nothing. Of several
-   * requests with the same expectation, one succeeds. It also fails while an open Kafka
-   * transaction withholds records of the log (metadata["kind"] is "withheld"). Pass the
-   * offset at which reads stop: LogInfo.stable_offset, if that is set.
-   */
   expectation: {
     value: bigint;
     case: "expectNextOffset";
   } | { case: undefined; value?: undefined };
-  /**
-   * Appends only if the log has this ID (proglog.v1.LogInfo.id). Otherwise the request
-   * fails with NOT_FOUND: the log was deleted or renamed, and its name may now belong to
-   * another log. 0 means any log. A leader older than 0.3.0 ignores it.
-   */
   expectLogId: number;
-  /**
-   * The offset of each of `records`, minus `expect_next_offset`, in ascending order. It
-   * lets a copy of a compacted log keep its gaps. It requires a log that is or was
-   * compacted, `expect_next_offset`, no `producer_id`, and at most 1,024 runs of
-   * consecutive offsets. Such a request is not atomic: after an unknown outcome, the log
-   * may have any prefix of the records.
-   */
   offsetDeltas: bigint[];
-  /**
-   * Appends the records of another Kafka cluster in place of `records`. It requires
-   * `expect_next_offset`, the permissions to produce and to trim, and feature level 14.
-   * ProduceStream and agents older than 0.8.0 fail with INVALID_ARGUMENT.
-   */
   kafkaImport?: KafkaImport | undefined;
 };
 
 export const ProduceRequestSchema: GenMessage<ProduceRequest> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 2);
 
-/**
- * A range of a Kafka partition, from `expect_next_offset` up to `next_offset`. Its
- * records keep their offsets, timestamps and age. The request is not atomic: the
- * response's `offset` is the log's new end, and the caller sends the rest again if that
- * is below `next_offset`. After an unknown outcome, the log may have any prefix.
- */
 export type KafkaImport = Message<"log.v1.KafkaImport"> & {
-  /**
-   * Whole record batches of message format 2, in offset order, without control batches
-   * and aborted ones. Records outside the range are ignored.
-   */
   batches: Uint8Array;
-  /** The end of the range. The offsets before it need not have a record. */
   nextOffset: bigint;
 };
 
 export type ProduceResponse = Message<"log.v1.ProduceResponse"> & {
-  /** Offset of the (first) record. */
   offset: bigint;
-  /**
-   * Number of appended records, with offsets from `offset` on. Not set for a request
-   * with `record`.
-   */
   count: number;
 };
 
@@ -148,41 +68,17 @@ export const ProduceResponseSchema: GenMessage<ProduceResponse> = /*@__PURE__*/
 
 export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
   offset: bigint;
-  /** Log name; empty means "default". */
   log: string;
-  /**
-   * 0: one record in each message, in `record`. Otherwise about this many bytes of
-   * `records` in each message.
-   */
   batchBytesMax: number;
   atEnd: AtEnd;
   start: Start;
   consistency: Consistency;
-  /**
-   * Each message has records of one append time, so `append_time_ms` is exact for all
-   * of them. Records that were appended one by one need one message each.
-   */
   allAppendTimes: boolean;
-  /**
-   * The `log_id` of the last response, if the reader resumes. The call fails with
-   * NOT_FOUND if that log was deleted or renamed, even if another log has its name now. 0
-   * accepts any log.
-   */
   logId: number;
-  /**
-   * If set, the agent sends only the records with exactly this key; an empty key
-   * selects the records without one. It requires ConsumeStream and `batch_bytes_max`.
-   * Agents before 0.3.0 ignore it, and never set `resume_offset`.
-   */
   filter: {
     value: Uint8Array;
     case: "key";
   } | { case: undefined; value?: undefined };
-  /**
-   * The reader applies `offset_deltas` and `resume_offset` to every batch that has them.
-   * Without it, a read of batches ends before the first gap, and fails there with
-   * FAILED_PRECONDITION (metadata["kind"] is "gaps_not_accepted").
-   */
   acceptsGaps: boolean;
 };
 
@@ -191,41 +87,15 @@ export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
 
 export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
   record?: Record | undefined;
-  /**
-   * The first offset that this message covers. It is the offset of the first of `records`
-   * unless `resume_offset` is set.
-   */
   baseOffset: bigint;
-  /**
-   * Records in offset order. Their `offset` is not set: the n-th (from 0) has the offset
-   * base_offset + offset_deltas[n], or base_offset + n if there are no deltas.
-   */
   records: Record[];
-  /** Number of `records`. */
   count: number;
-  /** When the server appended the first of `records`, milliseconds since the epoch. */
   appendTimeMs: bigint;
-  /** The offset after the last record that can be read, to compute the lag. */
   nextOffset: bigint;
-  /**
-   * The ID of the log, which no other log of the cluster ever has. Not set with `record`,
-   * for the log "default", or by agents before 0.3.0.
-   */
   logId: number;
-  /** The offset of each of `records`, minus `base_offset`. Set with `resume_offset`. */
   offsetDeltas: number[];
-  /**
-   * The offset at which the next message starts. Set only if the request has `key`, or if
-   * the message covers a gap. The message covers all offsets from `base_offset` up to this
-   * one, and may have no records.
-   */
   resumeOffset: bigint;
   withheld: {
-    /**
-     * The number of offsets from `next_offset` on that an open Kafka transaction withholds.
-     * It requires `batch_bytes_max`. A stream has it only with AT_END_STOP, in its first
-     * message. Agents before 0.7.0 never set it.
-     */
     value: bigint;
     case: "withheldCount";
   } | { case: undefined; value?: undefined };
@@ -235,12 +105,7 @@ export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 6);
 
 export type GetRequest = Message<"log.v1.GetRequest"> & {
-  /**
-   * Log name; empty means "default". The name of a topic selects all its partitions; agents
-   * before 0.6.0 search only partition 0.
-   */
   log: string;
-  /** The key, which must not be empty. The request is limited to 64 KiB. */
   key: Uint8Array;
   consistency: Consistency;
 };
@@ -249,31 +114,20 @@ export const GetRequestSchema: GenMessage<GetRequest> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 7);
 
 export type GetResponse = Message<"log.v1.GetResponse"> & {
-  /** The newest record of the key, with its offset. */
   record?: Record | undefined;
-  /** When the server appended the record, milliseconds since the epoch. */
   appendTimeMs: bigint;
   location: {
-    /** The partition that holds the record. Set only if its topic has several partitions. */
     value: number;
     case: "partition";
   } | { case: undefined; value?: undefined };
-  /**
-   * Set if the lookup stopped at an open Kafka transaction, so that the key may have a newer
-   * record. NOT_FOUND has it as metadata["withheld_count"] and ["withheld_end_offset"].
-   * Agents before 0.7.0 never set it.
-   */
   withheld?: Withheld | undefined;
 };
 
 export const GetResponseSchema: GenMessage<GetResponse> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 8);
 
-/** The records that open Kafka transactions withheld from a lookup. */
 export type Withheld = Message<"log.v1.Withheld"> & {
-  /** The number of their offsets, in all partitions that were searched. */
   count: bigint;
-  /** The offset after them in the log that the request names; 0 if that log has none. */
   endOffset: bigint;
 };
 
@@ -302,92 +156,30 @@ export type Server = Message<"log.v1.Server"> & {
 };
 
 export enum AtEnd {
-  /** Consume: OUT_OF_RANGE. ConsumeStream: wait for more. */
   DEFAULT = 0,
-  /**
-   * ConsumeStream: end with OK at the end of the log as it was when the call began. If
-   * compaction replaces unread records with later ones, the stream includes those too.
-   */
   STOP = 1,
 }
 
 export enum Start {
-  /** `offset` is the first offset. */
   OFFSET = 0,
-  /** The lowest offset in the log. */
   EARLIEST = 1,
-  /** The offset after the last record that can be read. */
   LATEST = 2,
-  /** `offset` records before the end, or the lowest offset if there are fewer. */
   TAIL = 3,
-  /** The first entry appended at or after `offset` milliseconds since the epoch. */
   TIME = 4,
 }
 
 export enum Consistency {
-  /** Reads the local copy, which may lack the newest records. */
   LOCAL = 0,
-  /**
-   * Like CONSISTENCY_LINEARIZABLE, but only the leader responds. The error of another
-   * server names the leader.
-   */
   LEADER = 1,
-  /**
-   * Includes every record acknowledged before the call, except those that an open Kafka
-   * transaction withholds. Any server responds.
-   */
   LINEARIZABLE = 2,
 }
 
 export const Log: GenService<{
-  /** Appends one record, or many as one atomic batch. Responds when they are durable. */
-  produce: {
-    methodKind: "unary";
-    input: GenMessage<ProduceRequest>;
-    output: GenMessage<ProduceResponse>;
-  },
-  /** Reads the record at an offset, or a batch that starts there. */
-  consume: {
-    methodKind: "unary";
-    input: GenMessage<ConsumeRequest>;
-    output: GenMessage<ConsumeResponse>;
-  },
-  /**
-   * Reads from an offset on. At the end of the log it waits or ends (see
-   * ConsumeRequest.at_end). A stream of batches that has nothing to send yet begins
-   * with a message without records: after a broken connection, continue at its
-   * base_offset. On a server that has had no leader for 300 ms, a waiting stream ends
-   * with UNAVAILABLE: try another server.
-   */
-  consumeStream: {
-    methodKind: "server_streaming";
-    input: GenMessage<ConsumeRequest>;
-    output: GenMessage<ConsumeResponse>;
-  },
-  /**
-   * Appends many requests without waiting for each response. Responses have the order of
-   * the requests.
-   */
-  produceStream: {
-    methodKind: "bidi_streaming";
-    input: GenMessage<ProduceRequest>;
-    output: GenMessage<ProduceResponse>;
-  },
-  /**
-   * Reads the newest record of a key in a compacted log. Fails with NOT_FOUND and
-   * metadata["kind"] "unknown_key" if there is none, or if it is a tombstone. Needs
-   * "consume" on the log. Agents before 0.4.0 do not have this call.
-   */
-  get: {
-    methodKind: "unary";
-    input: GenMessage<GetRequest>;
-    output: GenMessage<GetResponse>;
-  },
-  /** Lists the servers of the cluster, and identifies the leader. */
-  getServers: {
-    methodKind: "unary";
-    input: GenMessage<GetServersRequest>;
-    output: GenMessage<GetServersResponse>;
-  },
+  produce: Method<"unary", ProduceRequest, ProduceResponse>,
+  consume: Method<"unary", ConsumeRequest, ConsumeResponse>,
+  consumeStream: Method<"server_streaming", ConsumeRequest, ConsumeResponse>,
+  produceStream: Method<"bidi_streaming", ProduceRequest, ProduceResponse>,
+  get: Method<"unary", GetRequest, GetResponse>,
+  getServers: Method<"unary", GetServersRequest, GetServersResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_log_v1_log, 0);

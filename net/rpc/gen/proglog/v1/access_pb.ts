@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/access.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
@@ -149,25 +150,9 @@ export const RecoverAccessRequestSchema: GenMessage<RecoverAccessRequest> = /*@_
   messageDesc(file_proglog_v1_access, 9);
 
 export const Access: GenService<{
-  list: {
-    methodKind: "unary";
-    input: GenMessage<ListAccessRequest>;
-    output: GenMessage<ListAccessResponse>;
-  },
-  change: {
-    methodKind: "unary";
-    input: GenMessage<ChangeAccessRequest>;
-    output: GenMessage<ChangeAccessResponse>;
-  },
-  explain: {
-    methodKind: "unary";
-    input: GenMessage<ExplainAccessRequest>;
-    output: GenMessage<ExplainAccessResponse>;
-  },
-  recover: {
-    methodKind: "unary";
-    input: GenMessage<RecoverAccessRequest>;
-    output: GenMessage<ChangeAccessResponse>;
-  },
+  list: Method<"unary", ListAccessRequest, ListAccessResponse>,
+  change: Method<"unary", ChangeAccessRequest, ChangeAccessResponse>,
+  explain: Method<"unary", ExplainAccessRequest, ExplainAccessResponse>,
+  recover: Method<"unary", RecoverAccessRequest, ChangeAccessResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_access, 0);

@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/admin.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
@@ -392,27 +393,16 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
-  /**
-   * Deletes records below this offset. The next offset of the log deletes all records;
-   * a higher one fails with OUT_OF_RANGE.
-   */
   beforeOffset: bigint;
-  /** Returns the plan and changes nothing. */
   dryRun: boolean;
-  /**
-   * Deletes records appended before this time, in place of `before_offset`. A time in the
-   * future is an error.
-   */
   beforeTimeMs?: bigint | undefined;
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 23);
 
-/** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
   lowestOffset: bigint;
-  /** Disk space freed on the receiving agent, in whole segments. */
   removedBytes: bigint;
   plan?: Plan | undefined;
 };
@@ -442,7 +432,6 @@ export type Member = Message<"proglog.v1.Member"> & {
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
-  /** Name or ID of a voter; empty: the voter with the most entries. */
   to: string;
 };
 
@@ -453,15 +442,11 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
-  /** Name or id. */
   node: string;
-  /** Returns the plan and changes nothing. */
   dryRun: boolean;
-  /** Removes the node even if it is alive. */
   force: boolean;
 };
 
-/** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
   nodeId: string;
   nodeName: string;
@@ -469,7 +454,6 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
-  /** Returns the plan and changes nothing. */
   dryRun: boolean;
 };
 
@@ -478,7 +462,6 @@ export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> 
 };
 
 export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
-  /** Returns the plan and changes nothing. */
   dryRun: boolean;
 };
 
@@ -487,9 +470,7 @@ export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
 };
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
-  /** ID of the receiving agent: another agent rejects the call. */
   nodeId: string;
-  /** Returns the plan and changes nothing. */
   dryRun: boolean;
 };
 
@@ -498,23 +479,18 @@ export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
 };
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
-  /** Ends the drain. */
   end: boolean;
-  /** Returns the effect of stopping the node and changes nothing. */
   dryRun: boolean;
 };
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
-  /** Set if no other voter can lead, so that stopping the node interrupts writes. */
   leadsStill: boolean;
-  /** The effect of stopping the node. */
   plan?: Plan | undefined;
 };
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
-  /** Base64 of 32 bytes; empty to list. */
   key: string;
 };
 
@@ -588,7 +564,6 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
-  /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
   level: string;
 };
 
@@ -598,10 +573,6 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
-  /**
-   * Default: the current level. A level below it, or one that the leader does not
-   * support, fails with INVALID_ARGUMENT.
-   */
   level?: number | undefined;
 };
 
@@ -617,10 +588,6 @@ export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelRes
 };
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
-  /**
-   * Default: the highest level that the leader supports. A level that the cluster has
-   * reached changes nothing.
-   */
   level?: number | undefined;
   dryRun: boolean;
 };
@@ -633,7 +600,6 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export type ListCredentialUsesRequest = Message<"proglog.v1.ListCredentialUsesRequest"> & {
-  /** The subjects. Those after the first 100 are ignored. */
   subjects: string[];
 };
 
@@ -641,17 +607,12 @@ export type ListCredentialUsesResponse = Message<"proglog.v1.ListCredentialUsesR
   uses: CredentialUse[];
 };
 
-/** A credential that a node has seen. Times are in milliseconds since the epoch. */
 export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
-  /** "token", "file-token" or "certificate". */
   kind: string;
-  /** The hash of a token, or the key ID of a certificate. */
   id: string;
   subject: string;
-  /** The earliest time at which it is known to have been valid. */
   fromMs: bigint;
   untilMs: bigint;
-  /** The first and the last use; 0 if none was seen. */
   firstUsedMs: bigint;
   lastUsedMs: bigint;
 };
@@ -660,9 +621,7 @@ export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & 
 };
 
 export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> & {
-  /** The ID of the receiving node. */
   nodeId: string;
-  /** False if damaged entries may hide changes from the node. */
   isCurrent: boolean;
 };
 
@@ -675,134 +634,23 @@ export enum KeyOperation {
 }
 
 export const Admin: GenService<{
-  getStatus: {
-    methodKind: "unary";
-    input: GenMessage<GetStatusRequest>;
-    output: GenMessage<GetStatusResponse>;
-  },
-  /**
-   * Deletes the oldest records of a log on all nodes, and frees disk space on the receiving
-   * one.
-   */
-  trim: {
-    methodKind: "unary";
-    input: GenMessage<TrimRequest>;
-    output: GenMessage<TrimResponse>;
-  },
-  /** Lists all nodes known by gossip, including stopped and failed ones. */
-  members: {
-    methodKind: "unary";
-    input: GenMessage<MembersRequest>;
-    output: GenMessage<MembersResponse>;
-  },
-  /** Moves leadership to another voter. */
-  transferLeader: {
-    methodKind: "unary";
-    input: GenMessage<TransferLeaderRequest>;
-    output: GenMessage<TransferLeaderResponse>;
-  },
-  /**
-   * Elects a leader without the voters that a blocked election waits for, and responds when
-   * there is one. Acknowledged records that only those voters have are lost. The receiving
-   * agent must be a voter. Fails with INVALID_ARGUMENT if no election is blocked.
-   */
-  forceElection: {
-    methodKind: "unary";
-    input: GenMessage<ForceElectionRequest>;
-    output: GenMessage<ForceElectionResponse>;
-  },
-  /** Ends the report that forced elections may have lost records, if there is one. */
-  dismissLoss: {
-    methodKind: "unary";
-    input: GenMessage<DismissLossRequest>;
-    output: GenMessage<DismissLossResponse>;
-  },
-  /** Removes a node from the cluster, unless the majority would be lost. */
-  removeNode: {
-    methodKind: "unary";
-    input: GenMessage<RemoveNodeRequest>;
-    output: GenMessage<RemoveNodeResponse>;
-  },
-  /** The receiving agent hands over leadership, leaves the cluster, and exits. */
-  leave: {
-    methodKind: "unary";
-    input: GenMessage<LeaveRequest>;
-    output: GenMessage<LeaveResponse>;
-  },
-  /**
-   * Prepares the receiving agent for a stop that clients do not notice: it hands over
-   * leadership and reports "not ready" to balancers. It remains a member.
-   */
-  drain: {
-    methodKind: "unary";
-    input: GenMessage<DrainRequest>;
-    output: GenMessage<DrainResponse>;
-  },
-  /** Lists and rotates the keys that encrypt gossip, on all nodes. */
-  gossipKey: {
-    methodKind: "unary";
-    input: GenMessage<GossipKeyRequest>;
-    output: GenMessage<GossipKeyResponse>;
-  },
-  /** Returns the newest log lines of the receiving agent. */
-  getEvents: {
-    methodKind: "unary";
-    input: GenMessage<GetEventsRequest>;
-    output: GenMessage<GetEventsResponse>;
-  },
-  /** Returns the receiving agent's samples of the past hour, for charts. */
-  getRates: {
-    methodKind: "unary";
-    input: GenMessage<GetRatesRequest>;
-    output: GenMessage<GetRatesResponse>;
-  },
-  /**
-   * Waits until the receiving agent has applied every acknowledged change of access.
-   * The leader calls it on each member after a change.
-   */
-  confirmAccess: {
-    methodKind: "unary";
-    input: GenMessage<ConfirmAccessRequest>;
-    output: GenMessage<ConfirmAccessResponse>;
-  },
-  /**
-   * Returns what the receiving agent knows about the credentials of some subjects. Only
-   * nodes may call it.
-   */
-  listCredentialUses: {
-    methodKind: "unary";
-    input: GenMessage<ListCredentialUsesRequest>;
-    output: GenMessage<ListCredentialUsesResponse>;
-  },
-  /** Changes the log level of the receiving agent until it exits. */
-  setLogLevel: {
-    methodKind: "unary";
-    input: GenMessage<SetLogLevelRequest>;
-    output: GenMessage<SetLogLevelResponse>;
-  },
-  /**
-   * Keeps the feature level of the cluster from rising above a level, so that rollback
-   * stays possible.
-   */
-  pinFeatureLevel: {
-    methodKind: "unary";
-    input: GenMessage<PinFeatureLevelRequest>;
-    output: GenMessage<PinFeatureLevelResponse>;
-  },
-  /**
-   * Removes the pin, if there is one. Fails with INVALID_ARGUMENT while a member runs with
-   * --feature-level-pin.
-   */
-  unpinFeatureLevel: {
-    methodKind: "unary";
-    input: GenMessage<UnpinFeatureLevelRequest>;
-    output: GenMessage<UnpinFeatureLevelResponse>;
-  },
-  /** Raises the feature level, after which older versions cannot run in the cluster. */
-  raiseFeatureLevel: {
-    methodKind: "unary";
-    input: GenMessage<RaiseFeatureLevelRequest>;
-    output: GenMessage<RaiseFeatureLevelResponse>;
-  },
+  getStatus: Method<"unary", GetStatusRequest, GetStatusResponse>,
+  trim: Method<"unary", TrimRequest, TrimResponse>,
+  members: Method<"unary", MembersRequest, MembersResponse>,
+  transferLeader: Method<"unary", TransferLeaderRequest, TransferLeaderResponse>,
+  forceElection: Method<"unary", ForceElectionRequest, ForceElectionResponse>,
+  dismissLoss: Method<"unary", DismissLossRequest, DismissLossResponse>,
+  removeNode: Method<"unary", RemoveNodeRequest, RemoveNodeResponse>,
+  leave: Method<"unary", LeaveRequest, LeaveResponse>,
+  drain: Method<"unary", DrainRequest, DrainResponse>,
+  gossipKey: Method<"unary", GossipKeyRequest, GossipKeyResponse>,
+  getEvents: Method<"unary", GetEventsRequest, GetEventsResponse>,
+  getRates: Method<"unary", GetRatesRequest, GetRatesResponse>,
+  confirmAccess: Method<"unary", ConfirmAccessRequest, ConfirmAccessResponse>,
+  listCredentialUses: Method<"unary", ListCredentialUsesRequest, ListCredentialUsesResponse>,
+  setLogLevel: Method<"unary", SetLogLevelRequest, SetLogLevelResponse>,
+  pinFeatureLevel: Method<"unary", PinFeatureLevelRequest, PinFeatureLevelResponse>,
+  unpinFeatureLevel: Method<"unary", UnpinFeatureLevelRequest, UnpinFeatureLevelResponse>,
+  raiseFeatureLevel: Method<"unary", RaiseFeatureLevelRequest, RaiseFeatureLevelResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_admin, 0);

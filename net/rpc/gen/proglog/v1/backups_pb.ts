@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/backups.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
@@ -100,35 +101,11 @@ export type EndRestoreResponse = Message<"proglog.v1.EndRestoreResponse"> & {
 };
 
 export const Backups: GenService<{
-  readState: {
-    methodKind: "server_streaming";
-    input: GenMessage<ReadStateRequest>;
-    output: GenMessage<StatePart>;
-  },
-  readRecords: {
-    methodKind: "server_streaming";
-    input: GenMessage<ReadRecordsRequest>;
-    output: GenMessage<LogRecords>;
-  },
-  loadState: {
-    methodKind: "unary";
-    input: GenMessage<LoadStateRequest>;
-    output: GenMessage<LoadStateResponse>;
-  },
-  beginRestore: {
-    methodKind: "unary";
-    input: GenMessage<BeginRestoreRequest>;
-    output: GenMessage<BeginRestoreResponse>;
-  },
-  restoreRecords: {
-    methodKind: "unary";
-    input: GenMessage<RestoreRecordsRequest>;
-    output: GenMessage<RestoreRecordsResponse>;
-  },
-  endRestore: {
-    methodKind: "unary";
-    input: GenMessage<EndRestoreRequest>;
-    output: GenMessage<EndRestoreResponse>;
-  },
+  readState: Method<"server_streaming", ReadStateRequest, StatePart>,
+  readRecords: Method<"server_streaming", ReadRecordsRequest, LogRecords>,
+  loadState: Method<"unary", LoadStateRequest, LoadStateResponse>,
+  beginRestore: Method<"unary", BeginRestoreRequest, BeginRestoreResponse>,
+  restoreRecords: Method<"unary", RestoreRecordsRequest, RestoreRecordsResponse>,
+  endRestore: Method<"unary", EndRestoreRequest, EndRestoreResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_backups, 0);

@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/consumers.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Record, Start } from "../../log/v1/log_pb.ts";
@@ -154,45 +155,13 @@ export type SubscribeResponse_Lease = Message<"proglog.v1.SubscribeResponse.Leas
 };
 
 export const Consumers: GenService<{
-  putCursor: {
-    methodKind: "unary";
-    input: GenMessage<PutCursorRequest>;
-    output: GenMessage<Cursor>;
-  },
-  getCursor: {
-    methodKind: "unary";
-    input: GenMessage<GetCursorRequest>;
-    output: GenMessage<Cursor>;
-  },
-  listCursors: {
-    methodKind: "unary";
-    input: GenMessage<ListCursorsRequest>;
-    output: GenMessage<ListCursorsResponse>;
-  },
-  commit: {
-    methodKind: "unary";
-    input: GenMessage<CommitRequest>;
-    output: GenMessage<CommitResponse>;
-  },
-  reset: {
-    methodKind: "unary";
-    input: GenMessage<ResetRequest>;
-    output: GenMessage<ResetResponse>;
-  },
-  shift: {
-    methodKind: "unary";
-    input: GenMessage<ShiftRequest>;
-    output: GenMessage<ResetResponse>;
-  },
-  deleteCursor: {
-    methodKind: "unary";
-    input: GenMessage<DeleteCursorRequest>;
-    output: GenMessage<DeleteCursorResponse>;
-  },
-  subscribe: {
-    methodKind: "bidi_streaming";
-    input: GenMessage<SubscribeRequest>;
-    output: GenMessage<SubscribeResponse>;
-  },
+  putCursor: Method<"unary", PutCursorRequest, Cursor>,
+  getCursor: Method<"unary", GetCursorRequest, Cursor>,
+  listCursors: Method<"unary", ListCursorsRequest, ListCursorsResponse>,
+  commit: Method<"unary", CommitRequest, CommitResponse>,
+  reset: Method<"unary", ResetRequest, ResetResponse>,
+  shift: Method<"unary", ShiftRequest, ResetResponse>,
+  deleteCursor: Method<"unary", DeleteCursorRequest, DeleteCursorResponse>,
+  subscribe: Method<"bidi_streaming", SubscribeRequest, SubscribeResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_consumers, 0);

@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/groups.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Start } from "../../log/v1/log_pb.ts";
@@ -177,40 +178,12 @@ export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResp
 };
 
 export const Groups: GenService<{
-  list: {
-    methodKind: "unary";
-    input: GenMessage<ListGroupsRequest>;
-    output: GenMessage<ListGroupsResponse>;
-  },
-  describe: {
-    methodKind: "unary";
-    input: GenMessage<DescribeGroupRequest>;
-    output: GenMessage<GroupInfo>;
-  },
-  reset: {
-    methodKind: "unary";
-    input: GenMessage<ResetGroupRequest>;
-    output: GenMessage<ResetGroupResponse>;
-  },
-  shift: {
-    methodKind: "unary";
-    input: GenMessage<ShiftGroupRequest>;
-    output: GenMessage<ResetGroupResponse>;
-  },
-  delete: {
-    methodKind: "unary";
-    input: GenMessage<DeleteGroupsRequest>;
-    output: GenMessage<DeleteGroupsResponse>;
-  },
-  importOffsets: {
-    methodKind: "unary";
-    input: GenMessage<ImportOffsetsRequest>;
-    output: GenMessage<ImportOffsetsResponse>;
-  },
-  configure: {
-    methodKind: "unary";
-    input: GenMessage<ConfigureGroupRequest>;
-    output: GenMessage<ConfigureGroupResponse>;
-  },
+  list: Method<"unary", ListGroupsRequest, ListGroupsResponse>,
+  describe: Method<"unary", DescribeGroupRequest, GroupInfo>,
+  reset: Method<"unary", ResetGroupRequest, ResetGroupResponse>,
+  shift: Method<"unary", ShiftGroupRequest, ResetGroupResponse>,
+  delete: Method<"unary", DeleteGroupsRequest, DeleteGroupsResponse>,
+  importOffsets: Method<"unary", ImportOffsetsRequest, ImportOffsetsResponse>,
+  configure: Method<"unary", ConfigureGroupRequest, ConfigureGroupResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_groups, 0);

@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/logs.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
@@ -158,40 +159,12 @@ export enum LogOrder {
 }
 
 export const Logs: GenService<{
-  create: {
-    methodKind: "unary";
-    input: GenMessage<CreateLogRequest>;
-    output: GenMessage<LogInfo>;
-  },
-  list: {
-    methodKind: "unary";
-    input: GenMessage<ListLogsRequest>;
-    output: GenMessage<ListLogsResponse>;
-  },
-  describe: {
-    methodKind: "unary";
-    input: GenMessage<DescribeLogRequest>;
-    output: GenMessage<LogInfo>;
-  },
-  alter: {
-    methodKind: "unary";
-    input: GenMessage<AlterLogRequest>;
-    output: GenMessage<LogInfo>;
-  },
-  delete: {
-    methodKind: "unary";
-    input: GenMessage<DeleteLogRequest>;
-    output: GenMessage<DeleteLogResponse>;
-  },
-  rename: {
-    methodKind: "unary";
-    input: GenMessage<RenameLogRequest>;
-    output: GenMessage<LogInfo>;
-  },
-  appendToStream: {
-    methodKind: "unary";
-    input: GenMessage<AppendToStreamRequest>;
-    output: GenMessage<AppendToStreamResponse>;
-  },
+  create: Method<"unary", CreateLogRequest, LogInfo>,
+  list: Method<"unary", ListLogsRequest, ListLogsResponse>,
+  describe: Method<"unary", DescribeLogRequest, LogInfo>,
+  alter: Method<"unary", AlterLogRequest, LogInfo>,
+  delete: Method<"unary", DeleteLogRequest, DeleteLogResponse>,
+  rename: Method<"unary", RenameLogRequest, LogInfo>,
+  appendToStream: Method<"unary", AppendToStreamRequest, AppendToStreamResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_logs, 0);

@@ -10,28 +10,17 @@ export const file_proglog_v1_plan: GenFile = /*@__PURE__*/
   fileDesc("ChVwcm9nbG9nL3YxL3BsYW4ucHJvdG8SCnByb2dsb2cudjEinAIKBFBsYW4SDgoGY2hhbmdlGAEgASgJEgwKBGRvbmUYAiABKAgSDwoHcmVmdXNhbBgDIAEoCRIPCgd3YXlfb3V0GAQgASgJEiQKBmJlZm9yZRgFIAEoCzIULnByb2dsb2cudjEuVm90ZXJTZXQSIwoFYWZ0ZXIYBiABKAsyFC5wcm9nbG9nLnYxLlZvdGVyU2V0Eg8KB3JlY29yZHMYByABKAQSDQoFYnl0ZXMYCCABKAQSKwoHY3Vyc29ycxgJIAMoCzIaLnByb2dsb2cudjEuQWZmZWN0ZWRDdXJzb3ISFAoMY3Vyc29yX2NvdW50GAogASgNEg8KB3JlbWFya3MYCyADKAkSFQoNY2FuX2JlX2ZvcmNlZBgMIAEoCCJbCghWb3RlclNldBIOCgZ2b3RlcnMYASADKAkSDgoGcXVvcnVtGAIgASgNEhEKCXJlYWNoYWJsZRgDIAEoDRIcChRmYXVsdF90b2xlcmFuY2VfbGVmdBgEIAEoESKOAQoOQWZmZWN0ZWRDdXJzb3ISCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSDgoGaG9sZGVyGAMgASgJEhMKC2Zyb21fb2Zmc2V0GAQgASgEEhEKCXRvX29mZnNldBgFIAEoBBIPCgdza2lwcGVkGAYgASgEEhgKEHJlcGVhdGVkX3JlY29yZHMYByABKARCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z");
 
 export type Plan = Message<"proglog.v1.Plan"> & {
-  /** The change as a phrase: "remove node log3". */
   change: string;
-  /** False after a dry run. */
   done: boolean;
-  /**
-   * The reason why the change would fail, and what to do instead, if a dry run found one;
-   * otherwise empty. Without a dry run they are returned as the error.
-   */
   refusal: string;
   wayOut: string;
-  /** The voters, if the change affects them. */
   before?: VoterSet | undefined;
   after?: VoterSet | undefined;
-  /** Records that are deleted, and their approximate size on disk. */
   records: bigint;
   bytes: bigint;
-  /** Cursors that move or are deleted: the first 100 by name. */
   cursors: AffectedCursor[];
   cursorCount: number;
-  /** Further notes about the change: "log3 is alive". */
   remarks: string[];
-  /** Whether `force` overrides the rejection. */
   canBeForced: boolean;
 };
 
@@ -49,18 +38,12 @@ export type VoterSet = Message<"proglog.v1.VoterSet"> & {
   faultToleranceLeft: number;
 };
 
-/**
- * A cursor that a change moves. For a deleted cursor or log, `to_offset` is the end of
- * the log.
- */
 export type AffectedCursor = Message<"proglog.v1.AffectedCursor"> & {
   log: string;
   name: string;
-  /** The current reader; empty for none. */
   holder: string;
   fromOffset: bigint;
   toOffset: bigint;
-  /** Records that its reader will miss, and records that it will read again. */
   skipped: bigint;
   repeatedRecords: bigint;
 };

@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/queues.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Record, Start } from "../../log/v1/log_pb.ts";
@@ -357,75 +358,19 @@ export enum JobState {
 }
 
 export const Queues: GenService<{
-  work: {
-    methodKind: "bidi_streaming";
-    input: GenMessage<WorkRequest>;
-    output: GenMessage<WorkResponse>;
-  },
-  takeJobs: {
-    methodKind: "unary";
-    input: GenMessage<TakeJobsRequest>;
-    output: GenMessage<TakeJobsResponse>;
-  },
-  settleJobs: {
-    methodKind: "unary";
-    input: GenMessage<SettleJobsRequest>;
-    output: GenMessage<SettleJobsResponse>;
-  },
-  listQueues: {
-    methodKind: "unary";
-    input: GenMessage<ListQueuesRequest>;
-    output: GenMessage<ListQueuesResponse>;
-  },
-  putQueue: {
-    methodKind: "unary";
-    input: GenMessage<PutQueueRequest>;
-    output: GenMessage<PutQueueResponse>;
-  },
-  pauseQueue: {
-    methodKind: "unary";
-    input: GenMessage<PauseQueueRequest>;
-    output: GenMessage<PauseQueueResponse>;
-  },
-  resumeQueue: {
-    methodKind: "unary";
-    input: GenMessage<PauseQueueRequest>;
-    output: GenMessage<PauseQueueResponse>;
-  },
-  listJobs: {
-    methodKind: "unary";
-    input: GenMessage<ListJobsRequest>;
-    output: GenMessage<ListJobsResponse>;
-  },
-  getJob: {
-    methodKind: "unary";
-    input: GenMessage<GetJobRequest>;
-    output: GenMessage<JobInfo>;
-  },
-  retryJobs: {
-    methodKind: "unary";
-    input: GenMessage<ChangeJobsRequest>;
-    output: GenMessage<ChangeJobsResponse>;
-  },
-  discardJobs: {
-    methodKind: "unary";
-    input: GenMessage<ChangeJobsRequest>;
-    output: GenMessage<ChangeJobsResponse>;
-  },
-  requeueLetters: {
-    methodKind: "unary";
-    input: GenMessage<RequeueLettersRequest>;
-    output: GenMessage<RequeueLettersResponse>;
-  },
-  putSchedule: {
-    methodKind: "unary";
-    input: GenMessage<PutScheduleRequest>;
-    output: GenMessage<PutScheduleResponse>;
-  },
-  listSchedules: {
-    methodKind: "unary";
-    input: GenMessage<ListSchedulesRequest>;
-    output: GenMessage<ListSchedulesResponse>;
-  },
+  work: Method<"bidi_streaming", WorkRequest, WorkResponse>,
+  takeJobs: Method<"unary", TakeJobsRequest, TakeJobsResponse>,
+  settleJobs: Method<"unary", SettleJobsRequest, SettleJobsResponse>,
+  listQueues: Method<"unary", ListQueuesRequest, ListQueuesResponse>,
+  putQueue: Method<"unary", PutQueueRequest, PutQueueResponse>,
+  pauseQueue: Method<"unary", PauseQueueRequest, PauseQueueResponse>,
+  resumeQueue: Method<"unary", PauseQueueRequest, PauseQueueResponse>,
+  listJobs: Method<"unary", ListJobsRequest, ListJobsResponse>,
+  getJob: Method<"unary", GetJobRequest, JobInfo>,
+  retryJobs: Method<"unary", ChangeJobsRequest, ChangeJobsResponse>,
+  discardJobs: Method<"unary", ChangeJobsRequest, ChangeJobsResponse>,
+  requeueLetters: Method<"unary", RequeueLettersRequest, RequeueLettersResponse>,
+  putSchedule: Method<"unary", PutScheduleRequest, PutScheduleResponse>,
+  listSchedules: Method<"unary", ListSchedulesRequest, ListSchedulesResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_queues, 0);

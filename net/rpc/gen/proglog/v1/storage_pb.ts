@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/storage.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
@@ -33,23 +34,17 @@ export type EnableArchiveRequest = Message<"proglog.v1.EnableArchiveRequest"> & 
   archive?: ArchiveAddress | undefined;
 };
 
-/** The archive after the call. */
 export type EnableArchiveResponse = Message<"proglog.v1.EnableArchiveResponse"> & {
-  /** The normalized address. */
   archive?: ArchiveAddress | undefined;
-  /** The names of the members that passed the check. */
   nodes: string[];
-  /** Problems that do not prevent the use of the archive, such as a versioned bucket. */
   warnings: string[];
 };
 
 export type ProbeArchiveRequest = Message<"proglog.v1.ProbeArchiveRequest"> & {
   archive?: ArchiveAddress | undefined;
-  /** The ID of the probe object that the leader has written. */
   probeId: string;
 };
 
-/** The node that passed the check. */
 export type ProbeArchiveResponse = Message<"proglog.v1.ProbeArchiveResponse"> & {
   nodeId: string;
 };
@@ -58,7 +53,6 @@ export type ConfigureRequest = Message<"proglog.v1.ConfigureRequest"> & {
   settings?: StorageSettings | undefined;
 };
 
-/** All settings after the call. */
 export type ConfigureResponse = Message<"proglog.v1.ConfigureResponse"> & {
   settings?: StorageSettings | undefined;
 };
@@ -66,31 +60,24 @@ export type ConfigureResponse = Message<"proglog.v1.ConfigureResponse"> & {
 export type EraseRequest = Message<"proglog.v1.EraseRequest"> & {
 };
 
-/** The erasure that has started. */
 export type EraseResponse = Message<"proglog.v1.EraseResponse"> & {
-  /** The index of the entry that requests the erasure. */
   erasureIndex: bigint;
 };
 
 export type ForkArchiveRequest = Message<"proglog.v1.ForkArchiveRequest"> & {
 };
 
-/** The prefix of the cluster after the call. */
 export type ForkArchiveResponse = Message<"proglog.v1.ForkArchiveResponse"> & {
   prefix: string;
-  /** The prefix that the cluster has left; empty if it already owned its prefix. */
   previousPrefix: string;
 };
 
 export type ClaimArchiveRequest = Message<"proglog.v1.ClaimArchiveRequest"> & {
-  /** Whether to return the holds that would be removed, without changing anything. */
   dryRun: boolean;
 };
 
-/** The prefix that the cluster now owns. */
 export type ClaimArchiveResponse = Message<"proglog.v1.ClaimArchiveResponse"> & {
   prefix: string;
-  /** The holds that were removed. */
   released: ArchiveHold[];
 };
 
@@ -103,43 +90,33 @@ export type ArchiveHold = Message<"proglog.v1.ArchiveHold"> & {
 };
 
 export type ResetBackupRequest = Message<"proglog.v1.ResetBackupRequest"> & {
-  /** Whether to return what would be deleted, without changing anything. */
   dryRun: boolean;
 };
 
-/** The objects that were deleted. */
 export type ResetBackupResponse = Message<"proglog.v1.ResetBackupResponse"> & {
   objectCount: bigint;
   sizeBytes: bigint;
 };
 
 export type AcceptLossRequest = Message<"proglog.v1.AcceptLossRequest"> & {
-  /** The only log whose loss is accepted; empty for all logs. */
   log: string;
-  /** Whether to return the lost records, without changing anything. */
   dryRun: boolean;
 };
 
-/** The records whose loss was accepted. */
 export type AcceptLossResponse = Message<"proglog.v1.AcceptLossResponse"> & {
-  /** The number of offset ranges. */
   lostRangeCount: bigint;
-  /** The first 1,000 of those ranges. */
   lost: LostRange[];
 };
 
 export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
-  /** Whether to read every object and check its checksums. */
   deep: boolean;
 };
 
-/** One field is set. The last response has the report. */
 export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
   progress?: ArchiveProgress | undefined;
   report?: ArchiveReport | undefined;
 };
 
-/** The progress of a check. */
 export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
   doneObjects: bigint;
   totalObjects: bigint;
@@ -147,50 +124,29 @@ export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
   totalBytes: bigint;
 };
 
-/** The result of a check. */
 export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
-  /** The number of problems; 0 if the archive is intact. */
   problemCount: bigint;
-  /** The first 100 problems. */
   problems: ArchiveProblem[];
   packCount: bigint;
   restorePointCount: bigint;
-  /** The number of objects with the entries that follow the restore points. */
   tailCount: bigint;
-  /** The total size of the checked objects. */
   sizeBytes: bigint;
-  /**
-   * The time from which every later time can be restored, milliseconds since 1970; 0 if
-   * there is none.
-   */
   restorableFromMs: bigint;
-  /** The latest time that can be restored; 0 if there is none. */
   restorableToMs: bigint;
 };
 
-/** A defect in an archive. */
 export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
-  /**
-   * "missing", "damaged", "incomplete" if the backup has a gap, or "foreign" if the cluster
-   * does not own its prefix.
-   */
   kind: string;
-  /** The key of the object, or the prefix that lacks one. */
   key: string;
   message: string;
-  /** The number of offset ranges in the object, if it is a pack. */
   lostRangeCount: bigint;
-  /** The first 100 of those ranges. */
   lost: LostRange[];
 };
 
-/** Offsets whose records cannot be read from their pack. */
 export type LostRange = Message<"proglog.v1.LostRange"> & {
-  /** The name of the log; empty if it has been deleted. */
   log: string;
   logId: bigint;
   fromOffset: bigint;
-  /** The offset after the last lost record. */
   endOffset: bigint;
 };
 
@@ -311,93 +267,15 @@ export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
 };
 
 export const Storage: GenService<{
-  /**
-   * Checks that every member can use an archive, then makes it the cluster's archive. It is
-   * idempotent, and changes nothing if a check fails. The URL cannot be changed later.
-   */
-  enableArchive: {
-    methodKind: "unary";
-    input: GenMessage<EnableArchiveRequest>;
-    output: GenMessage<EnableArchiveResponse>;
-  },
-  /**
-   * Runs the checks of EnableArchive without enabling the archive. It is a call of its own,
-   * because agents before 0.6.0 would ignore a `dry_run` field.
-   */
-  checkArchive: {
-    methodKind: "unary";
-    input: GenMessage<EnableArchiveRequest>;
-    output: GenMessage<EnableArchiveResponse>;
-  },
-  /**
-   * Checks that the receiving node can use an archive. The leader calls it on every member
-   * during EnableArchive.
-   */
-  probeArchive: {
-    methodKind: "unary";
-    input: GenMessage<ProbeArchiveRequest>;
-    output: GenMessage<ProbeArchiveResponse>;
-  },
-  /** Changes the settings that are present in the request. */
-  configure: {
-    methodKind: "unary";
-    input: GenMessage<ConfigureRequest>;
-    output: GenMessage<ConfigureResponse>;
-  },
-  /**
-   * Starts packing all records and erasing the deleted ones. The erasure is complete when
-   * the leader reports `is_erased` and at least the returned `erasure_index`.
-   */
-  erase: {
-    methodKind: "unary";
-    input: GenMessage<EraseRequest>;
-    output: GenMessage<EraseResponse>;
-  },
-  /**
-   * Checks that the archive has every object that reads and restores need. It runs on the
-   * receiving node, which accepts one such call at a time, and changes nothing.
-   */
-  verify: {
-    methodKind: "server_streaming";
-    input: GenMessage<VerifyRequest>;
-    output: GenMessage<VerifyResponse>;
-  },
-  /**
-   * Continues under a new prefix if another cluster may own the current one, and otherwise
-   * changes nothing. The packs are copied in the background. It needs feature level 6.
-   */
-  forkArchive: {
-    methodKind: "unary";
-    input: GenMessage<ForkArchiveRequest>;
-    output: GenMessage<ForkArchiveResponse>;
-  },
-  /**
-   * Declares that no other cluster uses the prefix: the backup continues in it, and the
-   * holds of other clusters are removed. It fails if the prefix holds another history.
-   */
-  claimArchive: {
-    methodKind: "unary";
-    input: GenMessage<ClaimArchiveRequest>;
-    output: GenMessage<ClaimArchiveResponse>;
-  },
-  /**
-   * Deletes the restore points and the entries in the archive, but no packs, to free a full
-   * store. Nothing can be restored until the leader has uploaded the current state again.
-   */
-  resetBackup: {
-    methodKind: "unary";
-    input: GenMessage<ResetBackupRequest>;
-    output: GenMessage<ResetBackupResponse>;
-  },
-  /**
-   * Gives up the records of missing or damaged packs that no node can read. The packs then
-   * no longer block restores, erasure or compaction; reading those records still fails. It
-   * needs feature level 6.
-   */
-  acceptLoss: {
-    methodKind: "unary";
-    input: GenMessage<AcceptLossRequest>;
-    output: GenMessage<AcceptLossResponse>;
-  },
+  enableArchive: Method<"unary", EnableArchiveRequest, EnableArchiveResponse>,
+  checkArchive: Method<"unary", EnableArchiveRequest, EnableArchiveResponse>,
+  probeArchive: Method<"unary", ProbeArchiveRequest, ProbeArchiveResponse>,
+  configure: Method<"unary", ConfigureRequest, ConfigureResponse>,
+  erase: Method<"unary", EraseRequest, EraseResponse>,
+  verify: Method<"server_streaming", VerifyRequest, VerifyResponse>,
+  forkArchive: Method<"unary", ForkArchiveRequest, ForkArchiveResponse>,
+  claimArchive: Method<"unary", ClaimArchiveRequest, ClaimArchiveResponse>,
+  resetBackup: Method<"unary", ResetBackupRequest, ResetBackupResponse>,
+  acceptLoss: Method<"unary", AcceptLossRequest, AcceptLossResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_storage, 0);

@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/topic_records.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { AtEnd, Consistency, Record, Start } from "../../log/v1/log_pb.ts";
@@ -92,20 +93,8 @@ export type TrimTopicResponse = Message<"proglog.v1.TrimTopicResponse"> & {
 };
 
 export const TopicRecords: GenService<{
-  produce: {
-    methodKind: "unary";
-    input: GenMessage<ProduceToTopicRequest>;
-    output: GenMessage<ProduceToTopicResponse>;
-  },
-  fetch: {
-    methodKind: "unary";
-    input: GenMessage<FetchFromTopicRequest>;
-    output: GenMessage<FetchFromTopicResponse>;
-  },
-  trim: {
-    methodKind: "unary";
-    input: GenMessage<TrimTopicRequest>;
-    output: GenMessage<TrimTopicResponse>;
-  },
+  produce: Method<"unary", ProduceToTopicRequest, ProduceToTopicResponse>,
+  fetch: Method<"unary", FetchFromTopicRequest, FetchFromTopicResponse>,
+  trim: Method<"unary", TrimTopicRequest, TrimTopicResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_topic_records, 0);

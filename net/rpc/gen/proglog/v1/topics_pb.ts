@@ -2,7 +2,8 @@
 // @generated from file proglog/v1/topics.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import type { Method } from "../../../method.ts";
+import type { GenFile, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Plan } from "./plan_pb.ts";
 import { file_proglog_v1_plan } from "./plan_pb.ts";
@@ -99,40 +100,12 @@ export enum ConfigOperation {
 }
 
 export const Topics: GenService<{
-  create: {
-    methodKind: "unary";
-    input: GenMessage<CreateTopicRequest>;
-    output: GenMessage<TopicInfo>;
-  },
-  list: {
-    methodKind: "unary";
-    input: GenMessage<ListTopicsRequest>;
-    output: GenMessage<ListTopicsResponse>;
-  },
-  describe: {
-    methodKind: "unary";
-    input: GenMessage<DescribeTopicRequest>;
-    output: GenMessage<TopicInfo>;
-  },
-  grow: {
-    methodKind: "unary";
-    input: GenMessage<GrowTopicRequest>;
-    output: GenMessage<TopicInfo>;
-  },
-  configure: {
-    methodKind: "unary";
-    input: GenMessage<ConfigureTopicRequest>;
-    output: GenMessage<TopicInfo>;
-  },
-  delete: {
-    methodKind: "unary";
-    input: GenMessage<DeleteTopicRequest>;
-    output: GenMessage<TopicInfo>;
-  },
-  adopt: {
-    methodKind: "unary";
-    input: GenMessage<AdoptTopicRequest>;
-    output: GenMessage<TopicInfo>;
-  },
+  create: Method<"unary", CreateTopicRequest, TopicInfo>,
+  list: Method<"unary", ListTopicsRequest, ListTopicsResponse>,
+  describe: Method<"unary", DescribeTopicRequest, TopicInfo>,
+  grow: Method<"unary", GrowTopicRequest, TopicInfo>,
+  configure: Method<"unary", ConfigureTopicRequest, TopicInfo>,
+  delete: Method<"unary", DeleteTopicRequest, TopicInfo>,
+  adopt: Method<"unary", AdoptTopicRequest, TopicInfo>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_topics, 0);

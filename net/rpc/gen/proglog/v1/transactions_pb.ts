@@ -2,6 +2,7 @@
 // @generated from file proglog/v1/transactions.proto (package proglog.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Record } from "../../log/v1/log_pb.ts";
@@ -17,139 +18,58 @@ export type TransactRequest = Message<"proglog.v1.TransactRequest"> & {
   appends: TransactRequest_Append[];
   commits: TransactRequest_Commit[];
   jobs: TransactRequest_Job[];
-  /**
-   * For retries: a request with the same (producer_id, sequence) is applied once, and
-   * a retry gets the original result. 0 means none. A producer has one request in flight,
-   * and each has a higher sequence than the previous one, even if that one failed. An
-   * earlier request fails with FAILED_PRECONDITION (reason FENCED), and a different request
-   * with the same pair with INVALID_ARGUMENT. Each subject has its own IDs. The cluster keeps
-   * the last result of a producer for a week, for up to 100,000 producers. Beyond 8 MiB of
-   * results, the retries of the oldest fail with FENCED, and are not applied again.
-   */
   producerId: bigint;
   sequence: bigint;
-  /**
-   * For TransactIf: an ID of 1 to 255 bytes, such as that of a job. Once a request with
-   * this key is applied, later ones change nothing and get `duplicate`, whatever their
-   * subject, records and conditions. One that names other logs, commits or jobs fails
-   * with INVALID_ARGUMENT. The key belongs to the first log or topic that gets records.
-   */
   idempotencyKey?: string | undefined;
-  /**
-   * The minimum time for which the key is stored, up to 30 days. Not set: 24 hours.
-   * Keys are never evicted, and only the disk limits their number. Below feature level 14,
-   * a new one fails with reason OVERLOADED at 100,000 keys.
-   */
   idempotencyTtlMs?: bigint | undefined;
 };
 
 export const TransactRequestSchema: GenMessage<TransactRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_transactions, 0);
 
-/**
- * A condition on the record that log.v1.Log.Get returns for a key. It has exactly one of
- * `offset` and `absent`. If it does not hold, the request fails with ABORTED (reason
- * CONFLICT, metadata["kind"] "key_changed"). If an open Kafka transaction withholds a
- * record of the key, the kind is "withheld". metadata["condition"] is its position.
- */
 export type TransactRequest_KeyCondition = Message<"proglog.v1.TransactRequest.KeyCondition"> & {
   key: Uint8Array;
-  /** The offset of the newest record, which must not be a tombstone. */
   offset?: bigint | undefined;
-  /** The partition of that record. Not set: 0, or the partition that `log` names. */
   partition?: number | undefined;
-  /** The key has no record, or its newest record is a tombstone. */
   absent: boolean;
 };
 
-/**
- * A job to add. If its topic already has a job with this ID, it is skipped, and the
- * rest of the request is applied.
- */
 export type TransactRequest_NewJob = Message<"proglog.v1.TransactRequest.NewJob"> & {
-  /** An ID of 1 to 255 bytes. It is stored in the record's header "proglog-job-id". */
   id: string;
-  /** The time before the job is due, on the leader's clock; at most 100 years. */
   delayMs: bigint;
   record?: Record | undefined;
 };
 
-/** Records for one log or topic, conditions on it, or both. */
 export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"> & {
-  /** Log name; empty means "default". */
   log: string;
-  /**
-   * Replaces `log`: each record goes to the partition of its key, as in
-   * TopicRecords.Produce. Of the conditions, it allows only `expect_keys`.
-   */
   topic: string;
-  /**
-   * The offset at which the log must end. Otherwise the request fails with ABORTED
-   * (reason CONFLICT, metadata["next_offset"]). Withheld records are a conflict too, as
-   * in log.v1.ProduceRequest.
-   */
   expectNextOffset?: bigint | undefined;
-  /** The ID that the log must have; 0 accepts any. */
   expectLogId: number;
-  /**
-   * For TransactIf: conditions on keys of a compacted log or topic, up to 100 in a
-   * request. They need "consume". In a topic, a record with such a key goes to the
-   * partitions that already hold the key, if there are any.
-   */
   expectKeys: TransactRequest_KeyCondition[];
-  /** For TransactJobs: jobs for `topic`, instead of `records`; up to 1,000 in a request. */
   newJobs: TransactRequest_NewJob[];
-  /** May be empty, if the append is only a condition. */
   records: Record[];
 };
 
-/** Advances an existing cursor. */
 export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"> & {
-  /** Log name; empty means "default". */
   log: string;
   cursor: string;
-  /**
-   * The offset at which the cursor must be. Not set: any offset below `next_offset`.
-   * Otherwise the request fails with ABORTED (reason CONFLICT, metadata["next_offset"]).
-   */
   from?: bigint | undefined;
-  /** The offset after the last record that was processed. */
   nextOffset: bigint;
-  /** Epoch of the lease; 0 without a lease, which fails while a reader holds one. */
   epoch: bigint;
 };
 
-/**
- * Completes a job. The request fails with FAILED_PRECONDITION (reason FENCED) if the job
- * is finished or another worker holds it.
- */
 export type TransactRequest_Job = Message<"proglog.v1.TransactRequest.Job"> & {
-  /** Log name; empty means "default". */
   log: string;
   queue: string;
   worker: string;
   offset: bigint;
-  /** As in proglog.v1.Job. It lets any leader accept a job whose lease has expired. */
   epoch: bigint;
-  /** For TransactJobs: the result, as in JobResult. */
   result?: Uint8Array | undefined;
 };
 
 export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
-  /**
-   * For each append, the offset of its first record in that record's log or partition.
-   * For an append without records, or whose jobs all exist, the offset at which the log ended.
-   */
   offsets: bigint[];
-  /**
-   * Whether an earlier request had the same `idempotency_key`. Nothing has changed, and
-   * `offsets` is the result of that request.
-   */
   duplicate: boolean;
-  /**
-   * The IDs of `new_jobs` that were added earlier, possibly by another attempt of this request.
-   * A producer's retry gets all its IDs. Of equal IDs in one request, only the first counts.
-   */
   existingIds: string[];
 };
 
@@ -157,13 +77,11 @@ export const TransactResponseSchema: GenMessage<TransactResponse> = /*@__PURE__*
   messageDesc(file_proglog_v1_transactions, 1);
 
 export type ListTransactionsRequest = Message<"proglog.v1.ListTransactionsRequest"> & {
-  /** `next_page` of the previous response; empty for the first page. */
   page: string;
 };
 
 export type ListTransactionsResponse = Message<"proglog.v1.ListTransactionsResponse"> & {
   transactions: OpenTransaction[];
-  /** Empty on the last page. */
   nextPage: string;
 };
 
@@ -194,37 +112,26 @@ export type OpenTransaction = Message<"proglog.v1.OpenTransaction"> & {
 };
 
 export type AbortTransactionRequest = Message<"proglog.v1.AbortTransactionRequest"> & {
-  /** The producer's transactional.id. */
   id: string;
-  /** As in OpenTransaction, so that a later transaction is not aborted; 0 accepts any. */
   openedIndex: bigint;
-  /** Only report the effect. */
   dryRun: boolean;
 };
 
 export type AbortTransactionResponse = Message<"proglog.v1.AbortTransactionResponse"> & {
-  /** The transaction as it was before the request. */
   transaction?: OpenTransaction | undefined;
   plan?: Plan | undefined;
 };
 
-/** A request of a Kafka producer. It has one of `add_group`, `offsets` and `commit`. */
 export type RelayProducerRequest = Message<"proglog.v1.RelayProducerRequest"> & {
-  /** The transactional ID. */
   id: string;
-  /** The producer ID, in decimal. */
   producerId: string;
   epoch: number;
-  /** The Raft term in which the sender was the leader. */
   term: bigint;
-  /** The consumer group of AddOffsetsToTxn. */
   addGroup?: string | undefined;
   offsets?: RelayProducerRequest_Offsets | undefined;
-  /** The decision of EndTxn. */
   commit?: boolean | undefined;
 };
 
-/** The fields of TxnOffsetCommit. */
 export type RelayProducerRequest_Offsets = Message<"proglog.v1.RelayProducerRequest.Offsets"> & {
   groupId: string;
   generationId: number;
@@ -233,85 +140,24 @@ export type RelayProducerRequest_Offsets = Message<"proglog.v1.RelayProducerRequ
   partitions: RelayProducerRequest_Partition[];
 };
 
-/** The position of the group in one partition. */
 export type RelayProducerRequest_Partition = Message<"proglog.v1.RelayProducerRequest.Partition"> & {
   topic: string;
   partition: number;
   offset: bigint;
   metadata: string;
-  /** The leader epoch that the consumer has reported. */
   epoch?: number | undefined;
 };
 
 export type RelayProducerResponse = Message<"proglog.v1.RelayProducerResponse"> & {
-  /** Whether the request has succeeded in full. If not, the producer must repeat it. */
   applied: boolean;
 };
 
 export const Transactions: GenService<{
-  /**
-   * Appends to several logs, advances cursors and completes jobs, all or nothing. Responds
-   * when the records are durable in their logs. Each part needs the permissions of the
-   * corresponding single request.
-   *
-   * If a part fails, nothing changes, and metadata["part"] of the error names that part,
-   * such as "appends[1]". log.proto describes the outcomes of errors. A log that was
-   * created automatically for a failed request remains, without records.
-   *
-   * A request has up to 100 appends, 1,000 commits, 1,000 jobs and 4 MiB of records, and
-   * appends to at most 1,000 partitions. It appends to a log, or names a cursor or job, once.
-   */
-  transact: {
-    methodKind: "unary";
-    input: GenMessage<TransactRequest>;
-    output: GenMessage<TransactResponse>;
-  },
-  /**
-   * Like Transact, but requires `expect_keys` or `idempotency_key`, which Transact
-   * rejects. It is a separate method so that an older agent fails the request instead
-   * of ignoring those fields.
-   */
-  transactIf: {
-    methodKind: "unary";
-    input: GenMessage<TransactRequest>;
-    output: GenMessage<TransactResponse>;
-  },
-  /**
-   * Like TransactIf, but requires `new_jobs` or a job's `result`, which the other two
-   * reject. A request that only adds jobs is safe to repeat without a producer.
-   * The records of new jobs and the results count toward the 4 MiB.
-   */
-  transactJobs: {
-    methodKind: "unary";
-    input: GenMessage<TransactRequest>;
-    output: GenMessage<TransactResponse>;
-  },
-  /**
-   * Lists the open transactions of Kafka producers, oldest first. A subject sees its own,
-   * and all with "admin" on "*".
-   */
-  listTransactions: {
-    methodKind: "unary";
-    input: GenMessage<ListTransactionsRequest>;
-    output: GenMessage<ListTransactionsResponse>;
-  },
-  /**
-   * Aborts an open transaction of a Kafka producer, whose commit then fails. It needs the
-   * owner or "admin" on "*". Fails with NOT_FOUND if the transaction is not open.
-   */
-  abortTransaction: {
-    methodKind: "unary";
-    input: GenMessage<AbortTransactionRequest>;
-    output: GenMessage<AbortTransactionResponse>;
-  },
-  /**
-   * For agents only: runs a request of a Kafka producer that reached the previous leader.
-   * It needs the permissions of that request. Agents before 0.7.0 do not have it.
-   */
-  relayProducer: {
-    methodKind: "unary";
-    input: GenMessage<RelayProducerRequest>;
-    output: GenMessage<RelayProducerResponse>;
-  },
+  transact: Method<"unary", TransactRequest, TransactResponse>,
+  transactIf: Method<"unary", TransactRequest, TransactResponse>,
+  transactJobs: Method<"unary", TransactRequest, TransactResponse>,
+  listTransactions: Method<"unary", ListTransactionsRequest, ListTransactionsResponse>,
+  abortTransaction: Method<"unary", AbortTransactionRequest, AbortTransactionResponse>,
+  relayProducer: Method<"unary", RelayProducerRequest, RelayProducerResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_transactions, 0);

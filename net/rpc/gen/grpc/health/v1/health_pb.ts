@@ -2,6 +2,7 @@
 // @generated from file grpc/health/v1/health.proto (package grpc.health.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
@@ -31,15 +32,7 @@ export enum HealthCheckResponse_ServingStatus {
 }
 
 export const Health: GenService<{
-  check: {
-    methodKind: "unary";
-    input: GenMessage<HealthCheckRequest>;
-    output: GenMessage<HealthCheckResponse>;
-  },
-  watch: {
-    methodKind: "server_streaming";
-    input: GenMessage<HealthCheckRequest>;
-    output: GenMessage<HealthCheckResponse>;
-  },
+  check: Method<"unary", HealthCheckRequest, HealthCheckResponse>,
+  watch: Method<"server_streaming", HealthCheckRequest, HealthCheckResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_grpc_health_v1_health, 0);

@@ -2,6 +2,7 @@
 // @generated from file grpc/reflection/v1/reflection.proto (package grpc.reflection.v1, syntax proto3)
 /* eslint-disable */
 
+import type { Method } from "../../../../method.ts";
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
@@ -81,10 +82,6 @@ export type ErrorResponse = Message<"grpc.reflection.v1.ErrorResponse"> & {
 };
 
 export const ServerReflection: GenService<{
-  serverReflectionInfo: {
-    methodKind: "bidi_streaming";
-    input: GenMessage<ServerReflectionRequest>;
-    output: GenMessage<ServerReflectionResponse>;
-  },
+  serverReflectionInfo: Method<"bidi_streaming", ServerReflectionRequest, ServerReflectionResponse>,
 }> = /*@__PURE__*/
   serviceDesc(file_grpc_reflection_v1_reflection, 0);

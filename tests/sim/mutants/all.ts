@@ -20,6 +20,7 @@ import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { IMPORT_MUTANTS } from "./import_mutants.ts";
 import { JOB_MODEL_MUTANTS } from "./job_model_mutants.ts";
+import { SHARE_MODEL_MUTANTS } from "./share_model_mutants.ts";
 import { INPUT_MUTANTS } from "./input_mutants.ts";
 import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_ACL_MUTANTS } from "./kafka_acls.ts";
@@ -125,6 +126,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ARCHIVE_MUTANTS,
   ...TABLE_MUTANTS,
   ...JOB_MODEL_MUTANTS,
+  ...SHARE_MODEL_MUTANTS,
   ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,

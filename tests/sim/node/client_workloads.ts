@@ -10,6 +10,7 @@ import { AccessModel } from "./model/access_model.ts";
 import { ClusterModel } from "./model/cluster_model.ts";
 import { CounterModel } from "./model/counter_model.ts";
 import { EnqueueModel } from "./model/enqueue_model.ts";
+import { ShareModel } from "./model/share_model.ts";
 import { Register } from "./model/register.ts";
 import type { NodeWorld } from "./node_world.ts";
 import {
@@ -48,6 +49,7 @@ import { NativeClient, QueueWorker } from "./workloads/native_clients.ts";
 import { PlainStreamWorkload } from "./workloads/plain_stream_workload.ts";
 import { RecreatedTopic } from "./workloads/recreated_topic.ts";
 import { ScheduleClients } from "./workloads/schedules.ts";
+import { ShareMember } from "./workloads/share_member.ts";
 import {
   TopicCursorModel,
   TopicFollower,
@@ -155,6 +157,7 @@ export class ClientWorkloads {
         ),
       native: () => this.#startOne(NativeClient),
       queue: () => this.#startPair(QueueWorker, completedJobs),
+      share_group: () => this.#startPair(ShareMember, new ShareModel()),
       jobs: () => this.#startPair(JobApplication, new Map()),
       kafka_plain: () => {
         this.#startOne(PlainKafkaProducer);

@@ -168,7 +168,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
         : undefined,
       storage: this.#options.storage,
       limits: this.#options.limits,
+      // The small pool of sessions has no room for those of two share members.
       hasSmallBudget: this.#options.hasSmallBudgets &&
+        !this.#options.workloads.includes("share_group") &&
         name.charCodeAt(0) % 3 !== 0,
       recentIdsTarget: this.#options.compactsIds ? 0 : undefined,
       kafkaDefaults: this.#options.kafkaDefaults === "some"

@@ -58,6 +58,7 @@ export const TRANSACTION_WORKLOADS = {
 export type WorkloadName =
   | typeof WORKLOADS[number]
   | "jobs"
+  | "share_group"
   | "access"
   | "importer"
   | "schedules"
@@ -74,7 +75,7 @@ const TRANSACTION_SEED_MIN = 101;
 /** The seed from which runs have a rotating workload. Lower seeds kill other mutants. */
 const ROTATION_SEED_MIN = 1_001;
 /** The workloads that take turns, by the remainder of the seed. */
-const ROTATION = [[], ["importer"], ["jobs"], ["schedules"]] as const;
+const ROTATION = ["share_group", "importer", "jobs", "schedules"] as const;
 
 /** The probability that a seed selects a workload. */
 const WORKLOAD_CHANCE = 0.45;
@@ -221,7 +222,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
           : random.chance(WORKLOAD_CHANCE)
       ),
     ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : [])
-      .concat(seed >= ROTATION_SEED_MIN ? ROTATION[seed % 4] : []),
+      .concat(seed >= ROTATION_SEED_MIN ? [ROTATION[seed % 4]] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     hasSmallBudgets: new SeededRandom(seed ^ 0xb0d6e7).chance(0.3),
     compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),

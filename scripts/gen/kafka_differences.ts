@@ -52,38 +52,30 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     apis: ["ApiVersions"],
     cases: ["valid"],
     fields: {
-      "*Features[(metadata|kraft|eligible.leader.replicas|share|streams).version]":
-        ["present", "absent"],
+      "*Features[(metadata|kraft|eligible.leader.replicas|streams).version]": [
+        "present",
+        "absent",
+      ],
       finalizedFeaturesEpoch: ["<set>", 0],
     },
     reason:
-      "proglog has no KRaft metadata, share groups or streams groups, and its Kafka features cannot be updated.",
+      "proglog has no KRaft metadata or streams groups, and its Kafka features cannot be updated.",
   },
   {
-    apis: [
-      "ShareGroupHeartbeat",
-      "ShareFetch",
-      "ShareAcknowledge",
-      "AlterShareGroupOffsets",
-      "DeleteShareGroupOffsets",
-      "StreamsGroupHeartbeat",
-    ],
+    apis: ["StreamsGroupHeartbeat"],
     cases: ["empty request"],
-    fields: { errorCode: ["24|42", 35] },
-    reason: "Share groups and the streams protocol are not supported.",
-  },
-  {
-    apis: ["DescribeShareGroupOffsets"],
-    cases: ["unknown group"],
-    fields: { errorCode: [0, 69] },
-    reason: "The error carries the reason why no share group exists.",
+    fields: { errorCode: [42, 35] },
+    reason: "The streams protocol is not supported.",
   },
   {
     apis: ["ApiVersions"],
     cases: ["valid"],
     fields: {
-      "supportedFeatures[(group|transaction).version].minVersion": [0, 1],
-      "supportedFeatures[(group|transaction).version]": ["absent", "present"],
+      "supportedFeatures[(group|share|transaction).version].minVersion": [0, 1],
+      "supportedFeatures[(group|share|transaction).version]": [
+        "absent",
+        "present",
+      ],
     },
     reason:
       "Features cannot be lowered to level 0. In version 3, Kafka omits the features that can.",
@@ -225,10 +217,10 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["DescribeConfigs"],
-    cases: ["broker", "group"],
+    cases: ["broker"],
     fields: { readOnly: [false, true], configSource: [5, 4] },
     reason:
-      "The settings of brokers and groups are read-only. Broker settings have the source `STATIC_BROKER_CONFIG`, because they are fixed when the agent starts.",
+      "The settings of brokers are read-only. They have the source `STATIC_BROKER_CONFIG`, because they are fixed when the agent starts.",
   },
   {
     apis: ["DescribeConfigs"],
@@ -309,13 +301,12 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
 
   {
     apis: ["DescribeConfigs"],
-    cases: ["broker", "group"],
+    cases: ["broker"],
     fields: {
-      "configs[(log.retention.hours|num.io.threads|share.session.timeout.ms)]":
-        ["present", "absent"],
+      "configs[(log.retention.hours|num.io.threads)]": ["present", "absent"],
     },
     reason:
-      "Brokers and groups report only settings that have an equivalent in proglog, each in one unit. These are examples of the others.",
+      "Brokers report only settings that have an equivalent in proglog, each in one unit. These are examples of the others.",
   },
 
   // Records
@@ -453,12 +444,6 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     reason: "The minimum session timeout is lower than Kafka's 6 s.",
   },
   {
-    apis: ["DescribeGroups", "ConsumerGroupDescribe"],
-    cases: ["offsets only", "authorized operations"],
-    fields: { authorizedOperations: [3400, 1352] },
-    reason: "No client may change the settings of a group.",
-  },
-  {
     apis: ["ConsumerGroupHeartbeat"],
     cases: ["*"],
     fields: { heartbeatIntervalMs: [5000, 500] },
@@ -496,6 +481,150 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     fields: { generationId: [1, "*"] },
     reason:
       "Generations continue when an empty group changes its protocol, so an old generation never becomes valid again.",
+  },
+
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["group defaults"],
+    fields: {
+      "configs[(streams.*|*.assignment.interval.ms)]": ["present", "absent"],
+    },
+    reason:
+      "Groups have no settings for the streams protocol, and none that delay an assignment, which is always computed at once.",
+  },
+
+  // Share groups
+  {
+    apis: ["ApiVersions", "DescribeConfigs", "IncrementalAlterConfigs"],
+    cases: ["valid", "group defaults", "group, dead-letter topic"],
+    fields: {
+      "*Features[share.version].(maxVersion|*VersionLevel)": [2, 1],
+      "configs[errors.deadletterqueue.*]": ["present", "absent"],
+      errorCode: [0, 40],
+    },
+    reason:
+      "Dead letters always go to `TOPIC.dead`, as in every queue. Level 2 of `share.version` and its settings, which choose another topic, are not supported.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["group defaults"],
+    fields: { "configs[proglog.*]": ["absent", "present"] },
+    reason:
+      "Additional settings give a share group the features of a queue, such as retry backoff and order by key.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["deleted share group"],
+    fields: { value: [7000, 5000], configSource: [8, 5] },
+    reason:
+      "A group's settings are deleted with it, so that the next owner of its ID does not inherit them.",
+  },
+  {
+    apis: ["ShareGroupHeartbeat"],
+    cases: ["first join", "second member"],
+    fields: {
+      "topicPartitions[<topic $t>]": ["absent", "present"],
+      partitions: ["1|2", 3],
+    },
+    reason:
+      "Every member is assigned all partitions of its topics when it joins, because one leader serves them all. Kafka first initializes them, and divides them among the members.",
+  },
+  {
+    apis: ["ShareGroupHeartbeat"],
+    cases: ["previous epoch"],
+    fields: { assignment: [null, "present"] },
+    reason:
+      "A member that sends its previous epoch has missed a response, so it gets its assignment again.",
+  },
+  {
+    apis: ["ShareGroupDescribe"],
+    cases: ["empty share group", "share group from a reset"],
+    fields: { "groupEpoch|assignmentEpoch": ["<set>", 0] },
+    reason:
+      "An empty share group has no epoch. Members and epochs exist only in the leader's memory, because no lock depends on them.",
+  },
+  {
+    apis: ["DescribeShareGroupOffsets"],
+    cases: ["after acknowledgements", "all topics"],
+    fields: { startOffset: [0, 2] },
+    reason:
+      "The start offset is that of the first unfinished record. Kafka reports a stored offset, which lags behind the acknowledgements.",
+  },
+  {
+    apis: ["AlterShareGroupOffsets", "DescribeShareGroupOffsets"],
+    cases: ["startOffset=99"],
+    fields: { errorCode: [0, 1], startOffset: [99, 1], lag: [-97, 1] },
+    reason:
+      "A start offset after the end of the partition is rejected, because future records would count as finished.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["batch larger than maxRecords", "rest of the batch"],
+    fields: {
+      acquiredRecords: ["0x1 1x1 2x1 3x1", "0x1 1x1"],
+      "records[(2|3)]": ["present", "absent"],
+      "responses[<topic $t>]": ["absent", "present"],
+    },
+    reason:
+      "`MaxRecords` is a strict limit in both acquire modes, because a queue locks single records. In the default mode, Kafka completes the producer's batch.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["behind one locked record"],
+    fields: { "responses[<topic $t>]": ["absent", "present"] },
+    reason:
+      "`share.partition.max.record.locks` counts only locked records, so one slow record does not stop its partition. Kafka counts all offsets from the first unfinished one.",
+  },
+  {
+    apis: ["ShareFetch", "ShareAcknowledge"],
+    cases: [
+      "offset after the end",
+      "range beyond the end",
+      "offset before the start",
+    ],
+    fields: { "errorCode|acknowledgeErrorCode": ["0|42", 121] },
+    reason:
+      "An acknowledgement of any record that the member does not hold fails with `INVALID_RECORD_STATE`, so a success always means that it took effect. Kafka ignores offsets before the start offset.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["acquire mode 2", "unknown group", "classic group"],
+    fields: { errorCode: [-1, "42|3"] },
+    reason:
+      "An unknown acquire mode is an invalid request, and a share group that does not exist has no partitions. Kafka reports an internal error.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["deleted topic"],
+    fields: { errorCode: [3, 100] },
+    reason:
+      "A session identifies topics only by ID, so a deleted topic is an unknown ID. Clients refresh their metadata after either error.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["compacted topic"],
+    fields: { errorCode: [0, 42] },
+    reason:
+      "A compacted topic cannot have queues, because compaction would remove unfinished jobs.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["read_uncommitted during a transaction"],
+    fields: { "responses[<topic $t>]": ["present", "absent"] },
+    reason:
+      "A share group receives only committed records at either isolation level, because a queue must not run an aborted job.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["read_* after an abort"],
+    fields: {
+      acquiredRecords: ["2x1 3x1", "2x1"],
+      "records[3]": ["present", "absent"],
+      "records[2].isControl": [true, false],
+      "records[2].(key|value|timestamp|producer)": ["*", "*"],
+    },
+    reason:
+      "A commit or an abort takes no offset, so members acquire no transaction markers.",
   },
 
   // Transactions

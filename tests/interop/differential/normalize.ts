@@ -44,7 +44,11 @@ const VOLATILE = new Set([
 ]);
 
 /** Fields that are not compared. */
-const PROSE = new Set(["errorMessage", "batchIndexErrorMessage"]);
+const PROSE = new Set([
+  "errorMessage",
+  "acknowledgeErrorMessage",
+  "batchIndexErrorMessage",
+]);
 
 const UNSET: readonly unknown[] = [undefined, null, -1, "", ZERO_UUID];
 

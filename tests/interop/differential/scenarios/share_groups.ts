@@ -51,6 +51,13 @@ function describeOffsets(
 ): Promise<Message> {
   return session.check("DescribeShareGroupOffsets", name, {
     groups: { groupId, topics: { topicName: "$t", partitions: 0 }, ...group },
+  }, {
+    adjust({ groups: [{ topics }] }) {
+      // The normalizer would take Kafka's unset epoch, 0, for that of the topic.
+      for (const data of topics.flatMap((topic: Message) => topic.partitions)) {
+        data.leaderEpoch = `epoch ${data.leaderEpoch}`;
+      }
+    },
   });
 }
 

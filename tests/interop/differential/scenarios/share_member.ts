@@ -217,6 +217,8 @@ export function hideGroupEpochs(response: Message): void {
  */
 function keepAcquired({ responses }: Message): void {
   for (const data of responses.flatMap((topic: Message) => topic.partitions)) {
+    // The normalizer would take Kafka's unset epoch, 0, for that of the topic.
+    data.currentLeader = Object.values(data.currentLeader).join();
     if (data.acquiredRecords === undefined) continue;
     const counts = new Map<number, number>();
     for (const range of data.acquiredRecords) {

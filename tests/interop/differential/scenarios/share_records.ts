@@ -30,6 +30,7 @@ export const SHARE_RECORD_SCENARIOS: readonly Scenario[] = [
   { name: "share request validation", apis, run: validation },
   { name: "share sessions", apis, run: sessions },
   { name: "partitions of a share session", apis, run: sessionPartitions },
+  { name: "contents of shared records", apis, run: contents },
   { name: "acknowledgement types", apis, run: acknowledgementTypes },
   { name: "invalid acknowledgements", apis, run: invalidAcknowledgements },
   { name: "delivery limit", apis, run: deliveryLimit },
@@ -141,6 +142,22 @@ async function sessionPartitions(session: Session): Promise<void> {
     await other.acknowledge(name, { topics });
     await other.fetch(`${name}, acknowledged`, { ...NO_WAIT, topics });
   }
+}
+
+async function contents(session: Session): Promise<void> {
+  await createShareGroup(session);
+  using member = new ShareMember(session, "a");
+  const records = encodeBatch([
+    { key: "k", value: null, timestamp: 2000 },
+    { key: "", value: "", headers: [["h", "1"], ["h", null]] },
+  ], { attributes: ATTRIBUTE.gzip });
+  await session.send("Produce", produceRequest("$t", { records }));
+  await member.fetch("compressed batch");
+  await member.acknowledge(
+    "compressed batch",
+    acknowledgements([0, 1, ACCEPT, RELEASE]),
+  );
+  await member.poll("part of a compressed batch");
 }
 
 async function acknowledgementTypes(session: Session): Promise<void> {
@@ -333,12 +350,18 @@ async function startOffsets(session: Session): Promise<void> {
     "start by duration",
     acknowledgements([2, 2, ACCEPT]),
   );
-  await produce(session, 3);
+  await produce(session, 1);
+  await member.fetch("record to delete");
+  await produce(session, 2);
   await session.send("DeleteRecords", {
     topics: { name: "$t", partitions: { offset: 5 } },
     timeoutMs,
   });
   await member.poll("after deleted records");
+  await member.acknowledge(
+    "deleted record",
+    acknowledgements([3, 3, ACCEPT], [5, 5, ACCEPT]),
+  );
 }
 
 async function latestOffset(session: Session): Promise<void> {

@@ -210,7 +210,6 @@ async function groupTypes(session: Session): Promise<void> {
   }
   using member = new ShareMember(session, "a");
   await member.heartbeat("classic group", other);
-  await member.poll("classic group", other);
   await session.check("ShareGroupDescribe", "classic group", {
     groupIds: other.groupId,
   });

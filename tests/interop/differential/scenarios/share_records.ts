@@ -4,7 +4,7 @@ import { ATTRIBUTE, encodeBatch } from "../batches.ts";
 import type { Message } from "../codec.ts";
 import { HANG_TIMEOUT_MS as timeoutMs } from "../connection.ts";
 import type { Scenario, Session } from "../session.ts";
-import { describeFields, produceRequest } from "./requests.ts";
+import { commitRequest, describeFields, produceRequest } from "./requests.ts";
 import {
   ACCEPT,
   acknowledgements,
@@ -34,6 +34,7 @@ export const SHARE_RECORD_SCENARIOS: readonly Scenario[] = [
   { name: "acknowledgement types", apis, run: acknowledgementTypes },
   { name: "invalid acknowledgements", apis, run: invalidAcknowledgements },
   { name: "delivery limit", apis, run: deliveryLimit },
+  { name: "repeated failures", apis, run: repeatedFailures },
   { name: "renewal", apis, run: renewal },
   { name: "acquire modes", apis, run: acquireModes },
   { name: "record lock limit", apis, run: recordLockLimit },
@@ -77,6 +78,8 @@ async function validation(session: Session): Promise<void> {
   await member.fetch("member ID that is no UUID", { memberId: "m" });
   using stranger = new ShareMember(session, "b");
   await stranger.poll("unknown group", { groupId: "$no" });
+  await session.send("OffsetCommit", commitRequest({ groupId: "$other" }));
+  await stranger.poll("classic group", { groupId: "$other" });
 }
 
 async function sessions(session: Session): Promise<void> {
@@ -245,6 +248,21 @@ async function deliveryLimit(session: Session): Promise<void> {
   await member.fetch("after the delivery limit");
 }
 
+/** Releases all records of each delivery, like a consumer that one of them crashes. */
+async function repeatedFailures(session: Session): Promise<void> {
+  await createShareGroup(session);
+  using member = new ShareMember(session, "a");
+  await produce(session, 8);
+  for (let count = 1; count <= 5; count++) {
+    const { responses } = await member.fetch(`failing delivery ${count}`);
+    const { records } = responses[0].partitions[0];
+    await member.acknowledge(
+      `failure ${count}`,
+      acknowledgements([records[0].offset, records.at(-1).offset, RELEASE]),
+    );
+  }
+}
+
 async function renewal(session: Session): Promise<void> {
   if (session.version("ShareFetch") < 2) return;
   await createShareGroup(session, { "share.record.lock.duration.ms": "45000" });
@@ -352,7 +370,9 @@ async function startOffsets(session: Session): Promise<void> {
   );
   await produce(session, 1);
   await member.fetch("record to delete");
-  await produce(session, 2);
+  // Kafka would deliver a deleted record whose batch still exists.
+  await produce(session, 1);
+  await produce(session, 1);
   await session.send("DeleteRecords", {
     topics: { name: "$t", partitions: { offset: 5 } },
     timeoutMs,
@@ -389,7 +409,8 @@ async function latestOffset(session: Session): Promise<void> {
 async function changedTopics(session: Session): Promise<void> {
   await createShareGroup(session);
   using member = new ShareMember(session, "a");
-  await member.fetch("empty topic", NO_WAIT);
+  await produce(session, 1);
+  await member.fetch("before a waiting fetch");
   await Promise.all([member.fetch("waiting fetch"), produce(session, 1)]);
   await session.send("DeleteTopics", { topics: { name: "$t" }, timeoutMs });
   await session.awaitMetadata();

@@ -207,7 +207,9 @@ export const GROUP_ID_BYTES_MAX = 32_767;
 /** Maximum size of the metadata of a committed offset, as in Kafka. */
 export const COMMIT_METADATA_BYTES_MAX = 4_096;
 /** Maximum number of work queues across all logs. */
-export const QUEUE_COUNT_MAX = 1_000;
+export const QUEUE_COUNT_MAX = 20_000;
+/** Maximum number of work queues below feature level 14. */
+export const LEGACY_QUEUE_COUNT_MAX = 1_000;
 /** Maximum number of concurrent workers per queue. */
 export const QUEUE_WORKERS_MAX = 1_000;
 /** Maximum number of jobs that one worker runs at a time. */

@@ -238,9 +238,23 @@ export class Queues {
       call: "queues.list()",
     });
     const { method } = QueueService;
-    const request = log === undefined ? {} : { log };
-    const { queues } = await this.#callLeader(method.listQueues, request);
-    yield* queues.map(toQueueInfo);
+    for (let page = "";;) {
+      const request = { ...omitUndefined({ log }), page, limit: 1_000 };
+      const response = await this.#callLeader(method.listQueues, request);
+      yield* response.queues.map(toQueueInfo);
+      page = response.nextPage;
+      if (page === "") return;
+    }
+  }
+
+  /**
+   * Returns the limit on queues, or 0 if the agent does not report it.
+   *
+   * @internal
+   */
+  async getCountMax(): Promise<number> {
+    const { listQueues } = QueueService.method;
+    return (await this.#callLeader(listQueues, { limit: 1 })).countMax;
   }
 
   /**

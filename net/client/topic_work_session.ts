@@ -46,7 +46,7 @@ const CLUSTER_WARNINGS: readonly unknown[] = [
 export interface WorkTopic {
   readonly name: string;
   readonly topics: Pick<Topics, "describe">;
-  readonly queues: Pick<Queues, "list" | "import">;
+  readonly queues: Pick<Queues, "list" | "import" | "getCountMax">;
   /** Creates the topic before the worker starts. */
   readonly open?: () => Promise<void>;
 }

@@ -47,7 +47,8 @@ import {
   toSectionBytes,
 } from "../section_codec.ts";
 import { Sections } from "../sections.ts";
-import { COMMAND_TABLES, TABLE_LIMITS } from "../tables.ts";
+import { LEGACY_QUEUE_COUNT_MAX } from "../../limits.ts";
+import { COMMAND_TABLES, getCapacity, TABLE_LIMITS } from "../tables.ts";
 import {
   FEATURE_LEVEL,
   LOGS,
@@ -248,7 +249,12 @@ function findContentLevel(sections: Sections): LevelVersion {
   const usesHeadroom = COMMAND_TABLES.some((table) =>
     sections.getHoldings(table).total > TABLE_LIMITS[table]
   );
-  if (usesHeadroom) used.push(FEATURES.tableHeadroom);
+  if (usesHeadroom || queues.size > LEGACY_QUEUE_COUNT_MAX) {
+    used.push(FEATURES.tableHeadroom);
+  }
+  if (queues.size > getCapacity(LEGACY_QUEUE_COUNT_MAX)) {
+    used.push(FEATURES.manyQueues);
+  }
   const levels = used.map(({ level }) => level);
   return getLevelVersion(Math.max(FEATURES.logs.level, ...levels));
 }

@@ -79,6 +79,8 @@ export interface CursorObserver {
 
 /** The cursors of all logs of a Raft group. */
 export class Cursors implements TableSection {
+  /** Called with a cursor that is deleted or gets a new epoch. */
+  onEpochEnded: (cursor: CursorRef) => void = () => undefined;
   /** The cursors, in creation order. */
   #cursors = new Map<string, CursorState>();
   /** Number of cursors per log and creator, keyed by `quotaKey`. */
@@ -404,11 +406,15 @@ export class Cursors implements TableSection {
     if (remaining > 0) this.#countsByCreator.set(key, remaining);
     else this.#countsByCreator.delete(key);
     this.#cursors.delete(cursorKey(cursor));
+    this.onEpochEnded(cursor);
     this.#observer?.cursorDeleted(cursor);
   }
 
   #set(cursor: CursorState): void {
-    this.#cursors.set(cursorKey(cursor), cursor);
+    const key = cursorKey(cursor);
+    const previous = this.#cursors.get(key);
+    if (previous && previous.epoch !== cursor.epoch) this.onEpochEnded(cursor);
+    this.#cursors.set(key, cursor);
   }
 
   /**

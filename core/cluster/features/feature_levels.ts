@@ -158,6 +158,7 @@ export const FEATURES = {
     name: "the shared topic lists of consumer groups",
   },
   imports: { level: 14, version: "0.8.0", name: "imports from Kafka" },
+  manyQueues: { level: 14, version: "0.8.0", name: "more than 1,000 queues" },
   ledgers: { level: 14, version: "0.8.0", name: "job IDs and schedules" },
   shareGroups: { level: 14, version: "0.8.0", name: "share groups" },
   namedSettings: {

@@ -103,6 +103,12 @@ export class Queues implements TableSection {
   readonly #cursors: Cursors;
   /** The queues, in creation order. */
   #queues = new Map<string, Queue>();
+  /** The queues of each log, in creation order. */
+  #queuesByLog = new Map<LogId, Set<Queue>>();
+  /** The queues that `removeOrphaned` has to check. */
+  #uncheckedQueues = new Set<Queue>();
+  /** The cached value of `holdings`. */
+  #holdings: SubjectCounts | undefined;
   readonly #getCapacity: () => number;
   #isUsed = false;
 
@@ -122,11 +128,16 @@ export class Queues implements TableSection {
     });
     this.#cursors = cursors;
     this.#getCapacity = getCapacity;
+    cursors.onEpochEnded = (ref) => {
+      const queue = this.#queues.get(queueKey(ref));
+      if (queue !== undefined) this.#uncheckedQueues.add(queue);
+    };
   }
 
   /** The number of queues by the creator of their cursor. */
   get holdings(): Holdings {
-    const counts = new SubjectCounts();
+    if (this.#holdings !== undefined) return this.#holdings;
+    const counts = this.#holdings = new SubjectCounts();
     for (const queue of this.#queues.values()) {
       counts.add(this.#cursors.get(queue)?.createdBy ?? "", 1);
     }
@@ -163,12 +174,7 @@ export class Queues implements TableSection {
 
   /** Returns the queues of one log. */
   listByLog(logId: LogId): QueueState[] {
-    // Retention calls this for every log, so it must not copy the table.
-    const found: QueueState[] = [];
-    for (const queue of this.#queues.values()) {
-      if (queue.logId === logId) found.push(queue);
-    }
-    return found;
+    return [...this.#queuesByLog.get(logId) ?? []];
   }
 
   /**
@@ -231,8 +237,15 @@ export class Queues implements TableSection {
       deadLetterCount: 0,
       workers: new Map(),
     };
-    this.#queues.set(queueKey(command), queue);
+    this.#add(queue);
+    this.#holdings?.add(cursor.createdBy, 1);
     return queue;
+  }
+
+  #add(queue: Queue): void {
+    const queues = this.#queuesByLog.get(queue.logId) ?? new Set();
+    this.#queuesByLog.set(queue.logId, queues.add(queue));
+    this.#queues.set(queueKey(queue), queue);
   }
 
   #modify(
@@ -278,10 +291,15 @@ export class Queues implements TableSection {
 
   /** Removes the queues whose cursor was reset or deleted. */
   removeOrphaned(): void {
-    for (const [key, queue] of this.#queues) {
-      const { epoch } = this.#cursors.get(queue) ?? {};
-      if (epoch !== queue.epoch) this.#queues.delete(key);
+    for (const queue of this.#uncheckedQueues) {
+      if (this.#cursors.get(queue)?.epoch === queue.epoch) continue;
+      this.#queues.delete(queueKey(queue));
+      const queues = this.#queuesByLog.get(queue.logId)!;
+      queues.delete(queue);
+      if (queues.size === 0) this.#queuesByLog.delete(queue.logId);
+      this.#holdings = undefined;
     }
+    this.#uncheckedQueues.clear();
     this.pauses.removeOrphaned();
   }
 
@@ -329,7 +347,8 @@ export class Queues implements TableSection {
     const reader = new ByteReader(bytes, "the queues of a group");
     for (let remaining = reader.varint(); remaining > 0; remaining--) {
       const queue = yield* readQueue(reader);
-      this.#queues.set(queueKey(queue), queue);
+      this.#add(queue);
+      this.#uncheckedQueues.add(queue);
       yield;
     }
     if (!reader.isAtEnd) {
@@ -342,6 +361,9 @@ export class Queues implements TableSection {
 
   adopt(source: Queues): void {
     this.#queues = source.#queues;
+    this.#queuesByLog = source.#queuesByLog;
+    this.#uncheckedQueues = source.#uncheckedQueues;
+    this.#holdings = undefined;
     this.#isUsed = source.#isUsed;
   }
 }

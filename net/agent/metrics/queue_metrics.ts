@@ -1,6 +1,6 @@
 /**
  * Metrics of work queues: their backlog and their failures. Only the leader exports
- * them. Every queue has series, which `QUEUE_COUNT_MAX` bounds.
+ * them. With many queues, only those that need the most attention have series.
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
@@ -22,6 +22,10 @@ import { toSeconds } from "./consumer_metrics.ts";
 import { toKey } from "./lag_survey.ts";
 import { LastKnown } from "./last_known.ts";
 import { oncePerScrape } from "./per_scrape.ts";
+import { selectWorst } from "./worst_cases.ts";
+
+/** Maximum number of queues that have series. It is the capacity below feature level 14. */
+const SERIES_MAX = 1_250;
 
 /** The statistics of a queue that are computed from records. */
 interface QueueTimes {
@@ -186,7 +190,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
 function* collectQueueStats(
   sources: QueueSources,
   lastTimes: LastKnown<QueueTimes>,
-): Steps<NamedQueueStats[]> {
+): Steps<readonly NamedQueueStats[]> {
   const { groups, queues } = sources;
   lastTimes.beginScrape();
   if (!groups.replica?.isLeader) return [];
@@ -194,25 +198,34 @@ function* collectQueueStats(
   // Start scanning queues without workers, so that the next scrape has their
   // complete statistics.
   queues()?.scanAll();
-  return yield* collectInSteps([...serviceReplica.queues.values()], (state) => {
-    if (!groups.replica?.isLeader) return undefined;
-    const name = serviceReplica.logs.get(state.logId)?.name;
-    const input = findQueueInput(sources, state);
-    if (name === undefined || input === undefined || isInternalCursor(state)) {
-      return undefined;
-    }
-    const times = lastTimes.get(
-      toKey(state),
-      () => readQueueTimes(sources, state),
-    );
-    return {
-      ...countJobs(input),
-      log: name,
-      queue: state.name,
-      times,
-      isPaused: serviceReplica.queues.pauses.has(state),
-    };
-  });
+  const stats = yield* collectInSteps(
+    [...serviceReplica.queues.values()],
+    (state) => {
+      if (!groups.replica?.isLeader) return undefined;
+      const name = serviceReplica.logs.get(state.logId)?.name;
+      const input = findQueueInput(sources, state);
+      if (
+        name === undefined || input === undefined || isInternalCursor(state)
+      ) {
+        return undefined;
+      }
+      const times = lastTimes.get(
+        toKey(state),
+        () => readQueueTimes(sources, state),
+      );
+      return {
+        ...countJobs(input),
+        log: name,
+        queue: state.name,
+        times,
+        isPaused: serviceReplica.queues.pauses.has(state),
+      };
+    },
+  );
+  const severities = QUEUE_METRICS.map(({ read }) => (queue: NamedQueueStats) =>
+    read(queue) ?? 0
+  );
+  return yield* selectWorst(stats, SERIES_MAX, severities);
 }
 
 /** Returns the current state of a queue, if it exists. */

@@ -144,7 +144,7 @@ function findDeadLetterLogToRename(
   if (topics.findByLog(deadLetterLog.id)!.topic.logIds.length > 1) {
     return undefined;
   }
-  const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
+  const hasQueue = queues.listByLog(id).length > 0;
   const hasDeadLetters = hasQueue ||
     startsWithDeadLetter(raftGroup, deadLetterLog);
   if (isCold(hasDeadLetters)) return hasDeadLetters;

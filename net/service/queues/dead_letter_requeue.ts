@@ -249,7 +249,7 @@ function resolveDeadLetterLog(
   if (isCold(hasDeadLetters)) return hasDeadLetters;
   if (hasDeadLetters) return log;
   const { logs, queues } = raftGroup.replica;
-  const hasQueue = [...queues.values()].some(({ logId }) => logId === log.id);
+  const hasQueue = queues.listByLog(log.id).length > 0;
   return findDeadLetterLog(logs, log.name) ?? (hasQueue ? undefined : log);
 }
 

@@ -110,9 +110,8 @@ export class JobChange {
 
   #listOtherQueues(): string[] {
     const { logId, name } = this.#inspector.queue;
-    return [...this.#raftGroup.replica.queues.values()]
-      .filter((queue) => queue.logId === logId && queue.name !== name)
-      .filter((queue) => !isInternalCursor(queue))
+    return this.#raftGroup.replica.queues.listByLog(logId)
+      .filter((queue) => queue.name !== name && !isInternalCursor(queue))
       .map(({ name }) => name).sort();
   }
 

@@ -420,7 +420,7 @@ export class JobInspector {
       attempts,
       reason: failure?.reason ?? "",
       dueMs: state === JobState.RUNNING ? 0 : dueMs,
-      worker: liveStatus?.worker ?? "",
+      worker: liveStatus?.worker ?? liveStatus?.lease?.worker ?? "",
     };
   }
 

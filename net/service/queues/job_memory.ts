@@ -1,13 +1,13 @@
 /**
  * Shares the leader's memory for jobs among its work queues. A quarter is divided
- * equally among the maximum number of queues, so a queue always makes progress.
+ * equally among the queues (at least 1,000), so a queue always makes progress.
  * The rest is shared by a dynamic threshold: the more a queue holds, the more it
  * must leave free for the others.
  */
 import type { JobDispatcher } from "../../../core/cluster/queues/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import {
-  QUEUE_COUNT_MAX,
+  LEGACY_QUEUE_COUNT_MAX,
   QUEUE_WAITING_JOBS_MAX,
 } from "../../../core/limits.ts";
 
@@ -27,6 +27,8 @@ const CLAIMED_FRACTION = 1.5;
 export interface JobMemory {
   usedBytes: number;
   readonly bytesMax: number;
+  /** The queues that share the memory. */
+  readonly queues: { readonly size: number };
 }
 
 /** The options of a `JobShare`. */
@@ -68,11 +70,25 @@ export class JobShare {
     const { bytesMax } = memory;
     const heldBytes = (dispatcher.unfinishedCount - dispatcher.delayedCount) *
       this.#jobBytes;
-    const reservedBytes = bytesMax * RESERVED_FRACTION / QUEUE_COUNT_MAX -
+    const queueCount = Math.max(memory.queues.size, LEGACY_QUEUE_COUNT_MAX);
+    const reservedBytes = bytesMax * RESERVED_FRACTION / queueCount -
       heldBytes;
     const sharedBytes = bytesMax * (1 - RESERVED_FRACTION) - memory.usedBytes -
       heldBytes * HEADROOM_FRACTION;
     return Math.ceil(Math.max(0, reservedBytes, sharedBytes) / this.#jobBytes);
+  }
+
+  /**
+   * Returns the number of jobs that one step of a scan may add. Steps shrink with many
+   * queues, so that the jobs read ahead leave memory for the running ones.
+   */
+  countStepJobs(): number {
+    const { usedBytes, bytesMax, queues } = this.#options.memory;
+    const poolBytes = bytesMax * RESERVED_FRACTION;
+    const stepBytes = usedBytes < poolBytes
+      ? Infinity
+      : poolBytes / queues.size;
+    return Math.min(this.countFree(), Math.ceil(stepBytes / this.#jobBytes));
   }
 
   /** Reports whether there is memory for another job that is due soon, or later. */

@@ -298,7 +298,7 @@ export class JobPump implements ThrottledPartition {
         break;
       }
       if (this.#coldRead !== undefined) break;
-      const countMax = this.#share.countFree();
+      const countMax = this.#share.countStepJobs();
       const result = this.#scanner.sweep(nowMs, countMax) ??
         this.#scanner.step(nowMs, countMax);
       if (isCold(result)) this.#runWhenWarm(result);

@@ -732,7 +732,14 @@ export class LeaderQueue {
       // while the outcome was being committed.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
       // A dead job blocks its key until its dead letter is written.
-      if (outcome.kind === "done") this.#finish(offset, offset + outcome.count);
+      if (outcome.kind === "done") {
+        const range = { fromOffset: offset, endOffset: offset + outcome.count };
+        for (const job of this.#dispatcher.listRange(range)) {
+          this.#dispatcher.finish(job.offset);
+          this.#waiters.wake(job.offset);
+        }
+        this.#waiters.wake(offset);
+      }
       if (outcome.kind === "deleted") this.#waiters.wakeAll();
       if (outcome.kind === "retry") {
         this.#dispatcher.retry(outcome.offset, outcome);
@@ -740,16 +747,6 @@ export class LeaderQueue {
     }
     this.#deadLetterWriter.writePending();
     this.#pump.run();
-  }
-
-  /** Removes completed jobs. The range of a gap may be long, and has no jobs. */
-  #finish(offset: number, endOffset: number): void {
-    do {
-      this.#dispatcher.finish(offset);
-      this.#waiters.wake(offset);
-    } while (
-      ++offset < endOffset && this.describe(offset)?.state === "settling"
-    );
   }
 
   /**

@@ -60,7 +60,11 @@ export class LeaderQueues {
   constructor(options: LeaderQueuesOptions) {
     this.#options = options;
     const { nodeBudget = new NodeBudget() } = options;
-    this.#memory = { usedBytes: 0, bytesMax: nodeBudget.limits.jobs };
+    this.#memory = {
+      usedBytes: 0,
+      bytesMax: nodeBudget.limits.jobs,
+      queues: this.#queues,
+    };
     nodeBudget.track("jobs", () => this.#memory.usedBytes);
     this.leaderChanged();
   }

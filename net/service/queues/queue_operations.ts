@@ -5,6 +5,12 @@ import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { compareText } from "../../../core/pack/sorted_list.ts";
+import {
+  collectInSteps,
+  sortInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
@@ -129,22 +135,44 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
       method: method.listQueues,
       isRepeatable: "yes",
       authorize,
-      execute: async (raftGroup, call, { log }: Plain<ListQueuesRequest>) => {
+      execute: async (raftGroup, call, request: Plain<ListQueuesRequest>) => {
+        const { log: logFilter, limit } = request;
         const queues = [];
-        for (const state of [...raftGroup.replica.queues.values()]) {
+        let nextPage = "";
+        for (
+          const { key, state } of await raftGroup.timeSlicer.run(
+            sortQueues(raftGroup, request),
+            call.signal,
+          )
+        ) {
           queues.push(
-            ...await describeQueue(raftGroup, state, { call, logFilter: log }),
+            ...await describeQueue(raftGroup, state, { call, logFilter }),
           );
+          if (limit > 0 && queues.length === limit) nextPage = key;
+          if (nextPage !== "") break;
         }
-        queues.sort((a, b) =>
-          `${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1
-        );
         return {
           queues: await deadLetterCounts.addCounts(queues, call.signal),
+          nextPage,
+          countMax: raftGroup.replica.tables.getLimit("queues"),
         };
       },
     }),
   };
+}
+
+/** Returns the queues after a page token, ordered by their own tokens. */
+function* sortQueues(
+  { replica: { logs, queues } }: RaftGroup,
+  { log, page }: Plain<ListQueuesRequest>,
+): Steps<readonly { key: string; state: QueueState }[]> {
+  const matches = yield* collectInSteps([...queues.values()], (state) => {
+    const logName = logs.name(state.logId);
+    const key = `${logName} ${state.name}`;
+    const isSelected = log === undefined || (log || "default") === logName;
+    return isSelected && key > page ? { key, state } : undefined;
+  });
+  return yield* sortInSteps(matches, (a, b) => compareText(a.key, b.key));
 }
 
 /** Creates or changes a queue, and imports the progress that the request carries. */

@@ -25,8 +25,6 @@ const EXTRA_WORK: Record<string, number> = {
   // A step reads or ranks the series of one metric.
   "/metrics": 5_000,
   "/metrics?again": 5_000,
-  // The limit on queues is the size of one page.
-  "Queues/ListQueues {}": 60_000 * share,
 };
 
 /** Starts an agent, and returns it with a function for each background task that runs it. */

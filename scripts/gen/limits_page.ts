@@ -221,7 +221,7 @@ function listKafkaTransactionLimits(): Row[] {
 
 function listQueueLimits(): Row[] {
   return [
-    row`queues | ${LIMITS.QUEUE_COUNT_MAX}, each with ${LIMITS.QUEUE_WORKERS_MAX} workers that hold ${LIMITS.QUEUE_JOBS_PER_WORKER_MAX} jobs each`,
+    row`queues | ${LIMITS.QUEUE_COUNT_MAX} (${LIMITS.LEGACY_QUEUE_COUNT_MAX} below feature level 14), each with ${LIMITS.QUEUE_WORKERS_MAX} workers that hold ${LIMITS.QUEUE_JOBS_PER_WORKER_MAX} jobs each`,
     row`lease | ${duration(LIMITS.QUEUE_LEASE_MIN_MS)} to ${
       duration(LIMITS.QUEUE_LEASE_MAX_MS)
     }`,

@@ -42,6 +42,7 @@ export interface LeaderQueuesOptions {
 export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
+  readonly #queuesByLog = new Map<LogId, Set<LeaderQueue>>();
   /** The limiters, by the row of their limits. They outlast the restart of a queue. */
   readonly #throttles = new Map<string, QueueThrottle>();
   readonly #memory: JobMemory;
@@ -100,6 +101,7 @@ export class LeaderQueues {
     const logName = (): string => replica.logs.get(state.logId)?.name ?? "";
     const log = findLog(logName());
     if (log === undefined) throw logDeletedError(state);
+    const logQueues = this.#queuesByLog.get(state.logId) ?? new Set();
     const queue = new LeaderQueue({
       ...{ state, replica, log, findLog, logName, clock, scheduler },
       ledgers: this.#options.ledgers,
@@ -113,9 +115,12 @@ export class LeaderQueues {
           this.#takeoverMs = clock.monotonicMs();
         }
         if (this.#queues.get(key) === queue) this.#queues.delete(key);
+        logQueues.delete(queue);
+        if (logQueues.size === 0) this.#queuesByLog.delete(state.logId);
       },
     });
     this.#queues.set(key, queue);
+    this.#queuesByLog.set(state.logId, logQueues.add(queue));
     return queue;
   }
 
@@ -180,8 +185,7 @@ export class LeaderQueues {
   /** Must be called after a log was renamed or deleted. */
   logChanged(logId: LogId): void {
     const exists = this.#options.replica.logs.get(logId) !== undefined;
-    for (const queue of [...this.#queues.values()]) {
-      if (queue.state.logId !== logId) continue;
+    for (const queue of this.#queuesByLog.get(logId) ?? []) {
       if (exists) queue.logChanged();
       else queue.end(logDeletedError(queue.state));
     }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Job, TopicWorkOptions } from "../../../net/client/mod.ts";
+import { createTopicQueues } from "../../../net/client/topic_queues.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
 
 const logOf = (topic: string, n: number) => n === 0 ? topic : `${topic}/${n}`;
@@ -85,7 +86,17 @@ Deno.test("a worker of a topic", async (t) => {
 
   await t.step("creates no queue if the topic needs too many", async () => {
     await client.topics.create("d", { partitionCount: 999 });
-    await assert.rejects(run("d", { count: 1 }), /the limit is 1000/);
+    assert.equal(await client.queues.getCountMax(), 20_000);
+    const topic = await client.topics.describe("d", { partitions: true });
+    // An agent before 0.8.0 does not report its limit.
+    const queues = {
+      list: () => client.queues.list(),
+      getCountMax: () => Promise.resolve(0),
+    };
+    await assert.rejects(
+      createTopicQueues(queues, topic, { queue: "q" }),
+      /the limit is 1000/,
+    );
     assert.deepEqual(await listQueues("d"), []);
   });
 

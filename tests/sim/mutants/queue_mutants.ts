@@ -21,7 +21,20 @@ const RESULTS: TestKiller = {
   file: "tests/net/service/queues/job_results_test.ts",
 };
 
+const TRANSIENT: TestKiller = {
+  kind: "test",
+  file: "tests/net/service/queues/transient_workers_test.ts",
+};
+
 export const QUEUE_MUTANTS: readonly Mutant[] = [{
+  name: "let_a_transient_worker_settle_the_job_of_another",
+  edits: [{
+    file: "net/service/queues/transient_workers.ts",
+    find: "lease?.worker === worker &&",
+    replace: "lease !== undefined &&",
+  }],
+  killers: [TRANSIENT],
+}, {
   name: "drop_the_results_of_a_batch_with_a_lost_job",
   edits: [{
     file: "net/service/queues/result_writer.ts",

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
-import { formatJobs, LEASE_MS, testQueue } from "./queue_fixture.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { DAY_MS, formatJobs, LEASE_MS, testQueue } from "./queue_fixture.ts";
+import { TopicFixture } from "./topic_fixture.ts";
 
 /** Takes jobs, and formats them as "offset/attempt". */
 function take({ queue: { transient } }, worker, countMax, more = {}) {
@@ -45,3 +47,114 @@ testQueue(
   },
   { retryMs: 0 },
 );
+
+testQueue(
+  "each expired lease counts as an attempt, unless it was renewed",
+  async (f) => {
+    await f.add(3);
+    take(f, "a", 3);
+    await f.time.run(LEASE_MS / 2);
+    await settle(f, "a", [1, 2, "renewed"], [1, 2, "renewed"]);
+    await f.time.run(LEASE_MS / 2 + 100);
+    assert.deepEqual([0, 1, 2].map((n) => holds(f, "a", n)), [
+      false,
+      true,
+      false,
+    ]);
+    await settle(f, "a", [0, 1, "done"]);
+    assert.deepEqual(take(f, "b", 3), ["0/2", "2/2"]);
+    await f.time.settled(f.queue.transient.abandon("b"));
+    assert.equal(f.stats.dead, 2);
+    await f.time.run(LEASE_MS);
+    assert.deepEqual(take(f, "b", 3), ["1/2"]);
+  },
+  { attemptsMax: 2 },
+);
+
+testQueue("a new leader does not wait for transient workers", async (f) => {
+  await f.add(2_000);
+  assert.equal(take(f, "a", 2_000).length, 2_000);
+  await settle(f, "a", [0, 1, "done"], [1, 2, "retry"]);
+  const { queue } = f;
+  let callCount = 0;
+  queue.transient.whenReady(() => callCount += 1);
+  f.lead();
+  assert.equal(callCount, 1);
+  assert.deepEqual(take({ queue }, "a", 1), []);
+  assert.ok(!holds({ queue }, "a", 2) && !holds(f, "a", 2));
+  assert.deepEqual(take(f, "b", 2), ["1/2", "2/1"]);
+}, { retryMs: 0 });
+
+testQueue("whenReady() reports the next due job once", async (f) => {
+  const calls = [];
+  f.queue.transient.whenReady(() => calls.push("kept"));
+  f.queue.transient.whenReady(() => calls.push("canceled"))();
+  await f.add(1, { delayMs: 500 });
+  await f.time.run(100);
+  assert.deepEqual([calls, take(f, "a", 1)], [[], []]);
+  await f.time.run(500);
+  await f.add(1);
+  assert.deepEqual([calls, take(f, "a", 1)], [["kept"], ["0/1"]]);
+});
+
+testQueue("registered and transient workers share a queue", async (f) => {
+  await f.add(3);
+  const worker = await f.join("w");
+  assert.deepEqual(take(f, "w", 1), ["1/1"]);
+  assert.ok(!holds(f, "w", 0));
+  const foreign = { ...worker.jobs[0], offset: 1 };
+  assert.deepEqual(await f.settle("w", [foreign], "done"), [1]);
+  await worker.leave("broken");
+  assert.ok(holds(f, "w", 1));
+  assert.deepEqual(take(f, "a", 3), ["0/1", "2/1"]);
+  await f.time.settled(
+    f.queue.applyOperatorResults([{ offset: 0, outcome: "done" }]),
+  );
+  assert.ok(!holds(f, "a", 0));
+});
+
+testQueue(
+  "transient workers wait for the registered workers of an earlier leader",
+  async (f) => {
+    await f.add(1);
+    await f.join("w");
+    f.lead();
+    assert.deepEqual(take(f, "a", 1), []);
+    await f.time.run(LEASE_MS + 10);
+    assert.deepEqual(take(f, "a", 1), ["0/1"]);
+  },
+);
+
+Deno.test("transient workers obey the limits of a partition and of a topic", async () => {
+  await using f = await TopicFixture.create(2);
+  await f.setLimits({ partitionRunningMax: 2, runningMax: 3 });
+  await f.add(0, 5);
+  await f.add(1, 5);
+  const [first, second] = [0, 1].map((n) => ({
+    queue: f.open(n),
+    time: f.time,
+  }));
+  assert.deepEqual(take(first, "a", 5), ["0/1", "1/1"]);
+  assert.deepEqual(take(second, "a", 5), ["0/1"]);
+  const taken = [];
+  second.queue.transient.whenReady(() => taken.push(...take(second, "a", 5)));
+  await f.time.run(100);
+  assert.deepEqual(taken, []);
+  await settle(first, "a", [0, 2, "done"]);
+  await f.time.run(10);
+  assert.deepEqual(taken, ["1/1"]);
+});
+
+Deno.test("a queue with ignoresDelays starts a delayed job at once", async () => {
+  await using f = await TopicFixture.create(1);
+  await f.setLimits({ ignoresDelays: 1 });
+  const value = new TextEncoder().encode(`${f.time.wallMs() + DAY_MS}`);
+  const records = encodeRecords([{
+    value,
+    headers: [{ name: "proglog-not-before", value }],
+  }]);
+  await f.time.settled(
+    f.log.log(f.getRef(0).logId).propose({ records, count: 1 }),
+  );
+  assert.deepEqual(take({ queue: f.open(0) }, "a", 1), ["0/1"]);
+});

@@ -7,6 +7,8 @@
  *    record that does not fit or cannot be read is never locked.
  * 2. Records that are locked but do not become a response are returned to their queue
  *    without counting a delivery.
+ * 3. Records are sent only after a read barrier, because a deposed leader does not know
+ *    which of them its successor has seen accepted.
  */
 import { onAbort } from "../../../core/abort_listeners.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -147,10 +149,15 @@ export class ShareFetch {
     }
   }
 
-  /** Waits for the acknowledgements, and adds the records that are still locked. */
+  /** Waits for the commit and the barrier, and adds the records that are still locked. */
   async #complete(term: AbortSignal): Promise<Deliveries> {
-    const { call, request: { session, acknowledged } } = this.#task;
-    await acknowledged.finally(onAbort(session.ended, this.#releaseUnsent));
+    const { raftGroup: { leaderTerm }, call, request, history } = this.#task;
+    for (const entry of this.#deliveries.keys()) {
+      history.topicNames.forget(entry);
+    }
+    const barrier = this.#unsent.size > 0 && leaderTerm.reconfirm();
+    await Promise.all([request.acknowledged, barrier])
+      .finally(onAbort(request.session.ended, this.#releaseUnsent));
     term.throwIfAborted();
     if (call.isClosed) return new Map();
     for (const [entry, delivery] of this.#unsent) {
@@ -207,7 +214,6 @@ export class ShareFetch {
         this.#deliveries.set(entry, partition);
       } else sources.push({ entry, partition });
     }
-    for (const entry of this.#deliveries.keys()) topicNames.forget(entry);
     return sources;
   }
 

@@ -8,6 +8,8 @@ const SESSION_TEST = "tests/net/gateway/kafka/fetch_sessions_test.ts";
 const FOLLOWER_TEST = "tests/net/gateway/kafka/follower_fetch_test.ts";
 const READ_AHEAD = "net/service/kafka/partitions/read_ahead.ts";
 const READ_AHEAD_TEST = "tests/net/gateway/kafka/read_ahead_test.ts";
+const SHARE_FETCH = "net/service/share_groups/share_fetch.ts";
+const SHARE_TEST = "tests/net/gateway/kafka/share_records_test.ts";
 
 /** The checks of held records, each with the text that remains without it. */
 const READ_AHEAD_CHECKS = {
@@ -115,6 +117,21 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
       replace: "if (true)",
     },
   ),
+  killedBy(SHARE_TEST, "deliver_shared_records_on_a_deposed_leader", {
+    file: SHARE_FETCH,
+    find: "this.#unsent.size > 0 && leaderTerm.reconfirm()",
+    replace: "!leaderTerm",
+  }),
+  killedBy(SHARE_TEST, "lock_shared_records_that_were_not_read", {
+    file: SHARE_FETCH,
+    find: "{ ...run, endOffset: cursor.offset }",
+    replace: "run",
+  }),
+  killedBy(SHARE_TEST, "acknowledge_a_part_of_a_partition", {
+    file: "net/service/share_groups/record_operations.ts",
+    find: "results.every(",
+    replace: "results.some(",
+  }),
 ];
 
 function killedBy(file: string, name: string, edit: Edit): Mutant {

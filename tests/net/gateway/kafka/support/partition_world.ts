@@ -8,6 +8,7 @@ import { encodeRecords } from "../../../../../core/log/record/record.ts";
 import { decodeRecords } from "../../../../../core/log/record/record_walk.ts";
 import { NodeBudget } from "../../../../../core/node_budget.ts";
 import { toGroupReplica } from "../../../../../net/agent/group_part.ts";
+import { consumerHeartbeatRoutes } from "../../../../../net/gateway/kafka/consumer_heartbeat.ts";
 import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";
 import { membershipRoutes } from "../../../../../net/gateway/kafka/membership.ts";
 import { offsetRoutes } from "../../../../../net/gateway/kafka/offsets.ts";
@@ -189,6 +190,7 @@ export class TestBroker {
       partitionOffsetRoutes,
       offsetRoutes,
       membershipRoutes,
+      consumerHeartbeatRoutes,
       transactionRoutes,
       transactionListingRoutes,
     ]

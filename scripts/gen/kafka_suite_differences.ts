@@ -11,12 +11,8 @@ export interface SuiteDifference {
 export const SUITE_DIFFERENCES: readonly SuiteDifference[] = [
   {
     suite: "franz-go",
-    tests: /^Test(Share|ConsumeRegexShare)/,
-    reason: "Share groups are not supported.",
-  },
-  {
-    suite: "franz-go",
-    tests: /^Test(ConsumeRegex|848RegexBrokerResolves)$/,
+    tests:
+      /^Test(ConsumeRegex|ConsumeRegexShareSkipsInternal|848RegexBrokerResolves)$/,
     reason:
       "There is no topic `__consumer_offsets`: offsets are replicated state.",
   },

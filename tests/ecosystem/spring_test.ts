@@ -1,11 +1,13 @@
 /** Runs Spring Kafka through a leader kill and a rolling restart, with TLS. */
 import assert from "node:assert/strict";
+import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
 import { JavaProgram } from "../interop/jvm/java_program.ts";
 import { mavenJars } from "../interop/jvm/maven.ts";
 import { KafkaCluster } from "../interop/kafka/cluster.ts";
 import { killLeaderThenRestartAll } from "../interop/kafka/disruptions.ts";
 import { LineProcess } from "../interop/kafka/load.ts";
+import { startAtEarliest } from "../interop/share_groups/group_settings.ts";
 import { testWith } from "../support/requirements.ts";
 import { readValues } from "./support/topic_values.ts";
 
@@ -21,6 +23,11 @@ testWith(
       const program = await JavaProgram.compile(JARS, SOURCE);
       const cluster = await KafkaCluster.start(workspace, 3);
       await cluster.nodes.run("topics", "create", "input", "--partitions=1");
+      {
+        await using kafka = await cluster.connect();
+        await startAtEarliest(kafka, ["share"]);
+      }
+      const shared = new Set<string>();
       const copied = new Set<string>();
       const dead = new Set<string>();
       let sentCount = 0;
@@ -29,6 +36,7 @@ testWith(
         program.commandLine("SpringApp", cluster.withKeystore()),
         ([event, value]) => {
           if (event === "copied") copied.add(value);
+          if (event === "shared") shared.add(value);
           if (event === "dead") dead.add(value);
           if (event === "sent") sentCount = Number(value);
         },
@@ -40,14 +48,15 @@ testWith(
         }, HANG_TIMEOUT_MS);
 
       await waitUntil(
-        "both listeners run",
-        () => copied.size > 0 && dead.size > 0,
+        "all listeners run",
+        () => copied.size > 0 && dead.size > 0 && shared.size > 0,
       );
       await killLeaderThenRestartAll(cluster.nodes, (event) => {
         const target = copied.size + 10;
+        const sharedTarget = shared.size + 10;
         return waitUntil(
           `Spring resumes after ${event}`,
-          () => copied.size >= target,
+          () => copied.size >= target && shared.size >= sharedTarget,
         );
       });
       await app.send("stop");
@@ -58,8 +67,20 @@ testWith(
         "all input is processed",
         () => copied.size >= sentCount && dead.size >= invalid.length,
       );
+      await using client = clusterClient(cluster.nodes);
+      const listQueues = () => Array.fromAsync(client.queues.list());
+      await until(
+        "the share group has acknowledged all input",
+        async () => (await listQueues()).every(({ open }) => open === 0),
+      );
       await app.finish();
 
+      const rejected = sent.filter((value) => value.endsWith("5"));
+      assert.deepEqual(shared, new Set(sent).difference(new Set(rejected)));
+      assert.equal(
+        (await listQueues()).reduce((sum, { dead }) => sum + dead, 0),
+        rejected.length,
+      );
       assert.deepEqual((await readValues(cluster, "output")).sort(), sent);
       // Retry topics are not transactional, so they deliver at least once.
       assert.deepEqual(

@@ -19,7 +19,7 @@ import { COMMANDS, MAIN_CLASSES } from "./tools/commands.ts";
 const jars = kafkaJars();
 
 function compile(): Promise<JavaProgram> {
-  const sources = ["ToolRunner", "ShareProtocol", "StreamsProtocol", "EveryApi"]
+  const sources = ["ToolRunner", "StreamsProtocol", "EveryApi"]
     .map((name) => new URL(`tools/${name}.java`, import.meta.url));
   return JavaProgram.compile(jars, ...sources);
 }

@@ -277,6 +277,7 @@ function withoutCode(page: string): string {
 const VERSION_PINS: Record<string, readonly [file: string, prefix: string]> = {
   "Java client": ["interop/jvm/maven.ts", 'KAFKA_VERSION = "'],
   "librdkafka": ["interop/setup.md", "python-confluent-kafka="],
+  "share consumer": ["ecosystem/librdkafka_share_test.ts", "confluent-kafka=="],
   "KafkaJS": ["interop/programs.ts", "kafkajs@"],
   "Sarama": ["interop/restarts/go/go.mod", "sarama v"],
   "franz-go": ["interop/restarts/go/go.mod", "franz-go v"],

@@ -14,17 +14,20 @@ import org.springframework.kafka.annotation.EnableKafka;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.annotation.RetryableTopic;
 import org.springframework.kafka.config.ConcurrentKafkaListenerContainerFactory;
+import org.springframework.kafka.config.ShareKafkaListenerContainerFactory;
 import org.springframework.kafka.config.TopicBuilder;
 import org.springframework.kafka.core.DefaultKafkaConsumerFactory;
 import org.springframework.kafka.core.DefaultKafkaProducerFactory;
+import org.springframework.kafka.core.DefaultShareConsumerFactory;
 import org.springframework.kafka.core.KafkaAdmin;
 import org.springframework.kafka.core.KafkaTemplate;
 import org.springframework.kafka.transaction.KafkaTransactionManager;
 import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
 /**
- * A Spring application with a transactional listener and a listener with retry topics. It sends
- * consecutive numbers to its own input topic until it reads a line, and prints its progress.
+ * A Spring application with a transactional listener, a listener with retry topics and a share
+ * listener. It sends consecutive numbers to its own input topic until it reads a line, and prints
+ * its progress.
  */
 public final class SpringApp {
   private static final DefaultKafkaProducerFactory<String, String> TRANSACTIONAL =
@@ -78,6 +81,13 @@ public final class SpringApp {
           .setKafkaAwareTransactionManager(new KafkaTransactionManager<>(TRANSACTIONAL));
       return factory;
     }
+
+    @Bean
+    ShareKafkaListenerContainerFactory<String, String> shareFactory() {
+      return new ShareKafkaListenerContainerFactory<>(
+          new DefaultShareConsumerFactory<>(
+              settings(), StringDeserializer::new, StringDeserializer::new));
+    }
   }
 
   /** The listeners of the input topic. */
@@ -100,6 +110,14 @@ public final class SpringApp {
     @KafkaListener(topics = "input", groupId = "validate")
     public void validate(String value) {
       if (value.endsWith("0")) throw new IllegalStateException("injected failure");
+    }
+
+    /** Fails for every number that ends in 5, which Spring therefore rejects. */
+    @KafkaListener(
+        topics = "input", groupId = "share", containerFactory = "shareFactory", concurrency = "2")
+    public void share(String value) {
+      if (value.endsWith("5")) throw new IllegalStateException("injected failure");
+      System.out.println("shared " + value);
     }
 
     @DltHandler

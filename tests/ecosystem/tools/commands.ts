@@ -11,6 +11,7 @@ export const MAIN_CLASSES: Readonly<Record<string, string>> = Object
       "configs": "ConfigCommand",
       "console-consumer": "consumer.ConsoleConsumer",
       "console-producer": "ConsoleProducer",
+      "console-share-consumer": "consumer.ConsoleShareConsumer",
       "consumer-groups": "consumer.group.ConsumerGroupCommand",
       "consumer-perf-test": "ConsumerPerformance",
       "delegation-tokens": "DelegationTokenCommand",
@@ -23,15 +24,13 @@ export const MAIN_CLASSES: Readonly<Record<string, string>> = Object
       "metadata-quorum": "MetadataQuorumCommand",
       "producer-perf-test": "ProducerPerformance",
       "reassign-partitions": "reassign.ReassignPartitionsCommand",
+      "share-consumer-perf-test": "ShareConsumerPerformance",
       "share-groups": "consumer.group.ShareGroupCommand",
       "streams-groups": "streams.StreamsGroupCommand",
       "topics": "TopicCommand",
       "transactions": "TransactionsCommand",
     }).map(([tool, name]) => [tool, `org.apache.kafka.tools.${name}`])
-      .concat([["share-application", "ShareProtocol"], [
-        "streams-application",
-        "StreamsProtocol",
-      ]]),
+      .concat([["streams-application", "StreamsProtocol"]]),
   );
 
 /** A command line, in which `@` stands for the connection options and `~` for a directory. */
@@ -93,6 +92,7 @@ export const COMMANDS: readonly Command[] = [
     "configs @ --alter --group billing --add-config consumer.session.timeout.ms=50000",
     /Completed updating config for group billing/,
   ],
+  ["configs @ --describe --group billing", /consumer.session.timeout.ms=50000/],
   [
     "configs @ --alter --user alice --add-config producer_byte_rate=1000000",
     /Completed updating config for user alice/,
@@ -139,7 +139,7 @@ export const COMMANDS: readonly Command[] = [
   ["metadata-quorum @ describe --replication", /Leader.*Follower.*Follower/s],
   [
     "features @ describe",
-    /group.version.*Level: 1.*\n.*transaction.version.*Level: 1/,
+    /group.version.*Level: 1.*\n.*share.version.*Level: 1.*\n.*transaction.version.*Level: 1/,
   ],
   ["features @ upgrade --feature transaction.version=2", /levels are fixed/, 1],
   ["cluster cluster-id @", /Cluster ID: \S+/],
@@ -191,12 +191,60 @@ export const COMMANDS: readonly Command[] = [
   ["acls @ --list", NOTHING],
   ["delegation-tokens @ --describe", /not enabled/, 1],
   ["share-groups @ --list", NOTHING],
-  ["streams-groups @ --list", NOTHING],
+  ["topics @ --create --topic jobs", /Created topic jobs/],
+  ["console-producer @ --topic jobs --sync", NOTHING],
   [
-    "share-application",
-    /UnsupportedVersionException: .*share group/i,
+    "configs @ --alter --group workers --add-config share.auto.offset.reset=earliest,proglog.retry.backoff.ms=100",
+    /Completed updating config for group workers/,
+  ],
+  [
+    "configs @ --alter --group workers --add-config share.delivery.count.limit=1",
+    /share.delivery.count.limit/,
     1,
   ],
+  [
+    "configs @ --describe --group workers",
+    /^(?=.*proglog.retry.backoff.ms=100)(?=.*share.auto.offset.reset=earliest)/s,
+  ],
+  [
+    "configs @ --alter --group workers --delete-config proglog.retry.backoff.ms",
+    /Completed/,
+  ],
+  [
+    "console-share-consumer @ --topic jobs --group workers --max-messages 3",
+    /^one\ntwo\nthree$/m,
+  ],
+  ["share-groups @ --list", /^workers\n$/],
+  ["share-groups @ --list --state", /workers +Empty/],
+  ["groups @ --list", /workers +Share +share/],
+  ["share-groups @ --describe --group workers", /workers +jobs +0 +3 +0\s/],
+  ["share-groups @ --describe --group workers --state", /Empty +0/],
+  ["share-groups @ --describe --group workers --members", /no active members/],
+  [
+    "share-groups @ --reset-offsets --group workers --topic jobs --to-earliest --execute",
+    /workers +jobs +0 +0/,
+  ],
+  ["share-groups @ --describe --group workers", /workers +jobs +0 +0 +3\s/],
+  [
+    "console-share-consumer @ --topic jobs --group workers --max-messages 3 --reject",
+    /^one\ntwo\nthree$/m,
+  ],
+  [
+    "console-consumer @ --topic jobs.dead --partition 0 --offset earliest --max-messages 3",
+    /^one\ntwo\nthree$/m,
+  ],
+  [
+    "share-groups @ --delete-offsets --group workers --topic jobs",
+    /jobs +Successful/,
+  ],
+  [
+    "share-consumer-perf-test @ --topic jobs --group workers --num-records 3 --timeout 30000",
+    /, 3, /,
+  ],
+  ["share-groups @ --delete --group workers", /was successful/],
+  ["share-groups @ --list", NOTHING],
+  ["topics @ --delete --topic jobs.*", NOTHING],
+  ["streams-groups @ --list", NOTHING],
   [
     "streams-application ~/streams",
     /UnsupportedVersionException: .*streams/i,

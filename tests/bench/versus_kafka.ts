@@ -13,17 +13,26 @@ import { formatGoals } from "./compare/goals.ts";
 import { runGoalTable } from "./goal_table.ts";
 import type { Row, RowContext } from "./storage/row.ts";
 import { openKafka } from "./versus_kafka/apache_kafka.ts";
-import { type Broker, toSyncingKafka } from "./versus_kafka/brokers.ts";
+import {
+  type Broker,
+  toBroker,
+  toSyncingKafka,
+} from "./versus_kafka/brokers.ts";
 import { measureIdleGroups } from "./versus_kafka/idle_groups_row.ts";
 import { measureCompaction, measureLookups } from "./versus_kafka/key_rows.ts";
 import { measureFileSystems } from "./versus_kafka/rate_rows.ts";
 import { measureRebalance } from "./versus_kafka/rebalance_row.ts";
+import { measureShareGroups } from "./versus_kafka/share_row.ts";
 import { measureSizes } from "./versus_kafka/size_row.ts";
 
 /** The rows that start their own servers. They run only when they are named. */
 const SCENARIOS: Readonly<Record<string, Row>> = {
   "bytes": withKafka(measureSizes),
   "rebalance": withKafka(measureRebalance),
+  "share": withKafka(
+    measureShareGroups,
+    (address) => toBroker({ "bootstrap.servers": address }),
+  ),
   "file-systems": measureFileSystems,
   "idle-groups": measureIdleGroups,
   "get": measureLookups,
@@ -48,9 +57,10 @@ if (scenarios.length > 0) {
 
 function withKafka(
   row: (context: RowContext, kafka: Broker) => Promise<void>,
+  toKafka = toSyncingKafka,
 ): Row {
   return async (context) => {
     await using kafka = await openKafka(options.broker);
-    await row(context, toSyncingKafka(kafka.address));
+    await row(context, toKafka(kafka.address));
   };
 }

@@ -1,0 +1,92 @@
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Scanner;
+import java.util.Set;
+import java.util.concurrent.CyclicBarrier;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+
+/**
+ * Measures share consumers with default settings. For each input line {@code ADDRESS TOPIC GROUP
+ * CONSUMERS COUNT}, it prints the acceptances per second that the broker confirms, until there are
+ * COUNT. The clock starts when every consumer has received records, so joins are not measured.
+ */
+public final class ShareLoad {
+  private static final Duration POLL_TIMEOUT = Duration.ofMillis(100);
+  private static final int VALUE_BYTES = 1024;
+
+  private final Map<Integer, BitSet> confirmed = new HashMap<>();
+  private final int targetCount;
+  private int count;
+  private int startCount;
+  private long startNanos;
+  private volatile double rate;
+
+  public static void main(String[] args) {
+    Harness.runAndExit(() -> {
+      for (var input = new Scanner(System.in); input.hasNextLine(); ) {
+        var words = input.nextLine().split(" ");
+        var load = new ShareLoad(Integer.parseInt(words[4]));
+        var barrier = new CyclicBarrier(Integer.parseInt(words[3]), load::startClock);
+        var threads = new ArrayList<Thread>();
+        while (threads.size() < barrier.getParties()) {
+          var thread = new Thread(() -> load.consume(words[0], words[1], words[2], barrier));
+          thread.start();
+          threads.add(thread);
+        }
+        for (var thread : threads) thread.join();
+        System.out.println(load.rate);
+      }
+    });
+  }
+
+  private ShareLoad(int targetCount) {
+    this.targetCount = targetCount;
+  }
+
+  private void consume(String address, String topic, String group, CyclicBarrier barrier) {
+    var settings = Harness.settings("bootstrap.servers=" + address, "group.id=" + group);
+    var bytes = new ByteArrayDeserializer();
+    try (var consumer = new KafkaShareConsumer<>(settings, bytes, bytes)) {
+      consumer.setAcknowledgementCommitCallback(this::confirm);
+      consumer.subscribe(List.of(topic));
+      while (consumer.poll(POLL_TIMEOUT).isEmpty()) continue;
+      consumer.commitSync();
+      barrier.await();
+      while (rate == 0) {
+        for (var record : consumer.poll(POLL_TIMEOUT)) {
+          if (record.value().length != VALUE_BYTES) throw new AssertionError("Altered: " + record);
+        }
+      }
+    } catch (Throwable error) {
+      Harness.fail(error);
+    }
+  }
+
+  private synchronized void startClock() {
+    if (count > targetCount / 2) throw new AssertionError("The backlog is too small");
+    startCount = count;
+    startNanos = System.nanoTime();
+  }
+
+  private synchronized void confirm(Map<TopicIdPartition, Set<Long>> offsets, Exception error) {
+    if (rate > 0) return;
+    if (error != null) Harness.fail(error);
+    offsets.forEach((partition, all) -> {
+      var seen = confirmed.computeIfAbsent(partition.partition(), index -> new BitSet());
+      for (long offset : all) {
+        if (seen.get((int) offset)) Harness.fail(new AssertionError("Accepted twice: " + offset));
+        seen.set((int) offset);
+      }
+      count += all.size();
+    });
+    if (startNanos != 0 && count >= targetCount) {
+      rate = (count - startCount) * 1e9 / (System.nanoTime() - startNanos);
+    }
+  }
+}

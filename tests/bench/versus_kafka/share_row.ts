@@ -1,0 +1,68 @@
+/** The row that measures share groups (KIP-932) with the Java client. */
+import { until } from "../../e2e/support/process.ts";
+import { JavaProgram } from "../../interop/jvm/java_program.ts";
+import { kafkaJars } from "../../interop/jvm/maven.ts";
+import { LineProcess } from "../../interop/kafka/load.ts";
+import { startAtEarliest } from "../../interop/share_groups/group_settings.ts";
+import type { RowContext } from "../storage/row.ts";
+import { getJavaArguments } from "./apache_kafka.ts";
+import { type Broker, connect, startProglog, Topic } from "./brokers.ts";
+import { alternate, compareRates } from "./rate_rows.ts";
+
+const SOURCE = new URL("ShareLoad.java", import.meta.url);
+const BACKLOG_RECORDS = 400_000;
+/** The measured part of the backlog. The last acknowledgements wait for an empty fetch. */
+const MEASURED_SHARE = 0.9;
+/** The default `batch.size` of the Java producer. */
+const BATCH_BYTES = 16_384;
+const RUN_TIMEOUT_MS = 300_000;
+
+/**
+ * Compares the rates at which 1 and 16 consumers accept a backlog of 1 KiB records, with
+ * one partition for each consumer. Each run uses a new group.
+ */
+export async function measureShareGroups(
+  { workspace, scale, report }: RowContext,
+  kafka: Broker,
+): Promise<void> {
+  const { classPath } = await JavaProgram.compile(kafkaJars(), SOURCE);
+  const { broker: proglog } = await startProglog(workspace);
+  const rates: number[] = [];
+  await using client = new LineProcess(
+    "ShareLoad",
+    ["java", ...getJavaArguments("1G", classPath), "ShareLoad"],
+    ([rate]) => rates.push(Number(rate)),
+  );
+  const count = Math.ceil(BACKLOG_RECORDS * scale);
+  const measuredCount = Math.floor(count * MEASURED_SHARE);
+  for (const consumers of [1, 16]) {
+    await using stack = new AsyncDisposableStack();
+    const subjects: { broker: Broker; topic: string }[] = [];
+    for (const broker of [proglog, kafka]) {
+      const options = { partitions: consumers, count };
+      const topic = stack.use(await Topic.create(broker, options));
+      await topic.run("write", { "client.batch.size": BATCH_BYTES });
+      subjects.push({ broker, topic: topic.name });
+    }
+    const [ours, theirs] = await alternate(subjects, async (subject) => {
+      const { broker, topic } = subject;
+      const group = `${topic}-${crypto.randomUUID()}`;
+      await using admin = await connect(broker);
+      await startAtEarliest(admin, [group]);
+      const address = broker["client.bootstrap.servers"];
+      await client.send(
+        `${address} ${topic} ${group} ${consumers} ${measuredCount}`,
+      );
+      await until("the group has accepted the backlog", () => {
+        client.assertHealthy();
+        return rates.length > 0;
+      }, RUN_TIMEOUT_MS);
+      return rates.pop()!;
+    });
+    report({
+      work: `a share group of ${consumers} accepts records of 1 KiB`,
+      ...compareRates(ours!, theirs!),
+      goal: ["at least", 0.8],
+    });
+  }
+}

@@ -16,6 +16,7 @@ import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
 import { DISK_MUTANTS } from "./disk_mutants.ts";
 import { FORECAST_MUTANTS } from "./forecast_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
+import { GROUP_SETTING_MUTANTS } from "./group_setting_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { IMPORT_MUTANTS } from "./import_mutants.ts";
@@ -87,6 +88,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOG_MUTANTS,
   ...LOG_END_MUTANTS,
   ...REPAIR_MUTANTS,
+  ...GROUP_SETTING_MUTANTS,
   ...IDENTITY_MUTANTS,
   ...INVITATION_MUTANTS,
   ...MEMBERSHIP_MUTANTS,

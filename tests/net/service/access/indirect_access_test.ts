@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
+import { Groups } from "../../../../net/rpc/gen/proglog/v1/groups_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
@@ -189,5 +190,22 @@ Deno.test("the base of a stream needs the permission to consume", async () => {
   await assertDenied(cluster, request);
   await setGrants(cluster, `allow alice consume:${name}`);
   assert.match(await run(cluster, request, "alice"), emptyBase);
+  await cluster.stop();
+});
+
+Deno.test("a group setting does not change the queue of another subject", async () => {
+  const cluster = await startCluster(withQueues);
+  const options = { log: name, queue: "kafka/g" };
+  await run(cluster, rpc(Queues.method.putQueue, { options }), "bob");
+  const { logs, queues } = cluster.leader.group.replica;
+  const queue = queues.get({ logId: logs.findId(name), name: "kafka/g" });
+  const changes = [{ key: "share.delivery.count.limit", value: "2" }];
+  const configure = rpc(Groups.method.configure, { name: "g", changes });
+  cluster.setPolicy(POLICIES[0]);
+  await setGrants(cluster, `allow alice consume:${name}`);
+  await run(cluster, configure, "alice");
+  assert.equal(queue.attemptsMax, 5);
+  await run(cluster, configure, "bob");
+  assert.equal(queue.attemptsMax, 2);
   await cluster.stop();
 });

@@ -30,21 +30,22 @@ export function shareGroupOperations(
   const raftGroup = () => dispatcher.node.raftGroup;
   const serve = (
     execute: typeof offsets.alterShareOffsets,
+    access: "describe" | "use" | "delete",
   ): ShareOffsetsOperation =>
     onCoordinator(
       dispatcher,
       (_, call, request) => execute(raftGroup(), call, request),
-      "describe",
+      access,
     );
   return {
-    describeOffsets: serve(offsets.describeShareOffsets),
+    describeOffsets: serve(offsets.describeShareOffsets, "describe"),
     alterOffsets: dispatcher.audited(
       "ShareGroups.AlterOffsets",
-      serve(offsets.alterShareOffsets),
+      serve(offsets.alterShareOffsets, "use"),
     ),
     deleteOffsets: dispatcher.audited(
       "ShareGroups.DeleteOffsets",
-      serve(offsets.deleteShareOffsets),
+      serve(offsets.deleteShareOffsets, "delete"),
     ),
     heartbeat: onCoordinator(
       dispatcher,

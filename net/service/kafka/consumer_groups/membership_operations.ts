@@ -173,7 +173,7 @@ export function onCoordinator<
     call: Call,
     request: Request,
   ) => Response | Promise<Response>,
-  access: "use" | "describe" = "use",
+  access: "use" | "describe" | "delete" = "use",
 ): UnaryOperation<Request, Response> {
   const spec = { servesRecords: access === "use" };
   return dispatcher.withoutMethod(spec, async (call, request) => {

@@ -32,8 +32,6 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     outcomes: {
       "FindCoordinator of a group": ["group/allowed"],
       "FindCoordinator of a transaction": ["transaction/allowed"],
-      "DescribeConfigs of a group": ["group/allowed"],
-      "DescribeGroups reports DescribeConfigs": ["hidden/allowed"],
       "DescribeConfigs of the brokers": ["cluster/allowed"],
       "ListPartitionReassignments": ["cluster/allowed"],
       "ListConfigResources": ["cluster/allowed", "cluster/hidden"],
@@ -92,7 +90,6 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     manual: "They never include ClusterAction",
     sets: /./,
     outcomes: {
-      "DescribeGroups reports AlterConfigs": ["allowed/hidden"],
       "DescribeCluster reports ClusterAction": ["allowed/hidden"],
     },
   },

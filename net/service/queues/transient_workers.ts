@@ -37,6 +37,11 @@ export interface RangeResult extends OffsetRange {
   readonly outcome: JobResult["outcome"] | "renewed";
 }
 
+/** Consecutive jobs whose next attempt has the same number, starting at 1. */
+export interface JobRun extends OffsetRange {
+  readonly attempt: number;
+}
+
 /** The transient workers of one queue. */
 export class TransientWorkers {
   readonly #options: TransientWorkersOptions;
@@ -61,24 +66,21 @@ export class TransientWorkers {
   }
 
   /** Returns the first run of up to `countMax` consecutive jobs that may start now. */
-  peek(countMax: number): OffsetRange | undefined {
+  peek(countMax: number): JobRun | undefined {
     const { pump, dispatcher } = this.#options;
     const count = Math.min(countMax, pump.prepareTake());
     if (count <= 0) return undefined;
-    const fromOffset = dispatcher.firstReady!.offset;
+    const { offset: fromOffset, attempts } = dispatcher.firstReady!;
     let endOffset = fromOffset + 1;
-    while (
-      endOffset - fromOffset < count &&
-      dispatcher.get(endOffset)?.state === "ready"
-    ) endOffset += 1;
-    return { fromOffset, endOffset };
+    for (; endOffset - fromOffset < count; endOffset++) {
+      const job = dispatcher.get(endOffset);
+      if (job?.state !== "ready" || job.attempts !== attempts) break;
+    }
+    return { fromOffset, endOffset, attempt: attempts + 1 };
   }
 
-  /**
-   * Leases the jobs of a run that `peek` has just returned, or of a part of it, and
-   * returns them in offset order.
-   */
-  take(worker: string, run: OffsetRange, leaseMs: number): JobStatus[] {
+  /** Leases the jobs of a run that `peek` has just returned, or of a part of it. */
+  take(worker: string, run: OffsetRange, leaseMs: number): void {
     const { pump, dispatcher } = this.#options;
     const lease = this.#createLease(worker, leaseMs);
     for (let offset = run.fromOffset; offset < run.endOffset; offset++) {
@@ -86,7 +88,6 @@ export class TransientWorkers {
     }
     pump.recordTake(lease.jobs.size);
     this.#startTimer(lease, leaseMs);
-    return [...lease.jobs];
   }
 
   /**

@@ -9,12 +9,13 @@
  *    without counting a delivery.
  * 3. Records are sent only after a read barrier, because a deposed leader does not know
  *    which of them its successor has seen accepted.
+ * 4. A record's last retry is alone in its response, so that a record which crashes its
+ *    consumer does not make dead letters of its neighbors.
  */
 import { onAbort } from "../../../core/abort_listeners.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { findLostRange } from "../../../core/pack/lost_records.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
 import { noSuchGroupError } from "../kafka/consumer_groups/group_access.ts";
 import {
   confirmState,
@@ -37,6 +38,7 @@ import {
 } from "../kafka/partitions/read_pass.ts";
 import type { PartitionRead } from "../kafka/partitions/fetch_types.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";
+import type { JobRun } from "../queues/transient_workers.ts";
 import { authorizeShareGroup } from "./share_group.ts";
 import { openShareQueue } from "./share_queue.ts";
 
@@ -79,20 +81,13 @@ export interface AcquireRequest extends
   readonly acknowledged: Promise<unknown>;
 }
 
-/** Consecutive records that have the same delivery count. */
-interface AcquiredRange {
-  readonly fromOffset: number;
-  endOffset: number;
-  readonly attempt: number;
-}
-
 /** The records that a member has acquired in one partition. */
 export interface Delivery {
   readonly queue: LeaderQueue;
   /** The encoded batches. */
   readonly parts: readonly Uint8Array[];
   readonly epoch: number;
-  readonly ranges: readonly AcquiredRange[];
+  readonly ranges: readonly JobRun[];
 }
 
 /** The partitions that have records or an error. */
@@ -245,7 +240,6 @@ export class ShareFetch {
     });
     const idle: LeaderQueue[] = [];
     const errorCount = this.#deliveries.size;
-    this.#readCount = 0;
     pass.runInOrder(this.#listRuns(sources, { bytesMax, idle }));
     this.#responseBytes = pass.bytes;
     const { loads } = pass;
@@ -283,12 +277,11 @@ export class ShareFetch {
       }
       const read = { offset: 0, bytesMax };
       const cursor = createCursor(partition, read, request, bytesMax);
-      const ranges: AcquiredRange[] = [];
+      const ranges: JobRun[] = [];
       // A delayed job may become due behind the cursor, but offsets must ascend.
       while (run !== undefined && run.fromOffset >= cursor.offset) {
         cursor.offset = run.fromOffset;
         cursor.endOffset = toOffset(run.endOffset);
-        this.#readCount += 1;
         yield cursor;
         this.#lock(queue, { ...run, endOffset: cursor.offset }, ranges);
         if (this.#skipLostRecords(queue, cursor)) idle.push(queue);
@@ -296,12 +289,8 @@ export class ShareFetch {
       }
       const { parts, error } = cursor;
       if (ranges.length > 0) {
-        this.#unsent.set(entry, {
-          queue,
-          parts,
-          epoch: partition.epoch,
-          ranges,
-        });
+        const { epoch } = partition;
+        this.#unsent.set(entry, { queue, parts, epoch, ranges });
         // The other partitions come first in the next fetch.
         const { partitions } = request.session;
         if (partitions.delete(entry.key)) partitions.set(entry.key, entry);
@@ -309,28 +298,26 @@ export class ShareFetch {
     }
   }
 
-  #peek(queue: LeaderQueue): OffsetRange | undefined {
+  /** Returns the next run of a queue that the response has room for. */
+  #peek(queue: LeaderQueue): JobRun | undefined {
     const recordsMax = Math.min(this.#task.request.recordsMax, RECORDS_MAX);
     const countMax = recordsMax - this.#recordCount;
     if (countMax <= 0 || this.#readCount >= READS_MAX) return undefined;
-    return queue.transient.peek(countMax);
+    const run = queue.transient.peek(countMax);
+    if (run === undefined || !isLastRetry(queue, run)) return run;
+    const endOffset = run.fromOffset + 1;
+    return this.#recordCount > 0 ? undefined : { ...run, endOffset };
   }
 
-  /** Locks the jobs of a run, and appends them to `ranges`. */
-  #lock(queue: LeaderQueue, run: OffsetRange, ranges: AcquiredRange[]): void {
+  /** Locks the records of a run, if it has any, and appends it to `ranges`. */
+  #lock(queue: LeaderQueue, run: JobRun, ranges: JobRun[]): void {
     const { session, lockMs } = this.#task.request;
-    const jobs = queue.transient.take(session.worker, run, lockMs);
-    this.#recordCount += jobs.length;
-    for (const { offset, attempt } of jobs) {
-      const last = ranges.at(-1);
-      if (last?.endOffset === offset && last.attempt === attempt) {
-        last.endOffset += 1;
-      } else {ranges.push({
-          fromOffset: offset,
-          endOffset: offset + 1,
-          attempt,
-        });}
-    }
+    const count = run.endOffset - run.fromOffset;
+    if (count === 0) return;
+    queue.transient.take(session.worker, run, lockMs);
+    ranges.push(run);
+    this.#readCount += 1;
+    this.#recordCount += isLastRetry(queue, run) ? Infinity : count;
   }
 
   /** Finishes the records at a cursor whose loss an operator has accepted, like a gap. */
@@ -348,4 +335,9 @@ export class ShareFetch {
     cursor.error = undefined;
     return true;
   }
+}
+
+/** Reports whether the records of a run have failed, and have one delivery left. */
+function isLastRetry({ state }: LeaderQueue, { attempt }: JobRun): boolean {
+  return attempt > 1 && attempt >= state.attemptsMax;
 }

@@ -153,6 +153,20 @@ testSingle("an invalid acknowledgement changes no record", async (broker) => {
   assert.equal(await x.acknowledge([[0, 2, ACCEPT]]), INVALID_RECORD_STATE);
 });
 
+testSingle(
+  "the last delivery of a record is alone in its response",
+  async (broker) => {
+    const [x] = await setUp(broker, 3, { "share.delivery.count.limit": "2" });
+    await x.fetch();
+    assert.equal(await x.acknowledge([[0, 1, RELEASE]]), 0);
+    await broker.produce("a", batchOf(["new"]));
+    assert.deepEqual(await x.fetch(), ["0-0/2"]);
+    assert.deepEqual(await x.fetch({ acks: [[0, 0, RELEASE]] }), ["1-1/2"]);
+    assert.deepEqual(await x.fetch(), ["3-3/1"]);
+    assert.deepEqual(await x.fetch(), []);
+  },
+);
+
 testSingle("a lock expires unless it is renewed", async (broker) => {
   const [x, y] = await setUp(broker, 2);
   await x.fetch();

@@ -10,7 +10,10 @@ function take({ queue: { transient } }, worker, countMax, more = {}) {
   for (let run; (run = transient.peek(countMax - jobs.length));) {
     if (run.fromOffset >= endOffset) break;
     const part = { ...run, endOffset: Math.min(run.endOffset, endOffset) };
-    jobs.push(...transient.take(worker, part, leaseMs));
+    transient.take(worker, part, leaseMs);
+    for (let offset = part.fromOffset; offset < part.endOffset; offset++) {
+      jobs.push({ offset, attempt: run.attempt });
+    }
   }
   return formatJobs({ jobs });
 }

@@ -288,7 +288,7 @@ testSingle(
     );
     for (let n = 0; n < 2; n++) await broker.produce("a", batch);
     const response = await x.send(SHARE_FETCH, { maxRecords: 25 });
-    assert.deepEqual(format(response), ["0-24/1"]);
+    assert.deepEqual(format(response), ["0-19/1", "20-24/1"]);
     const [whole, part] = splitBatches(
       response.responses[0].partitions[0].records,
     );

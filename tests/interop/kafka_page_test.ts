@@ -95,6 +95,13 @@ Deno.test("docs/kafka.md: the service is that of one-node.yaml, which the contai
 });
 
 const JARS = kafkaJars();
+
+/** Returns the shell command that runs one of Kafka's tools. */
+function toolCommand(name: string): string {
+  const java = javaArguments(`'${JARS.classPath}'`);
+  return ["java", ...java, `org.apache.kafka.tools.${name}`].join(" ");
+}
+
 testWith(
   allOf(kcat(), JARS),
   "docs/kafka.md: kcat and the Java client print what the page shows",
@@ -103,11 +110,10 @@ testWith(
       before: ["proglog certs init"],
       coveredElsewhere: ["copy"],
       replacements: {
-        "kafka-console-consumer.sh": [
-          "java",
-          ...javaArguments(`'${JARS.classPath}'`),
-          "org.apache.kafka.tools.consumer.ConsoleConsumer",
-        ].join(" "),
+        "kafka-console-consumer.sh": toolCommand("consumer.ConsoleConsumer"),
+        "kafka-console-share-consumer.sh": toolCommand(
+          "consumer.ConsoleShareConsumer",
+        ),
       },
     }),
 );

@@ -63,7 +63,7 @@ const KEYS_BY_REASON: Readonly<Record<string, readonly string[]>> = {
   "the agents' limit on the size of a record applies": [
     "max.decompressed.message.bytes",
   ],
-  "share groups are not supported": ["errors.deadletterqueue.group.enable"],
+  "dead letters go to TOPIC.dead": ["errors.deadletterqueue.group.enable"],
 };
 
 const REASONS: ReadonlyMap<string, string> = new Map(

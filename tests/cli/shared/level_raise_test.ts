@@ -30,6 +30,7 @@ const COMMANDS = [
   ["logs set default --compact", 4, true],
   [`logs rename jobs ${"n".repeat(201)}`, 7, false],
   ["topics create orders --partitions 2", 5, false],
+  ["groups set billing proglog.rate.max=5", 14, true],
   ["groups reset billing --topic jobs --to earliest", 5, true],
   ["storage set --erase-within 1h", 4, true],
 ] as const;

@@ -240,9 +240,9 @@ Deno.test("DescribeGroups reports the operation DELETE only to a subject that ma
     includeAuthorizedOperations: true,
   });
   const { groups } = JSON.parse(await run(cluster, request, "alice"));
-  const [read, remove, describe] = [8, 64, 256 + 1024];
+  const [read, remove, describe, configure] = [8, 64, 256 + 1024, 2048];
   assert.deepEqual(groups.map((group) => group.authorizedOperations), [
-    read + remove + describe,
+    read + remove + describe + configure,
     read + describe,
   ]);
   await cluster.stop();

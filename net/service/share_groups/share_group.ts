@@ -65,12 +65,13 @@ export async function ensureShareGroup(
 ): Promise<void> {
   const { shareMembers } = raftGroup.coordinator;
   // Consumers that start together wait for the first, instead of backing off.
-  await shareMembers.findLock(groupId);
+  const change = shareMembers.findLock(groupId);
+  if (change !== undefined) await change;
   if (authorizeShareGroup(raftGroup, call, groupId)) return;
   const identity = identifyGroup(raftGroup, call.peer, groupId);
   authorizeAdoption(raftGroup, call.peer, identity);
-  const change = { ...identity, groupId, generation: SHARE_GENERATION };
-  await shareMembers.lock(groupId, () => saveGeneration(raftGroup, change));
+  const stored = { ...identity, groupId, generation: SHARE_GENERATION };
+  await shareMembers.lock(groupId, () => saveGeneration(raftGroup, stored));
 }
 
 /** Serves ShareGroupHeartbeat on the confirmed leader. A join creates the group. */

@@ -59,6 +59,7 @@ import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
 import { LAG_MUTANTS } from "./lag_mutants.ts";
 import { ACCESS_CHANGE_MUTANTS } from "./access_changes.ts";
+import { SHARE_MEMBER_MUTANTS } from "./share_member_mutants.ts";
 import { SHIFT_MUTANTS } from "./shift_mutants.ts";
 import { REVOCATION_MUTANTS } from "./revocation_mutants.ts";
 import { SCHEDULE_MUTANTS } from "./schedule_mutants.ts";
@@ -100,6 +101,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_COORDINATOR_MUTANTS,
   ...CONSUMER_GROUP_MUTANTS,
   ...CONSUMER_PROTOCOL_MUTANTS,
+  ...SHARE_MEMBER_MUTANTS,
   ...FETCH_MUTANTS,
   ...TOPIC_CONFIG_MUTANTS,
   ...KAFKA_PRESSURE_MUTANTS,

@@ -20,6 +20,7 @@ import * as consumerGroups from "../../../../net/protocol/kafka/messages/consume
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
 import * as records from "../../../../net/protocol/kafka/messages/records.ts";
+import * as shareGroups from "../../../../net/protocol/kafka/messages/share_groups.ts";
 import * as shareRecords from "../../../../net/protocol/kafka/messages/share_records.ts";
 import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
 import * as transactions from "../../../../net/protocol/kafka/messages/transactions.ts";
@@ -41,11 +42,13 @@ const APIS: readonly Api[] = [
   consumerGroups,
   offsets,
   records,
+  shareGroups,
   shareRecords,
   topics,
   transactions,
 ]
-  .flatMap((module): Api[] => Object.values(module));
+  .flatMap((module): Api[] => Object.values(module))
+  .filter((value) => "key" in value);
 /** The tagged fields of a fetched partition, which the fast encoder does not write. */
 const TAGGED_FIELDS = ["currentLeader", "divergingEpoch"];
 const SAMPLES_PER_VERSION = 5;

@@ -6,6 +6,7 @@ import * as consumers from "../../../../net/protocol/kafka/messages/consumer_gro
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
 import * as records from "../../../../net/protocol/kafka/messages/records.ts";
+import * as shareGroups from "../../../../net/protocol/kafka/messages/share_groups.ts";
 import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
 import * as transactions from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { batchOf } from "../../gateway/kafka/support/partition_world.ts";
@@ -17,6 +18,7 @@ import {
   toJoin,
   withGroups,
   withMembers,
+  withShareQueues,
   withTopic,
   withTransactionalIds,
 } from "./operation.ts";
@@ -385,6 +387,53 @@ function groupOperations(
   }));
 }
 
+/** Returns the rows of the operations on a share group, for callers that meet `mayUse`. */
+function shareGroupOperations(
+  groupId: string,
+  mayUse: Requirement,
+  mayDelete: Requirement = mayUse,
+): Operation[] {
+  const usesTopic = allOf(mayUse, CONSUME);
+  const join = { groupId, memberId: "m", subscribedTopicNames: ["orders"] };
+  const describe = (fields: object) =>
+    kafka(shareGroups.DESCRIBE_SHARE_GROUP_OFFSETS, {
+      groups: [{ groupId, ...fields }],
+    });
+  const offsets = { groupId, ...partition({ startOffset: 2 }) };
+  return [
+    row(kafka(shareGroups.SHARE_GROUP_HEARTBEAT, join), usesTopic, "any node"),
+    row(
+      kafka(shareGroups.SHARE_GROUP_DESCRIBE, { groupIds: [groupId] }),
+      mayUse,
+      "leader",
+    ),
+    row(describe(partition(0)), usesTopic, "leader"),
+    row(describe({ topics: null }), usesTopic, "leader", {
+      variant: "of all topics",
+      lists: "orders",
+    }),
+    row(
+      kafka(shareGroups.ALTER_SHARE_GROUP_OFFSETS, offsets),
+      usesTopic,
+      "leader",
+    ),
+    row(
+      kafka(shareGroups.DELETE_SHARE_GROUP_OFFSETS, offsets),
+      allOf(mayDelete, CONSUME),
+      "leader",
+    ),
+    row(
+      kafka(groups.DELETE_GROUPS, { groupIds: [groupId] }),
+      mayDelete,
+      "leader",
+    ),
+  ].map((operation) => ({
+    ...operation,
+    setup: withShareQueues,
+    variant: `in the ${groupId} share group ${operation.variant ?? ""}`.trim(),
+  }));
+}
+
 /** Returns the rows of the operations on a transactional ID, for callers that meet `mayUse`. */
 function transactionOperations(
   name: keyof typeof PRODUCER_IDS,
@@ -482,6 +531,12 @@ export const KAFKA_OPERATIONS: readonly Operation[] = [
   row(kafka(transactions.DESCRIBE_PRODUCERS, partition(0)), CONSUME, "leader", {
     setup: withTransactionalIds,
   }),
+  ...shareGroupOperations("own", ANY_PERMISSION),
+  ...shareGroupOperations(
+    "foreign",
+    MAY_USE_FOREIGN_GROUP,
+    MAY_DELETE_FOREIGN_GROUP,
+  ),
   ...groupOperations("own", ANY_PERMISSION),
   ...groupOperations(
     "foreign",

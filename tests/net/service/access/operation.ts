@@ -5,6 +5,7 @@ import {
   SYNC_GROUP,
 } from "../../../../net/protocol/kafka/messages/groups.ts";
 import { OFFSET_COMMIT } from "../../../../net/protocol/kafka/messages/offsets.ts";
+import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../net/protocol/kafka/messages/share_groups.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
@@ -141,6 +142,18 @@ export const withGroups: Setup = async (cluster) => {
   for (const [groupId, owner] of OWNERS) {
     const topics = [{ name: "orders", partitions: [{ committedOffset: 1 }] }];
     await run(cluster, kafka(OFFSET_COMMIT, { groupId, topics }), owner);
+  }
+};
+
+/** Adds the share groups "own" and "foreign", with a queue and no members. */
+export const withShareQueues: Setup = async (cluster) => {
+  for (const [groupId, owner] of OWNERS) {
+    const topics = [{ name: "orders", partitions: [{ startOffset: 1 }] }];
+    await run(
+      cluster,
+      kafka(ALTER_SHARE_GROUP_OFFSETS, { groupId, topics }),
+      owner,
+    );
   }
 };
 

@@ -1,0 +1,73 @@
+/** Tests share groups with feature levels, the CLI and backups. */
+import assert from "node:assert/strict";
+import { API_VERSIONS } from "../../../../net/protocol/kafka/messages/connection.ts";
+import {
+  ALTER_SHARE_GROUP_OFFSETS,
+  SHARE_GROUP_HEARTBEAT,
+} from "../../../../net/protocol/kafka/messages/share_groups.ts";
+import { TestCluster } from "../../../cli/support/cluster.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { testAgent } from "./support/kafka_agent.ts";
+
+const JOIN = { groupId: "g", memberId: "a", subscribedTopicNames: ["orders"] };
+
+testAgent(
+  "a pinned cluster hides share.version, and the first share member raises the level",
+  async (kafka, client) => {
+    const isAdvertised = async () =>
+      (await kafka.request(API_VERSIONS, 3, {})).finalizedFeatures
+        .some(({ name }) => name === "share.version");
+    const join = () => kafka.request(SHARE_GROUP_HEARTBEAT, 1, JOIN);
+    await client.pinFeatureLevel(13);
+    assert.equal(await isAdvertised(), false);
+    assert.match(
+      (await join()).errorMessage,
+      /share groups.*pinned at level 13/,
+    );
+    await client.unpinFeatureLevel();
+    assert.equal(await isAdvertised(), true);
+    assert.equal((await join()).errorCode, 0);
+    await assert.rejects(client.pinFeatureLevel(13), /already at level 14/);
+  },
+);
+
+Deno.test("groups lists a share group once, resets its queue, and deletes it after a restore", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await cluster.create("orders", "a", "b", "c");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  await kafka.request(ALTER_SHARE_GROUP_OFFSETS, 0, {
+    groupId: "g",
+    topics: [{ name: "orders", partitions: [{ startOffset: 1 }] }],
+  });
+  await kafka.request(SHARE_GROUP_HEARTBEAT, 1, JOIN);
+  const list = async () => {
+    const { out } = await cluster.run(["groups", "list", "--json"]);
+    return JSON.parse(out);
+  };
+  const summarize = async () => {
+    const { type, memberCount, lag } = await cluster.client.groups.describe(
+      "g",
+    );
+    return [type, memberCount, lag.records];
+  };
+  assert.deepEqual(await summarize(), ["share", 1, 2]);
+  const listed = await list();
+  assert.deepEqual([listed.groups.length, listed.queues.length], [1, 0]);
+  const reset = (...args) =>
+    cluster.run(["groups", "reset", ...args, "--to", "earliest", "--yes"]);
+  assert.match((await reset("g")).err, /groups reset kafka\/g --topic/);
+  const resetQueue = () => reset("kafka/g", "--topic", "orders");
+  assert.match((await resetQueue()).err, /stop its members first/);
+
+  const file = `${cluster.directory}/all.backup`;
+  assert.equal((await cluster.run(["backup", file])).code, 0);
+  await cluster.replace();
+  assert.equal((await cluster.run(["restore", file])).code, 0);
+  assert.deepEqual(await summarize(), ["share", 0, 2]);
+  assert.equal((await resetQueue()).code, 0);
+  assert.deepEqual(await summarize(), ["share", 0, 3]);
+  assert.equal((await cluster.run(["groups", "delete", "g", "--yes"])).code, 0);
+  assert.deepEqual(await list(), { groups: [], cursors: [], queues: [] });
+});

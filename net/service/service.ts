@@ -42,9 +42,9 @@ import {
   membershipOperations,
 } from "./kafka/consumer_groups/membership_operations.ts";
 import {
-  type ShareGroupOperations,
-  shareGroupOperations,
-} from "./share_groups/share_group_operations.ts";
+  type ShareOffsetOperations,
+  shareOffsetOperations,
+} from "./share_groups/share_offsets.ts";
 import {
   type GroupAdminOperations,
   groupAdminOperations,
@@ -146,8 +146,8 @@ export class Service {
   readonly consumerGroups: ConsumerGroupOperations;
   readonly groupAdmin: GroupAdminOperations;
   readonly membership: MembershipOperations;
-  /** The members and offsets of share groups. */
-  readonly shareGroups: ShareGroupOperations;
+  /** The offsets of share groups. */
+  readonly shareOffsets: ShareOffsetOperations;
   readonly transactions: TransactionOperations;
   readonly transactionAdmin: TransactionAdminOperations;
   readonly queues: QueueOperations;
@@ -180,7 +180,7 @@ export class Service {
     this.consumerGroups = consumerGroupOperations(dispatcher);
     this.groupAdmin = groupAdminOperations(dispatcher);
     this.membership = membershipOperations(dispatcher);
-    this.shareGroups = shareGroupOperations(dispatcher);
+    this.shareOffsets = shareOffsetOperations(dispatcher);
     this.transactions = transactionOperations(dispatcher);
     this.transactionAdmin = transactionAdminOperations(dispatcher);
     this.queues = queueOperations(dispatcher);

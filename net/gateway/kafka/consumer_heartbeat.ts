@@ -71,7 +71,7 @@ export function consumerHeartbeatRoutes(
           ),
     ),
     // Some clients use the consumer protocol whenever a broker advertises it.
-    isAdvertised: () => context.service.membership.allowsConsumerProtocol(),
+    isAdvertised: () => context.service.membership.allows("consumerProtocol"),
   }, {
     ...route(
       SHARE_GROUP_HEARTBEAT,
@@ -80,7 +80,7 @@ export function consumerHeartbeatRoutes(
           reportGroupFailure(call, error)
         ),
     ),
-    isAdvertised: () => context.service.shareGroups.isAllowed(),
+    isAdvertised: () => context.service.membership.allows("shareGroups"),
   }];
 }
 
@@ -94,7 +94,7 @@ async function shareHeartbeat(
     ? "a join needs topic names"
     : findProblem(call, { ...SHARE_DEFAULTS, ...request });
   if (problem !== undefined) return toInvalidRequest(problem);
-  const response = await context.service.shareGroups.heartbeat(call, {
+  const response = await context.service.membership.shareHeartbeat(call, {
     ...request,
     instanceId: undefined,
     clientId: call.clientId,

@@ -77,7 +77,7 @@ export function offsetRoutes(context: KafkaContext): readonly Route[] {
   const limitVersion = (unlimited: Route): Route => ({
     ...unlimited,
     getAdvertisedVersion: () =>
-      context.service.membership.allowsConsumerProtocol()
+      context.service.membership.allows("consumerProtocol")
         ? unlimited.api.versionMax
         : MEMBER_EPOCH_VERSION - 1,
   });

@@ -1,34 +1,25 @@
 /** Serves DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets. */
-import type { ProglogError } from "../../../core/errors.ts";
 import * as messages from "../../protocol/kafka/messages/share_groups.ts";
-import type { ShareOffsetsOperation } from "../../service/share_groups/share_group_operations.ts";
-import type { ShareOffsetsRequest } from "../../service/share_groups/share_offsets.ts";
+import type * as offsets from "../../service/share_groups/share_offsets.ts";
 import { reportError } from "./errors.ts";
 import { reportGroupFailure } from "./group_errors.ts";
-import {
-  type KafkaCall,
-  type KafkaContext,
-  type Route,
-  route,
-} from "./route.ts";
+import type { KafkaCall, KafkaContext } from "./route.ts";
+import { type Route, route } from "./route.ts";
 import { TopicIds } from "./topic_ids.ts";
 
 /** Returns the routes of the APIs on the offsets of share groups. */
 export function shareOffsetRoutes(context: KafkaContext): readonly Route[] {
-  const { describeOffsets, alterOffsets, deleteOffsets } =
-    context.service.shareGroups;
   const serve =
-    (operation: ShareOffsetsOperation) =>
-    (call: KafkaCall, request: ShareOffsetsRequest) =>
-      operation(call, request).then((results) => {
+    (operation: keyof offsets.ShareOffsetOperations) =>
+    (call: KafkaCall, request: offsets.ShareOffsetsRequest) =>
+      context.service.shareOffsets[operation](call, request).then((results) => {
         const ids = new TopicIds(context.getClusterId());
-        const report = (error: ProglogError | undefined) =>
-          error && reportError(call, error);
-        const topics = results.map(({ name, topicId, partitions, error }) => ({
-          name,
-          topicId: topicId && ids.fromLogId(topicId),
-          partitions: partitions?.map((it) => ({ ...it, ...report(it.error) })),
-          ...report(error),
+        const withCode = <T extends { error?: unknown }>(item: T) =>
+          item.error ? { ...item, ...reportError(call, item.error) } : item;
+        const topics = results.map((topic) => ({
+          ...withCode(topic),
+          topicId: topic.topicId && ids.fromLogId(topic.topicId),
+          partitions: topic.partitions?.map(withCode),
         }));
         return { topics };
       }, (error) => reportGroupFailure(call, error));
@@ -43,12 +34,12 @@ export function shareOffsetRoutes(context: KafkaContext): readonly Route[] {
           name,
           partitions: partitions.map((partition) => ({ partition })),
         }));
-        const result = await serve(describeOffsets)(call, { groupId, topics });
+        const result = await serve("describe")(call, { groupId, topics });
         groups.push({ groupId, ...result });
       }
       return { groups };
     }),
-    route(messages.ALTER_SHARE_GROUP_OFFSETS, serve(alterOffsets)),
-    route(messages.DELETE_SHARE_GROUP_OFFSETS, serve(deleteOffsets)),
+    route(messages.ALTER_SHARE_GROUP_OFFSETS, serve("alter")),
+    route(messages.DELETE_SHARE_GROUP_OFFSETS, serve("delete")),
   ];
 }

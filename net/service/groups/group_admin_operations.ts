@@ -74,14 +74,10 @@ export function groupAdminOperations(
     configure: dispatcher.onLeader(
       { ...change, method: method.configure, execute: configureGroup },
     ),
-    findConfigs: dispatcher.withoutMethod({}, (call, groupId) => {
-      const { raftGroup } = dispatcher.node;
+    findConfigs: dispatcher.onRaftGroup((raftGroup, call, groupId) => {
       authorizeGroup(raftGroup, call.peer, groupId, "describe-configs");
       return readGroupConfigs(raftGroup.replica, groupId);
     }),
-    listConfigured: dispatcher.withoutMethod(
-      {},
-      (call) => listConfiguredGroups(dispatcher.node.raftGroup, call),
-    ),
+    listConfigured: dispatcher.onRaftGroup(listConfiguredGroups),
   };
 }

@@ -201,7 +201,7 @@ function findTargets(
         quoteName(name)
       } as a consumer group: reset its queue with \`proglog groups reset ${
         toCursorName(name)
-      } --topic TOPIC\``,
+      } --kind queue --topic TOPIC\``,
     );
   }
   if (partitions.length > 0 && topics.length !== 1) {

@@ -208,6 +208,20 @@ export class Dispatcher {
     };
   }
 
+  /** Returns an operation without a method that runs on this node's Raft group. */
+  onRaftGroup<Request, Response>(
+    execute: (
+      group: RaftGroup,
+      call: Call,
+      request: Request,
+    ) => Response | Promise<Response>,
+  ): UnaryOperation<Request, Response> {
+    return this.withoutMethod(
+      {},
+      (call, request) => execute(this.node.raftGroup, call, request),
+    );
+  }
+
   /**
    * Adds auditing to an operation without a method. The audit line has `name` and
    * the string fields of the request.

@@ -39,7 +39,7 @@ import {
 import type { PartitionRead } from "../kafka/partitions/fetch_types.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";
 import type { JobRun } from "../queues/transient_workers.ts";
-import { authorizeShareGroup } from "./share_group.ts";
+import { authorizeShareGroup } from "../kafka/consumer_groups/share_group.ts";
 import { openShareQueue } from "./share_queue.ts";
 
 /** The limits on the records and the reads of a response, which bound the work of a turn. */

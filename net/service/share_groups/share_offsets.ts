@@ -6,14 +6,16 @@ import { changeCursor, checkCommitOffset } from "../cursors/cursor_changes.ts";
 import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
 import { deleteCursors } from "../kafka/consumer_groups/deletions.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
-import { type Outcome, toFailure } from "../kafka/partition_lookup.ts";
+import { authorizeGroup } from "../kafka/consumer_groups/group_store.ts";
+import * as groups from "../kafka/consumer_groups/share_group.ts";
+import { toFailure } from "../kafka/partition_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
 import type { Call } from "../types.ts";
-import { authorizeShareGroup, ensureShareGroup } from "./share_group.ts";
 import { openShareQueue } from "./share_queue.ts";
 
 /** The progress of a share group in a partition. */
-export interface ShareOffset {
+interface ShareOffset {
   readonly partition: number;
   /** The offset below which all records are finished. Absent before the first fetch. */
   readonly startOffset?: number;
@@ -23,7 +25,7 @@ export interface ShareOffset {
 }
 
 /** The partitions of one topic in a request or a response. */
-export interface ShareTopic {
+interface ShareTopic {
   readonly name: string;
   readonly partitions?: readonly ShareOffset[];
   /** The ID of the topic's first log, if the caller may see the topic. */
@@ -34,17 +36,37 @@ export interface ShareTopic {
 /** A request about some topics of a share group. */
 export interface ShareOffsetsRequest {
   readonly groupId: string;
-  /** The topics. Null selects the partitions in which the group has a queue. */
+  /** The topics. Null selects those in which the group has a queue. */
   readonly topics: readonly ShareTopic[] | null;
 }
 
+/** The operations on the offsets of share groups. They run only on the leader. */
+export type ShareOffsetOperations = Record<
+  "describe" | "alter" | "delete",
+  UnaryOperation<ShareOffsetsRequest, ShareTopic[]>
+>;
+
+/** Returns the operations on the offsets of share groups. */
+export function shareOffsetOperations(
+  dispatcher: Dispatcher,
+): ShareOffsetOperations {
+  const alter = dispatcher.onRaftGroup(alterOffsets);
+  const remove = dispatcher.onRaftGroup(deleteOffsets);
+  return {
+    describe: dispatcher.onRaftGroup(describeOffsets),
+    alter: dispatcher.audited("ShareGroups.AlterOffsets", alter),
+    delete: dispatcher.audited("ShareGroups.DeleteOffsets", remove),
+  };
+}
+
 /** Returns start offsets and lags. An unknown group or partition has none. */
-export async function describeShareOffsets(
+async function describeOffsets(
   raftGroup: RaftGroup,
   call: Call,
   { groupId, topics }: ShareOffsetsRequest,
 ): Promise<ShareTopic[]> {
   await access.groupBarrier(raftGroup, call);
+  authorizeGroup(raftGroup, call.peer, groupId, "describe");
   const { replica, coordinator } = raftGroup;
   const name = toCursorName(groupId);
   const read = (logId: LogId) => {
@@ -56,14 +78,8 @@ export async function describeShareOffsets(
     return { startOffset: floor, lag: Math.max(0, records - countAboveFloor) };
   };
   const selected = topics ?? listTopics(raftGroup, groupId);
-  const results = await visit(
-    raftGroup,
-    call,
-    selected,
-    "describe-offsets",
-    read,
-  );
-  return results.filter(({ topicId }) => topics || topicId);
+  const all = await visit(raftGroup, call, selected, "describe-offsets", read);
+  return all.filter(({ topicId }) => topics || topicId);
 }
 
 /**
@@ -71,13 +87,13 @@ export async function describeShareOffsets(
  * if necessary. A negative offset deletes the queue. Throws like `ensureShareGroup`, and
  * `conflict` if the group has members.
  */
-export async function alterShareOffsets(
+async function alterOffsets(
   raftGroup: RaftGroup,
   call: Call,
   { groupId, topics }: ShareOffsetsRequest,
 ): Promise<ShareTopic[]> {
   await access.groupBarrier(raftGroup, call, [groupId]);
-  await ensureShareGroup(raftGroup, call, groupId);
+  await groups.ensureShareGroup(raftGroup, call, groupId);
   const { replica } = raftGroup;
   const reset = async (logId: LogId, { startOffset = -1 }: ShareOffset) => {
     const ref = { logId, name: toCursorName(groupId) };
@@ -88,65 +104,38 @@ export async function alterShareOffsets(
     if (replica.cursors.get(ref) !== undefined) {
       await changeCursor(raftGroup, { kind: "reset", ...ref, offset });
     }
-    await openShareQueue(raftGroup, call, {
-      groupId,
-      logId,
-      startOffset: offset,
-    });
+    const partition = { groupId, logId, startOffset: offset };
+    await openShareQueue(raftGroup, call, partition);
   };
-  return await whileEmpty(
-    raftGroup,
-    call,
-    groupId,
-    "use",
-    () => visit(raftGroup, call, topics ?? [], "consume", reset),
-  );
+  const change = () => visit(raftGroup, call, topics ?? [], "consume", reset);
+  groups.requireShareGroup(raftGroup, call, groupId);
+  return await raftGroup.coordinator.shareMembers.lock(groupId, change);
 }
 
-/**
- * Deletes the queues of a group in whole topics. Throws like `authorizeShareGroup`,
- * `not_found`, and `conflict` if the group has members.
- */
-export async function deleteShareOffsets(
+/** Deletes the queues of a group in whole topics. Throws `conflict` if it has members. */
+async function deleteOffsets(
   raftGroup: RaftGroup,
   call: Call,
   { groupId, topics }: ShareOffsetsRequest,
 ): Promise<ShareTopic[]> {
   await access.groupBarrier(raftGroup, call);
-  return await whileEmpty(raftGroup, call, groupId, "delete", async () => {
-    const { cursors, topics: table } = raftGroup.replica;
-    const name = toCursorName(groupId);
-    const remove = (firstLogId: LogId) => {
-      const refs = table.findByLog(firstLogId)!.topic.logIds
-        .flatMap((logId) => cursors.get({ logId, name }) ?? []);
-      if (refs.length > 0) return deleteCursors(raftGroup, refs);
-      throw new ProglogError(
-        "not_found",
-        "The group has no offsets in the topic",
-      );
-    };
-    const partitions = [{ partition: 0 }];
-    const selected = (topics ?? []).map(({ name }) => ({ name, partitions }));
-    const results = await visit(raftGroup, call, selected, "consume", remove);
-    return results.map((topic) => {
-      const { error } = topic.partitions![0]!;
-      return error ? { name: topic.name, error } : topic;
-    });
+  const { replica, coordinator } = raftGroup;
+  const name = toCursorName(groupId);
+  const remove = (firstLogId: LogId) => {
+    const refs = replica.topics.findByLog(firstLogId)!.topic.logIds
+      .flatMap((logId) => replica.cursors.get({ logId, name }) ?? []);
+    if (refs.length > 0) return deleteCursors(raftGroup, refs);
+    throw new ProglogError("not_found", "The group has no offsets to delete");
+  };
+  // Partition 0 stands for its topic.
+  const partitions = [{ partition: 0 }];
+  const selected = (topics ?? []).map(({ name }) => ({ name, partitions }));
+  const change = () => visit(raftGroup, call, selected, "consume", remove);
+  groups.requireShareGroup(raftGroup, call, groupId, "delete");
+  return (await coordinator.shareMembers.lock(groupId, change)).map((topic) => {
+    const { error } = topic.partitions![0]!;
+    return error ? { name: topic.name, error } : topic;
   });
-}
-
-/** Runs a change of an existing share group that has no members, and locks them out. */
-function whileEmpty<T>(
-  raftGroup: RaftGroup,
-  call: Call,
-  groupId: string,
-  kind: "use" | "delete",
-  change: () => Promise<T>,
-): Promise<T> {
-  if (!authorizeShareGroup(raftGroup, call, groupId, kind)) {
-    throw access.noSuchGroupError(groupId);
-  }
-  return raftGroup.coordinator.shareMembers.lock(groupId, change);
 }
 
 /** Applies a function to each permitted partition. A read ignores unknown ones. */
@@ -160,7 +149,7 @@ async function visit(
   const results: ShareTopic[] = [];
   for (const { name: topic, partitions: requested = [] } of topics) {
     // A resolver caches topics, which may be replaced during a wait.
-    const resolve = (partition: number): Outcome<LogId> =>
+    const resolve = (partition: number) =>
       new access.PartitionResolver(raftGroup, call.peer, action)
         .resolve({ topic, partition });
     await access.pauseScan(raftGroup, call);

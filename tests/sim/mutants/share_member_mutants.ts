@@ -5,7 +5,7 @@ const TEST = "tests/net/service/share_groups/share_group_test.ts";
 
 export const SHARE_MEMBER_MUTANTS: readonly Mutant[] = [
   mutant("adopt_the_queue_of_another_subject", TEST, {
-    file: "net/service/share_groups/share_group.ts",
+    file: "net/service/kafka/consumer_groups/share_group.ts",
     find: "  authorizeAdoption(raftGroup, call.peer, identity);\n",
     replace: "",
   }),

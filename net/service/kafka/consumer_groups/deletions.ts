@@ -60,7 +60,7 @@ export type DeletionFailure = ProglogError | "subscribed" | undefined;
 export async function deleteGroup(
   raftGroup: RaftGroup,
   call: Call,
-  groupId: string,
+  { groupId }: { readonly groupId: string },
 ): Promise<void> {
   await groupBarrier(raftGroup, call, [groupId]);
   authorizeGroup(raftGroup, call.peer, groupId, "delete");

@@ -74,39 +74,19 @@ export interface ConsumerGroupOperations {
 export function consumerGroupOperations(
   dispatcher: Dispatcher,
 ): ConsumerGroupOperations {
-  const raftGroup = () => dispatcher.node.raftGroup;
   // A fenced node does not count as the leader, so it needs no further check.
-  const spec = {};
   return {
-    commitOffsets: dispatcher.withoutMethod(
-      spec,
-      (call, request) => commitOffsets(raftGroup(), call, request),
-    ),
-    fetchOffsets: dispatcher.withoutMethod(
-      spec,
-      (call, queries) => fetchOffsets(raftGroup(), call, queries),
-    ),
+    commitOffsets: dispatcher.onRaftGroup(commitOffsets),
+    fetchOffsets: dispatcher.onRaftGroup(fetchOffsets),
     deleteOffsets: dispatcher.audited(
       "ConsumerGroups.DeleteOffsets",
-      dispatcher.withoutMethod(
-        spec,
-        (call, request) => deleteOffsets(raftGroup(), call, request),
-      ),
+      dispatcher.onRaftGroup(deleteOffsets),
     ),
-    describe: dispatcher.withoutMethod(
-      spec,
-      (call, groupIds) => describeGroups(raftGroup(), call, groupIds),
-    ),
-    list: dispatcher.withoutMethod(
-      spec,
-      (call) => listGroups(raftGroup(), call),
-    ),
+    describe: dispatcher.onRaftGroup(describeGroups),
+    list: dispatcher.onRaftGroup(listGroups),
     delete: dispatcher.audited(
       "ConsumerGroups.Delete",
-      dispatcher.withoutMethod(
-        spec,
-        (call, { groupId }) => deleteGroup(raftGroup(), call, groupId),
-      ),
+      dispatcher.onRaftGroup(deleteGroup),
     ),
   };
 }

@@ -23,13 +23,13 @@ import type {
 } from "../../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../../requests/dispatcher.ts";
 import type { Call } from "../../types.ts";
-import type { Coordinator } from "./coordinator.ts";
 import { checkStateComplete } from "../../replica.ts";
 import { identifyClient } from "./group_access.ts";
 import { authorizeGroup, identifyGroup } from "./group_store.ts";
 import { findGroupClaims } from "../../limits/table_claims.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { mayConsume } from "./pattern_matches.ts";
+import { shareHeartbeat } from "./share_group.ts";
 import { type ClientHeartbeat, resolveSubscription } from "./subscriptions.ts";
 
 /** An operation on one group. */
@@ -60,8 +60,10 @@ export interface MembershipOperations {
     ClientHeartbeat,
     HeartbeatResponse
   >;
-  /** Reports whether the pin and the versions of the nodes allow the consumer protocol. */
-  allowsConsumerProtocol(): boolean;
+  /** Serves a member of a share group. */
+  readonly shareHeartbeat: UnaryOperation<ClientHeartbeat, HeartbeatResponse>;
+  /** Reports whether the pin and the versions of the nodes allow a protocol. */
+  allows(protocol: "consumerProtocol" | "shareGroups"): boolean;
 }
 
 /** Returns the operations of the group protocol. */
@@ -69,8 +71,8 @@ export function membershipOperations(
   dispatcher: Dispatcher,
 ): MembershipOperations {
   return {
-    join: onCoordinator(dispatcher, (coordinator, call, request) => {
-      const { raftGroup } = dispatcher.node;
+    join: onCoordinator(dispatcher, (raftGroup, call, request) => {
+      const { coordinator } = raftGroup;
       checkGroupLimit(raftGroup, call, request.groupId);
       const joining = {
         ...request,
@@ -81,28 +83,23 @@ export function membershipOperations(
     }),
     sync: onCoordinator(
       dispatcher,
-      (coordinator, call, request) =>
+      ({ coordinator }, call, request) =>
         whileOpen(call, coordinator.sync(request.groupId, request)),
     ),
     heartbeat: onCoordinator(
       dispatcher,
-      (coordinator, _call, claim) =>
+      ({ coordinator }, _call, claim) =>
         coordinator.heartbeat(claim.groupId, claim),
     ),
     leave: onCoordinator(
       dispatcher,
-      (coordinator, _call, { groupId, members }) =>
+      ({ coordinator }, _call, { groupId, members }) =>
         coordinator.leave(groupId, members),
     ),
-    consumerHeartbeat: onCoordinator(
-      dispatcher,
-      (_coordinator, call, request) =>
-        consumerHeartbeat(dispatcher.node.raftGroup, call, request),
-    ),
-    allowsConsumerProtocol: () =>
-      dispatcher.node.raftGroup.replica.featureGate.allows(
-        FEATURES.consumerProtocol,
-      ),
+    consumerHeartbeat: onCoordinator(dispatcher, consumerHeartbeat),
+    shareHeartbeat: onCoordinator(dispatcher, shareHeartbeat),
+    allows: (protocol) =>
+      dispatcher.node.raftGroup.replica.featureGate.allows(FEATURES[protocol]),
   };
 }
 
@@ -162,20 +159,19 @@ function checkGroupLimit(
   raftGroup.replica.tables.check(findGroupClaims(raftGroup.replica, identity));
 }
 
-/** Returns an operation that runs on the confirmed leader, if the caller may access the group. */
-export function onCoordinator<
+/** Returns an operation that runs on the confirmed leader, if the caller may use the group. */
+function onCoordinator<
   Request extends { readonly groupId: string },
   Response,
 >(
   dispatcher: Dispatcher,
   execute: (
-    coordinator: Coordinator,
+    raftGroup: RaftGroup,
     call: Call,
     request: Request,
   ) => Response | Promise<Response>,
-  access: "use" | "describe" | "delete" = "use",
 ): UnaryOperation<Request, Response> {
-  const spec = { servesRecords: access === "use" };
+  const spec = { servesRecords: true };
   return dispatcher.withoutMethod(spec, async (call, request) => {
     if (request.groupId === "") {
       throw new ProglogError("invalid_argument", "The group ID is empty");
@@ -186,8 +182,8 @@ export function onCoordinator<
     }
     checkStateComplete(raftGroup);
     // No `await` may follow this check, or two subjects could both create the group.
-    authorizeGroup(raftGroup, call.peer, request.groupId, access);
-    return execute(raftGroup.coordinator, call, request);
+    authorizeGroup(raftGroup, call.peer, request.groupId);
+    return execute(raftGroup, call, request);
   });
 }
 

@@ -66,13 +66,7 @@ export function transactionOperations(
 ): TransactionOperations {
   const getGroup = (): RaftGroup => dispatcher.node.raftGroup;
   // A fenced node does not count as the leader, so it needs no further check.
-  const bind = <Request, Response>(
-    run: Implementation<Request, Response>,
-  ): UnaryOperation<Request, Response> =>
-    dispatcher.withoutMethod<Request, Response>(
-      {},
-      (call, request) => run(getGroup(), call, request),
-    );
+  const bind = dispatcher.onRaftGroup.bind(dispatcher);
   const relay = relayOperation(dispatcher);
   const relaying = relayingRequests(relay);
   return {

@@ -57,8 +57,12 @@ Deno.test("groups lists a share group once, resets its queue, and deletes it aft
   assert.deepEqual([listed.groups.length, listed.queues.length], [1, 0]);
   const reset = (...args) =>
     cluster.run(["groups", "reset", ...args, "--to", "earliest", "--yes"]);
-  assert.match((await reset("g")).err, /groups reset kafka\/g --topic/);
-  const resetQueue = () => reset("kafka/g", "--topic", "orders");
+  assert.match(
+    (await reset("g")).err,
+    /groups reset kafka\/g --kind queue --topic/,
+  );
+  const resetQueue = () =>
+    reset("kafka/g", "--kind", "queue", "--topic", "orders");
   assert.match((await resetQueue()).err, /stop its members first/);
 
   const file = `${cluster.directory}/all.backup`;

@@ -102,6 +102,7 @@ const RESOURCE_DENIALS: Readonly<Record<string, string>> = {
   withQueues: "all:queue:orders:*",
   withGroups: "all:group:*",
   withMembers: "all:group:*",
+  withShareQueues: "all:group:*",
   withTransactionalIds: "all:transaction:*",
 };
 /** The routes that need "admin" in the file, but only "describe" in grants. */
@@ -109,7 +110,7 @@ const STATUS_ROUTES =
   /\/(GetStatus|Members|GetEvents|GetRates)$|DescribeQuorum/;
 /** The routes that need "consume" in the file, but only "describe" in grants. */
 const OFFSET_ROUTES =
-  /ListOffsets|OffsetForLeaderEpoch|OffsetFetch|ConsumerGroup(Heartbeat|Describe)/;
+  /ListOffsets|OffsetForLeaderEpoch|OffsetFetch|(Consumer|Share)Group(Heartbeat|Describe)|DescribeShareGroupOffsets/;
 
 /**
  * Returns the permissions whose denial must fail an operation: those without which

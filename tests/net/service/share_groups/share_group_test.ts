@@ -261,7 +261,7 @@ Deno.test("a share group adopts the queue of another subject only with a grant",
   const { service } = cluster.leader;
   await setGrants(cluster, reader, "allow carol consume:orders");
   const join = () =>
-    cluster.settled(service.shareGroups.heartbeat(callAs("carol"), {
+    cluster.settled(service.membership.shareHeartbeat(callAs("carol"), {
       ...{ groupId, memberId: "c", memberEpoch: 0, clientId: "" },
       topicNames: ["orders"],
     }));

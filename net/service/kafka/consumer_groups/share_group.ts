@@ -2,34 +2,28 @@
 import {
   isShareGroup,
   SHARE_GENERATION,
-} from "../../../core/cluster/groups/generation_changes.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { sortNames } from "../../../core/kafka/consumer/member_record.ts";
+} from "../../../../core/cluster/groups/generation_changes.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { sortNames } from "../../../../core/kafka/consumer/member_record.ts";
 import {
   type HeartbeatResponse,
   JOIN_EPOCH,
-} from "../../../core/kafka/consumer/types.ts";
-import { isLogName, quoteName } from "../../../core/names.ts";
-import type { Access } from "../access/ownership.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import type { Call } from "../types.ts";
-import {
-  identifyClient,
-  noSuchGroupError,
-} from "../kafka/consumer_groups/group_access.ts";
-import { readGroupSettings } from "../kafka/consumer_groups/group_settings.ts";
+} from "../../../../core/kafka/consumer/types.ts";
+import { isLogName, quoteName } from "../../../../core/names.ts";
+import type { Access } from "../../access/ownership.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import type { Call } from "../../types.ts";
+import { identifyClient, noSuchGroupError } from "./group_access.ts";
+import { readGroupSettings } from "./group_settings.ts";
 import {
   authorizeGroup,
   findCreator,
   identifyGroup,
   saveGeneration,
-} from "../kafka/consumer_groups/group_store.ts";
-import { authorizeAdoption } from "../kafka/consumer_groups/native_access.ts";
-import { mayConsume } from "../kafka/consumer_groups/pattern_matches.ts";
-import {
-  authorizeTopics,
-  type ClientHeartbeat,
-} from "../kafka/consumer_groups/subscriptions.ts";
+} from "./group_store.ts";
+import { authorizeAdoption } from "./native_access.ts";
+import { mayConsume } from "./pattern_matches.ts";
+import { authorizeTopics, type ClientHeartbeat } from "./subscriptions.ts";
 
 /**
  * Authorizes access to a share group, and reports whether it exists. Throws like
@@ -43,8 +37,11 @@ export function authorizeShareGroup(
   access: Access = "use",
 ): boolean {
   authorizeGroup(raftGroup, peer, groupId, access);
+  if (groupId === "") {
+    throw new ProglogError("invalid_argument", "The group ID is empty");
+  }
   const { coordinator, replica, transactions } = raftGroup;
-  if (access !== "describe") coordinator.shareMembers.checkUnlocked(groupId);
+  coordinator.shareMembers.checkUnlocked(groupId);
   if (isShareGroup(replica.consumerGroups.get(groupId))) return true;
   const isTaken = findCreator(raftGroup, groupId) !== undefined ||
     replica.transactions.hasPendingOffset(groupId) ||
@@ -52,6 +49,14 @@ export function authorizeShareGroup(
   if (!isTaken) return false;
   const message = `Group ${quoteName(groupId)} is not a share group`;
   throw new ProglogError("not_found", message);
+}
+
+/** Like `authorizeShareGroup`, but throws `not_found` if the group does not exist. */
+export function requireShareGroup(
+  ...[raftGroup, call, groupId, access]: Parameters<typeof authorizeShareGroup>
+): void {
+  if (authorizeShareGroup(raftGroup, call, groupId, access)) return;
+  throw noSuchGroupError(groupId);
 }
 
 /**
@@ -91,9 +96,7 @@ export async function shareHeartbeat(
   if (!coordinator.isLoaded || term !== leaderTerm.confirmed) {
     return { ok: false, error: "not_coordinator" };
   }
-  if (!authorizeShareGroup(raftGroup, call, groupId)) {
-    throw noSuchGroupError(groupId);
-  }
+  requireShareGroup(raftGroup, call, groupId);
   const subscription = sortNames(
     topicNames ?? coordinator.shareMembers.getTopicNames(groupId, memberId) ??
       [],

@@ -140,6 +140,8 @@ function listKafkaVariants({ counts }: AgedAgent): Record<string, object> {
     ListOffsets: { topics: names.map((name) => ({ name, partitions: ends })) },
     DescribeGroups: { groupIds },
     ConsumerGroupDescribe: { groupIds },
+    ShareGroupDescribe: { groupIds },
+    DescribeShareGroupOffsets: { groups: [{ groupId: "group-0", topics }] },
     OffsetFetch: [
       { groups: groupIds.map((groupId) => ({ groupId })) },
       { version: 7, groupId: "group-0", topics },

@@ -570,6 +570,16 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["ShareFetch"],
+    cases: ["failing delivery 4"],
+    fields: {
+      acquiredRecords: ["0x4 1x4 2x4 3x4", "0x4 1x4 2x4 3x4 4x4 5x4 6x4 7x4"],
+      "records[(4|5|6|7)]": ["absent", "present"],
+    },
+    reason:
+      "Only a record's last attempt is delivered alone, which suffices to keep it from taking other records to the dead letters. Kafka also shrinks the deliveries before it.",
+  },
+  {
+    apis: ["ShareFetch"],
     cases: ["behind one locked record"],
     fields: { "responses[<topic $t>]": ["absent", "present"] },
     reason:

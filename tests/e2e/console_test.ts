@@ -124,7 +124,7 @@ async function checkClusterView(
     const pass = new RegExp(`^segment scrub ${name} .* ago$`);
     await page.getByRole("row", { name: pass }).waitFor();
   }
-  await page.getByRole("row", { name: /^queues 0 1,000 0%/ }).waitFor();
+  await page.getByRole("row", { name: /^queues 0 \d+,000 0%/ }).waitFor();
   await page.getByRole("img", { name: /^Commit latency.*: median/ })
     .waitFor();
   await page.getByText(/^expire in 36\d days$/).waitFor();

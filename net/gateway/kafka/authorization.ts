@@ -67,7 +67,11 @@ export function getAuthorizedOperations(
         ? permits("describe") && permits(action)
         : OPEN_ACTIONS.includes(action) || permits(action);
     }
-    return permits(action);
+    if (kind !== "group" || action !== "describe-configs") {
+      return permits(action);
+    }
+    // Anyone may read the settings of a group, unless that is denied.
+    return service.findDenial(call, { kind, name }, action) === undefined;
   };
   return [...RESOURCE_TYPES[kind].actions].filter(isAllowed).reduce(
     (bits, action) => bits | 1 << OPERATIONS[action],

@@ -10,7 +10,7 @@ import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import { deleteGroups } from "../kafka/consumer_groups/deletions.ts";
 import { readGroupConfigs } from "../kafka/consumer_groups/group_settings.ts";
-import { authorizeGroup } from "../kafka/consumer_groups/group_store.ts";
+import { checkNotDenied } from "../access/rules/indirect_access.ts";
 import { configureGroup, listConfiguredGroups } from "./configure_group.ts";
 import { inspectGroup, listGroupPage } from "./group_listing.ts";
 import { importOffsets } from "./import_offsets.ts";
@@ -75,7 +75,9 @@ export function groupAdminOperations(
       { ...change, method: method.configure, execute: configureGroup },
     ),
     findConfigs: dispatcher.onRaftGroup((raftGroup, call, groupId) => {
-      authorizeGroup(raftGroup, call.peer, groupId, "describe-configs");
+      // Released versions need no grant for this.
+      const group = { kind: "group", name: groupId } as const;
+      checkNotDenied(raftGroup.guard, call.peer, group, "describe-configs");
       return readGroupConfigs(raftGroup.replica, groupId);
     }),
     listConfigured: dispatcher.onRaftGroup(listConfiguredGroups),

@@ -32,6 +32,8 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
     outcomes: {
       "FindCoordinator of a group": ["group/allowed"],
       "FindCoordinator of a transaction": ["transaction/allowed"],
+      "DescribeConfigs of a group": ["group/allowed"],
+      "DescribeGroups reports DescribeConfigs": ["hidden/allowed"],
       "DescribeConfigs of the brokers": ["cluster/allowed"],
       "ListPartitionReassignments": ["cluster/allowed"],
       "ListConfigResources": ["cluster/allowed", "cluster/hidden"],

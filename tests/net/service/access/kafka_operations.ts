@@ -277,11 +277,6 @@ function groupOperations(
   const resource = { resourceType: 32, resourceName: groupId };
   const configs = [{ name: "proglog.rate.max", value: "5" }];
   const withoutMembers = [
-    row(
-      kafka(topics.DESCRIBE_CONFIGS, { resources: [resource] }),
-      mayUse,
-      "any node",
-    ),
     ...[topics.ALTER_CONFIGS, topics.INCREMENTAL_ALTER_CONFIGS].map((api) =>
       row(
         kafka(api, { resources: [{ ...resource, configs }] }),

@@ -10,6 +10,7 @@ import { OFFSET_COMMIT } from "../../../../net/protocol/kafka/messages/offsets.t
 import {
   CREATE_PARTITIONS,
   CREATE_TOPICS,
+  DESCRIBE_CONFIGS,
 } from "../../../../net/protocol/kafka/messages/topics.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Groups } from "../../../../net/rpc/gen/proglog/v1/groups_pb.ts";
@@ -245,5 +246,16 @@ Deno.test("DescribeGroups reports the operation DELETE only to a subject that ma
     read + remove + describe + configure,
     read + describe,
   ]);
+  await cluster.stop();
+});
+
+Deno.test("DescribeConfigs needs no grant for the group of another subject", async () => {
+  const cluster = await startCluster(withGroups);
+  await setRules(cluster, "p, shop, orders, consume");
+  const resources = [{ resourceType: 32, resourceName: "foreign" }];
+  const request = kafka(DESCRIBE_CONFIGS, { resources });
+  const { results } = JSON.parse(await run(cluster, request, "alice"));
+  assert.equal(results[0].errorCode, 0);
+  assert.ok(results[0].configs.length > 0);
   await cluster.stop();
 });

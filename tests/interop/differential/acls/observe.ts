@@ -53,7 +53,10 @@ export async function observeDecisions(
         committedMetadata: "stored",
       }),
     );
-    await mustSend(session, "AlterShareGroupOffsets", SHARE_RESET);
+    // Kafka's coordinator may not know the new topic yet.
+    await mustSend(session, "AlterShareGroupOffsets", SHARE_RESET, {
+      isDone: (response) => !listCodes(response).includes(3),
+    });
     const producer = await mustSend(session, "InitProducerId", {
       transactionalId: "$x",
       transactionTimeoutMs: HANG_TIMEOUT_MS,

@@ -261,6 +261,7 @@ async function offsets(session: Session): Promise<void> {
 
 async function invalidOffsets(session: Session): Promise<void> {
   await session.createTopic("$t");
+  await session.awaitMetadata();
   await produce(session, 2);
   await describeOffsets(session, "unknown group, one topic");
   await describeOffsets(session, "unknown group, all topics", { topics: null });

@@ -103,8 +103,9 @@ export class ShareMembers {
   /** Describes a share group. The members have the details of the consumer protocol. */
   describe(groupId: string): GroupDescription {
     const { epoch = 0, members = [] } = this.#groups.get(groupId) ?? {};
+    const lists = new Map<number, number[]>();
     const details = [...members].map(([memberId, member]) => {
-      const assignment = listPartitions(member.assigned);
+      const assignment = listPartitions(member.assigned, lists);
       return {
         ...{ ...member, id: memberId, memberId, instanceId: undefined },
         ...{ assignment, target: assignment, topicRegex: "", isClassic: false },
@@ -230,10 +231,13 @@ export class ShareMembers {
   }
 }
 
-function listPartitions(assigned: Member["assigned"]): NamedPartitions[] {
-  return assigned.map(({ id, name, partitionCount }) => ({
-    topicId: id,
-    topic: name,
-    partitions: Array.from({ length: partitionCount }, (_, index) => index),
-  }));
+/** Lists all partitions of some topics. `lists` caches the numbers by their count. */
+function listPartitions(
+  assigned: Member["assigned"],
+  lists = new Map<number, number[]>(),
+): NamedPartitions[] {
+  return assigned.map(({ id, name, partitionCount: count }) => {
+    if (!lists.has(count)) lists.set(count, [...Array(count).keys()]);
+    return { topicId: id, topic: name, partitions: lists.get(count)! };
+  });
 }

@@ -145,9 +145,20 @@ export class JobScanner {
     countMax: number,
     visit: (job: UnfinishedJob) => void,
   ): number | "unreadable" | Cold {
-    const { state, dispatcher, onLost, onGap } = this.#options;
+    const { log, state, onLost, onGap } = this.#options;
     let next = this.#findOpenOffset(fromOffset);
     if (next >= endOffset) return endOffset;
+    const ignoresDelays = this.#options.ignoresDelays();
+    if (ignoresDelays && !state.isByKey && !log.mayHaveGaps) {
+      // Every offset is a job, and nothing in its record affects when it starts.
+      const end = Math.min(next + countMax, endOffset, log.stableOffset);
+      for (let offset = next; offset < end; offset++) {
+        if (!this.#isNew(offset)) continue;
+        const { attempts = 0, dueMs = 0 } = state.failed.get(offset) ?? {};
+        visit({ offset, key: undefined, attempts, dueMs });
+      }
+      return Math.max(next, end);
+    }
     const batch = this.#read(next, Math.min(countMax, endOffset - next));
     if (isCold(batch)) return batch;
     if (batch === undefined) return "unreadable";
@@ -167,21 +178,26 @@ export class JobScanner {
       from: recordsStart,
       end: buffer.length,
     });
-    const ignoresDelays = this.#options.ignoresDelays();
     skipTo(batch.baseOffset, onGap);
     for (let index = 0; cursor.next(); index++) {
       const offset = recordOffset(batch, index);
       skipTo(offset, onGap);
       if (offset >= endOffset) break;
       next = offset + 1;
-      if (state.finished.has(offset) || state.deadOffsets.has(offset)) continue;
-      if (dispatcher.get(offset) !== undefined) continue;
+      if (!this.#isNew(offset)) continue;
       const { attempts = 0, dueMs = ignoresDelays ? 0 : readDueTime(cursor) } =
         state.failed.get(offset) ?? {};
       const key = state.isByKey ? readKey(cursor) : undefined;
       visit({ offset, key, attempts, dueMs });
     }
     return next;
+  }
+
+  /** Reports whether a job is open, and the dispatcher does not have it. */
+  #isNew(offset: number): boolean {
+    const { state, dispatcher } = this.#options;
+    return !state.finished.has(offset) && !state.deadOffsets.has(offset) &&
+      dispatcher.get(offset) === undefined;
   }
 
   /** Returns the first offset from `from` on that is neither finished nor trimmed. */

@@ -28,8 +28,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [{
   name: "sweep_a_running_job_into_the_queue",
   edits: [{
     file: SCANNER,
-    find: "if (dispatcher.get(offset) !== undefined) continue;",
-    replace: "",
+    find: "dispatcher.get(offset) === undefined;",
+    replace: "dispatcher !== undefined;",
   }],
   killers: [JOB_MEMORY],
 }];

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
 import { ProglogError } from "../../../../core/errors.ts";
+import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { TopicIds } from "../../../../net/gateway/kafka/topic_ids.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { DELETE_RECORDS } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -263,6 +264,20 @@ testSingle(
   },
 );
 
+testSingle("records whose loss was accepted are skipped", async (broker) => {
+  const [x] = await setUp(broker, 3);
+  broker.intercept = () => {
+    broker.intercept = () => undefined;
+    throw lostRecordsError("a", { fromOffset: 0, endOffset: 2 });
+  };
+  assert.deepEqual(await x.fetch({ maxWaitMs: 500 }), ["2-2/1"]);
+  assert.equal(
+    await x.acknowledge([[2, 2, ACCEPT]], { shareSessionEpoch: -1 }),
+    0,
+  );
+  assert.deepEqual(await new Member(broker, "z").fetch(), []);
+});
+
 testSingle("partitions take turns within one budget", async (broker) => {
   await setUp(broker, 5);
   await broker.produce("b", batchOf(["w0", "w1", "w2"]));
@@ -288,7 +303,7 @@ testSingle(
     );
     for (let n = 0; n < 2; n++) await broker.produce("a", batch);
     const response = await x.send(SHARE_FETCH, { maxRecords: 25 });
-    assert.deepEqual(format(response), ["0-19/1", "20-24/1"]);
+    assert.deepEqual(format(response), ["0-24/1"]);
     const [whole, part] = splitBatches(
       response.responses[0].partitions[0].records,
     );

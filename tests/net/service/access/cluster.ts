@@ -248,6 +248,7 @@ export class AccessNode {
       createsTopics: true,
       recordBytesMax: MESSAGE_BYTES_MAX,
       getClusterId: () => "cluster",
+      findRemoteLeader: () => undefined,
       viewCluster: () =>
         Promise.resolve({
           clusterId: "cluster",

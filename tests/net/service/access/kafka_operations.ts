@@ -1,4 +1,5 @@
 /** The Kafka APIs. The permissions are those of docs/reference/file_access.md. */
+import { TopicIds } from "../../../../net/gateway/kafka/topic_ids.ts";
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
@@ -7,6 +8,7 @@ import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
 import * as records from "../../../../net/protocol/kafka/messages/records.ts";
 import * as shareGroups from "../../../../net/protocol/kafka/messages/share_groups.ts";
+import * as shareRecords from "../../../../net/protocol/kafka/messages/share_records.ts";
 import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
 import * as transactions from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { batchOf } from "../../gateway/kafka/support/partition_world.ts";
@@ -33,7 +35,7 @@ import {
   MAY_USE_FOREIGN_GROUP,
   type Requirement,
 } from "./permissions.ts";
-import { kafka } from "./requests.ts";
+import { kafka, type Request } from "./requests.ts";
 
 const CONSUME = has("consume", "orders");
 /** The resource type of a topic in requests for settings. */
@@ -382,6 +384,39 @@ function groupOperations(
   }));
 }
 
+/** Returns a request that acquires record 1 of "orders", and optionally releases it. */
+function shareRecordRequest(groupId: string, { releases }): Request {
+  const acknowledgementBatches = [
+    { firstOffset: 1, lastOffset: 1, acknowledgeTypes: [2] },
+  ];
+  const forms = [2, 1].map((version) => ({
+    name: `version ${version}`,
+    async send(node, subject) {
+      const logId = node.group.replica.logs.findId("orders");
+      const topicId = new TopicIds("cluster").fromLogId(logId);
+      const send = (api, fields, entry) =>
+        kafka(api, {
+          groupId,
+          memberId: `m${version}`,
+          topics: [{ topicId, partitions: [entry] }],
+          ...fields,
+        }, { versionMax: version }).forms[0].send(node, subject);
+      const fetched = await send(
+        shareRecords.SHARE_FETCH,
+        { maxRecords: 1 },
+        {},
+      );
+      if (!releases) return fetched;
+      return await send(shareRecords.SHARE_ACKNOWLEDGE, {
+        shareSessionEpoch: 1,
+      }, {
+        acknowledgementBatches,
+      });
+    },
+  }));
+  return { route: `Kafka Share${releases ? "Acknowledge" : "Fetch"}`, forms };
+}
+
 /** Returns the rows of the operations on a share group, for callers that meet `mayUse`. */
 function shareGroupOperations(
   groupId: string,
@@ -401,6 +436,9 @@ function shareGroupOperations(
       kafka(shareGroups.SHARE_GROUP_DESCRIBE, { groupIds: [groupId] }),
       mayUse,
       "leader",
+    ),
+    ...[false, true].map((releases) =>
+      row(shareRecordRequest(groupId, { releases }), usesTopic, "leader")
     ),
     row(describe(partition(0)), usesTopic, "leader"),
     row(describe({ topics: null }), usesTopic, "leader", {

@@ -513,13 +513,6 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
       "Additional settings give a share group the features of a queue, such as retry backoff and order by key.",
   },
   {
-    apis: ["DescribeConfigs"],
-    cases: ["deleted share group"],
-    fields: { value: [7000, 5000], configSource: [8, 5] },
-    reason:
-      "A group's settings are deleted with it, so that the next owner of its ID does not inherit them.",
-  },
-  {
     apis: ["ShareGroupHeartbeat"],
     cases: ["first join", "second member"],
     fields: {

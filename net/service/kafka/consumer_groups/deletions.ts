@@ -35,7 +35,6 @@ import {
   selectGroups,
 } from "./group_filter.ts";
 import { toCursorName } from "./cursor_names.ts";
-import { deleteGroupSettings } from "./group_settings.ts";
 import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
 
 /** The number of groups that fit in one "expire" command. */
@@ -178,7 +177,6 @@ async function removeShareGroup(
     (it) => it.name === name,
   );
   await deleteCursors(raftGroup, await timeSlicer.run(scan));
-  await deleteGroupSettings(replica, groupId);
   // Another leader may have created queues in the meantime.
   term.throwIfAborted();
   await changeGroups(replica, { kind: "delete", groupId });

@@ -1,14 +1,13 @@
 /**
  * The settings of consumer groups and share groups. Kafka's keys have the defaults and
  * ranges of a Kafka 4.4 broker. The values that are set are stored as the named settings
- * of log 0 and the group's cursor name, so they can exist before the group does.
+ * of log 0 and the group's cursor name, so they are independent of the group's existence.
  */
 import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { CONSUMER_TIMING } from "../../../../core/kafka/limits.ts";
 import { quoteName } from "../../../../core/names.ts";
-import { executeCommand, type GroupReplica } from "../../replica.ts";
+import type { GroupReplica } from "../../replica.ts";
 import {
   boolean,
   configError,
@@ -141,18 +140,6 @@ export function requireGroupKey(key: string): ConfigKey {
 /** Returns the row that stores the settings of a group. */
 export function toSettingsRow(groupId: string): CursorRef {
   return { logId: 0 as LogId, name: toCursorName(groupId) };
-}
-
-/** Removes the stored settings of a group, if it has any. */
-export async function deleteGroupSettings(
-  replica: GroupReplica,
-  groupId: string,
-): Promise<void> {
-  const row = toSettingsRow(groupId);
-  const keys = [...replica.namedSettings.get(row)?.keys() ?? []];
-  if (keys.length === 0) return;
-  const settings = new Map(keys.map((key) => [key, ""]));
-  await executeCommand(replica, encodeSettingsChange({ ...row, settings }));
 }
 
 function parseOffsetReset(

@@ -246,7 +246,7 @@ Deno.test("the deletion of a share group excludes joins, and a repeat completes 
   replica.execute = execute;
   await call(cluster, DELETE_GROUP);
   assert.equal(replica.consumerGroups.size + replica.queues.size, 0);
-  assert.equal(readGroupSettings(replica, groupId).deliveryMax, 5);
+  assert.equal(readGroupSettings(replica, groupId).deliveryMax, 3);
   await call(cluster, COMMIT);
   await cluster.stop();
 });

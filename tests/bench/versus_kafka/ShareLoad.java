@@ -4,17 +4,26 @@ import java.util.BitSet;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Random;
 import java.util.Scanner;
 import java.util.Set;
 import java.util.concurrent.CyclicBarrier;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * Measures share consumers with default settings. For each input line {@code ADDRESS TOPIC GROUP
- * CONSUMERS COUNT}, it prints the acceptances per second that the broker confirms, until there are
- * COUNT. The clock starts when every consumer has received records, so joins are not measured.
+ * Measures share consumers with default settings. It prints the records per second of each command:
+ *
+ * <ul>
+ *   <li>{@code write ADDRESS TOPIC COUNT} writes a backlog.
+ *   <li>{@code accept ADDRESS TOPIC COUNT GROUP CONSUMERS} consumes until the broker has confirmed
+ *       COUNT acceptances. The clock starts when every consumer has received records, so joins are
+ *       not measured.
+ * </ul>
  */
 public final class ShareLoad {
   private static final Duration POLL_TIMEOUT = Duration.ofMillis(100);
@@ -31,22 +40,46 @@ public final class ShareLoad {
     Harness.runAndExit(() -> {
       for (var input = new Scanner(System.in); input.hasNextLine(); ) {
         var words = input.nextLine().split(" ");
-        var load = new ShareLoad(Integer.parseInt(words[4]));
-        var barrier = new CyclicBarrier(Integer.parseInt(words[3]), load::startClock);
-        var threads = new ArrayList<Thread>();
-        while (threads.size() < barrier.getParties()) {
-          var thread = new Thread(() -> load.consume(words[0], words[1], words[2], barrier));
-          thread.start();
-          threads.add(thread);
-        }
-        for (var thread : threads) thread.join();
-        System.out.println(load.rate);
+        int count = Integer.parseInt(words[3]);
+        System.out.println(words[0].equals("write")
+            ? write(words[1], words[2], count)
+            : new ShareLoad(count).accept(words[1], words[2], words[4], Integer.parseInt(words[5])));
       }
     });
   }
 
+  private static double write(String address, String topic, int count) {
+    var settings = Harness.settings("bootstrap.servers=" + address);
+    var bytes = new ByteArraySerializer();
+    var value = new byte[VALUE_BYTES];
+    new Random(1).nextBytes(value);
+    long startNanos = System.nanoTime();
+    try (var producer = new KafkaProducer<>(settings, bytes, bytes)) {
+      int partitionCount = producer.partitionsFor(topic).size();
+      for (int n = 0; n < count; n++) {
+        producer.send(new ProducerRecord<>(topic, n % partitionCount, null, value), (sent, error) -> {
+          if (error != null) Harness.fail(error);
+        });
+      }
+    }
+    return count * 1e9 / (System.nanoTime() - startNanos);
+  }
+
   private ShareLoad(int targetCount) {
     this.targetCount = targetCount;
+  }
+
+  private double accept(String address, String topic, String group, int consumerCount)
+      throws InterruptedException {
+    var barrier = new CyclicBarrier(consumerCount, this::startClock);
+    var threads = new ArrayList<Thread>();
+    while (threads.size() < consumerCount) {
+      var thread = new Thread(() -> consume(address, topic, group, barrier));
+      thread.start();
+      threads.add(thread);
+    }
+    for (var thread : threads) thread.join();
+    return rate;
   }
 
   private void consume(String address, String topic, String group, CyclicBarrier barrier) {

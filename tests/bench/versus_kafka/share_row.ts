@@ -13,8 +13,6 @@ const SOURCE = new URL("ShareLoad.java", import.meta.url);
 const BACKLOG_RECORDS = 400_000;
 /** The measured part of the backlog. The last acknowledgements wait for an empty fetch. */
 const MEASURED_SHARE = 0.9;
-/** The default `batch.size` of the Java producer. */
-const BATCH_BYTES = 16_384;
 const RUN_TIMEOUT_MS = 300_000;
 
 /**
@@ -33,15 +31,24 @@ export async function measureShareGroups(
     ["java", ...getJavaArguments("1G", classPath), "ShareLoad"],
     ([rate]) => rates.push(Number(rate)),
   );
+  const run = async (command: string, broker: Broker, ...args: unknown[]) => {
+    const address = broker["client.bootstrap.servers"];
+    await client.send([command, address, ...args].join(" "));
+    await until(`the command ${command} has ended on ${address}`, () => {
+      client.assertHealthy();
+      return rates.length > 0;
+    }, RUN_TIMEOUT_MS);
+    return rates.pop()!;
+  };
   const count = Math.ceil(BACKLOG_RECORDS * scale);
   const measuredCount = Math.floor(count * MEASURED_SHARE);
   for (const consumers of [1, 16]) {
     await using stack = new AsyncDisposableStack();
     const subjects: { broker: Broker; topic: string }[] = [];
     for (const broker of [proglog, kafka]) {
-      const options = { partitions: consumers, count };
+      const options = { partitions: consumers };
       const topic = stack.use(await Topic.create(broker, options));
-      await topic.run("write", { "client.batch.size": BATCH_BYTES });
+      await run("write", broker, topic.name, count);
       subjects.push({ broker, topic: topic.name });
     }
     const [ours, theirs] = await alternate(subjects, async (subject) => {
@@ -49,15 +56,14 @@ export async function measureShareGroups(
       const group = `${topic}-${crypto.randomUUID()}`;
       await using admin = await connect(broker);
       await startAtEarliest(admin, [group]);
-      const address = broker["client.bootstrap.servers"];
-      await client.send(
-        `${address} ${topic} ${group} ${consumers} ${measuredCount}`,
+      return await run(
+        "accept",
+        broker,
+        topic,
+        measuredCount,
+        group,
+        consumers,
       );
-      await until("the group has accepted the backlog", () => {
-        client.assertHealthy();
-        return rates.length > 0;
-      }, RUN_TIMEOUT_MS);
-      return rates.pop()!;
     });
     report({
       work: `a share group of ${consumers} accepts records of 1 KiB`,

@@ -34,7 +34,7 @@ export interface TransientWorkersOptions {
 
 /** The result of consecutive jobs. Neither "released" nor "renewed" counts as an attempt. */
 export interface RangeResult extends OffsetRange {
-  readonly outcome: JobResult["outcome"] | "renewed";
+  readonly outcome: JobResult["outcome"] | "renewed" | "deleted";
 }
 
 /** Consecutive jobs whose next attempt has the same number, starting at 1. */
@@ -128,7 +128,10 @@ export class TransientWorkers {
         if (outcome === "renewed") dispatcher.lease(offset, renewal);
         else if (outcome === "released") dispatcher.release(offset);
         else if (outcome === "done") appendDone(outcomes, offset);
-        else outcomes.push(toOutcome({ offset, outcome, reason }, attempts));
+        else if (outcome === "deleted") {
+          dispatcher.finish(offset);
+          outcomes.push({ kind: "deleted", offset, count: 1 });
+        } else outcomes.push(toOutcome({ offset, outcome, reason }, attempts));
       }
     }
     this.#startTimer(renewal, leaseMs);

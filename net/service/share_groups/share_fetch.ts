@@ -320,7 +320,7 @@ export class ShareFetch {
     this.#recordCount += isLastRetry(queue, run) ? Infinity : count;
   }
 
-  /** Finishes the records at a cursor whose loss an operator has accepted, like a gap. */
+  /** Finishes the records at a cursor whose loss an operator has accepted. */
   #skipLostRecords(
     { transient }: LeaderQueue,
     cursor: PartitionCursor,
@@ -331,7 +331,7 @@ export class ShareFetch {
     const endOffset = Math.min(lost.endOffset, cursor.endOffset!);
     const run = { fromOffset: cursor.offset, endOffset };
     transient.take(worker, run, lockMs);
-    void transient.settle(worker, [{ ...run, outcome: "done" }], lockMs);
+    void transient.settle(worker, [{ ...run, outcome: "deleted" }], lockMs);
     cursor.error = undefined;
     return true;
   }

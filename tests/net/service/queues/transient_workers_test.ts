@@ -161,3 +161,11 @@ Deno.test("a queue with ignoresDelays starts a delayed job at once", async () =>
   );
   assert.deepEqual(take({ queue: f.open(0) }, "a", 1), ["0/1"]);
 });
+
+testQueue("a job whose record is lost counts as deleted", async (f) => {
+  await f.add(3);
+  take(f, "a", 2);
+  await settle(f, "a", [0, 2, "deleted"]);
+  assert.deepEqual([f.state.deletedCount, f.state.finished.floor], [2, 2]);
+  assert.deepEqual(take(f, "a", 3), ["2/1"]);
+});

@@ -279,11 +279,14 @@ class ShareRequest {
   /** Returns the response, in which a partition that this node does not lead names the leader. */
   #toResponse(acquisitionLockTimeoutMs: number): Response {
     const { context } = this.#server;
+    // Java's share consumer keeps its cached leader if a hint has the same epoch, as
+    // ours do. Without a hint, it discards the leader and requests metadata.
+    const isJava = this.#call.connection.softwareName === "apache-kafka-java";
     let leader: Broker | undefined;
     const addHint = (key: TopicKey, partition: PartitionResponse) => {
       const codes = [partition.errorCode, partition.acknowledgeErrorCode];
       if (!codes.includes(KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER)) return partition;
-      leader ??= context.findRemoteLeader(this.#call);
+      if (!isJava) leader ??= context.findRemoteLeader(this.#call);
       const currentLeader = leader && typeof key === "number"
         ? {
           leaderId: leader.id,

@@ -397,6 +397,9 @@ testBroker(
     assert.deepEqual(format(response), [NOT_LEADER_OR_FOLLOWER]);
     assert.equal(response.responses[0].partitions[0].currentLeader.leaderId, 7);
     assert.equal(response.nodeEndpoints[0].host, "leader");
+    await broker.settled(y.connection.identify("apache-kafka-java"));
+    const { responses } = await y.send(SHARE_FETCH);
+    assert.equal(responses[0].partitions[0].currentLeader.leaderId, -1);
     assert.equal(await x.acknowledge([[1, 1, ACCEPT]]), NOT_LEADER_OR_FOLLOWER);
   },
 );

@@ -160,7 +160,7 @@ export interface TransactionResult {
   readonly duplicate?: boolean;
   /** The given or random IDs of all `newJobs`, in order. It is present only with such jobs. */
   readonly jobIds?: readonly string[];
-  /** Those of `jobIds` that were added earlier, possibly by a retry of this call. */
+  /** The IDs in `jobIds` that were added earlier, possibly by a retry of this call. */
   readonly existingIds?: readonly string[];
 }
 

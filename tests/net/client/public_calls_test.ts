@@ -128,6 +128,8 @@ async function* vary(value, path: string, run, deletes: boolean) {
     );
   }
   if (value?.constructor !== Object || /labels|configs/.test(path)) return;
+  // Like those of topics, the settings of groups are validated by the agent.
+  if (Object.keys(value).some((key) => key.startsWith("proglog."))) return;
   // The error for a string lists all options, so a new option needs no sample.
   const listed = /an object with (.*?)(, got|$)/.exec(
     (await run("text")).message,

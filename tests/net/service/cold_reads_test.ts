@@ -311,7 +311,8 @@ testCold(
       const { jobs } = await f.run(queues.takeJobs, TAKE);
       assert.deepEqual(jobs.map((job) => [job.offset, job.attempt]), [[n, 1]]);
     }
-    const { queues: [queue] } = await f.run(queues.list, {});
+    const firstPage = { page: "", limit: 0 };
+    const { queues: [queue] } = await f.run(queues.list, firstPage);
     assert.deepEqual([queue.running, queue.oldestOffset], [RECORD_COUNT, 0]);
   },
 );

@@ -9,6 +9,7 @@ import { startCluster } from "./operation.ts";
 function withEndingCredential(node: AccessNode, validChecks: number) {
   let checks = 0;
   return {
+    group: node.group,
     hasEnded: () => checks > validChecks,
     openKafkaSession(subject) {
       const session = node.openKafkaSession(subject);

@@ -101,12 +101,6 @@ export class NodeBudget {
     this.#meters.push({ name, measure });
   }
 
-  /** Returns the part of a pool that none of its users holds. */
-  getFreeBytes(name: PoolName): number {
-    return this.#meters.filter((meter) => meter.name === name)
-      .reduce((free, { measure }) => free - measure(), this.limits[name]);
-  }
-
   /** Returns the usage of every pool. */
   measure(): PoolUsage[] {
     return (Object.keys(POOLS) as PoolName[]).map((name) => ({
@@ -116,6 +110,12 @@ export class NodeBudget {
       limitBytes: this.limits[name],
     }));
   }
+}
+
+/** Returns the part of a pool that none of its users holds. */
+export function getFreeBytes(budget: NodeBudget, pool: PoolName): number {
+  const usage = budget.measure().find(({ name }) => name === pool)!;
+  return usage.limitBytes - usage.usedBytes;
 }
 
 /** Returns the limits of the pools for a budget. */

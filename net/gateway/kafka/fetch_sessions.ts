@@ -3,6 +3,7 @@
  * session, which ends with it, so no client can use or evict the session of another.
  * Clients start a new session after a reconnection anyway.
  */
+import { getFreeBytes } from "../../../core/node_budget.ts";
 import { onAbort } from "../../../core/abort_listeners.ts";
 import { SubjectCounts } from "../../../core/cluster/subject_counts.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
@@ -178,7 +179,7 @@ export function fitsSessionPool(
   bytes: number,
 ): boolean {
   if (bytes <= 0) return true;
-  const availableBytes = budget.getFreeBytes("fetch_sessions") + ownBytes;
+  const availableBytes = getFreeBytes(budget, "fetch_sessions") + ownBytes;
   return ownBytes + bytes <= availableBytes * SUBJECT_FRACTION;
 }
 

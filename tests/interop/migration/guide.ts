@@ -18,6 +18,6 @@ export async function followGuide({ source, sourceAddress }: Migration) {
       "proglog agent --kafka-addr 127.0.0.1:9092 --kafka-defaults &",
     ],
     replacements: { "kafka1:9092": sourceAddress },
-    coveredElsewhere: ["start", "kcat", "java"],
+    coveredElsewhere: ["start", "kcat", "java", "share"],
   });
 }

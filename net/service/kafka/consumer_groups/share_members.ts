@@ -24,7 +24,7 @@ import {
 } from "../../../../core/kafka/limits.ts";
 import type { GroupDescription } from "../../../../core/kafka/types.ts";
 import { quoteName } from "../../../../core/names.ts";
-import { NodeBudget } from "../../../../core/node_budget.ts";
+import { getFreeBytes, NodeBudget } from "../../../../core/node_budget.ts";
 
 /** The size that is charged for each subscribed topic, in addition to its name. */
 const TOPIC_BYTES = 96;
@@ -214,7 +214,7 @@ export class ShareMembers {
   /** Reports whether a subject may use `bytes` more. It gets half of what the others leave. */
   #admitsGrowth(subject: string, bytes: number): boolean {
     return bytes <= 0 || this.#bytes.get(subject) + 2 * bytes <=
-        this.#budget.getFreeBytes("fetch_sessions");
+        getFreeBytes(this.#budget, "fetch_sessions");
   }
 
   #remove(groupId: string, memberId: string): void {

@@ -1,5 +1,6 @@
 /** Tests ShareFetch and ShareAcknowledge. */
 import assert from "node:assert/strict";
+import { getFreeBytes } from "../../../../core/node_budget.ts";
 import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
@@ -207,7 +208,7 @@ testSingle(
   async (broker) => {
     const { nodeBudget } = broker.context;
     const [x, y] = await setUp(broker, 2);
-    const freeBytes = nodeBudget.getFreeBytes("fetch_sessions");
+    const freeBytes = getFreeBytes(nodeBudget, "fetch_sessions");
     await x.fetch();
     const waiting = y.start(SHARE_FETCH, LONG_WAIT);
     x.connection.end();
@@ -216,7 +217,7 @@ testSingle(
     ]);
     y.connection.end();
     await broker.world.time.run(10);
-    assert.equal(nodeBudget.getFreeBytes("fetch_sessions"), freeBytes);
+    assert.equal(getFreeBytes(nodeBudget, "fetch_sessions"), freeBytes);
     nodeBudget.track("fetch_sessions", () => freeBytes - 100);
     assert.deepEqual(await new Member(broker, "z").fetch(), [
       KAFKA_ERROR.SHARE_SESSION_LIMIT_REACHED,

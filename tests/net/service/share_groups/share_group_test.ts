@@ -1,5 +1,6 @@
 /** Tests the members, offsets and access rules of share groups on a simulated cluster. */
 import assert from "node:assert/strict";
+import { getFreeBytes } from "../../../../core/node_budget.ts";
 import { GRANTS_ONLY } from "../../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { CONSUMER_GROUP_HEARTBEAT } from "../../../../net/protocol/kafka/messages/consumer_groups.ts";
@@ -113,7 +114,7 @@ Deno.test("share members end with their session or the term, and their group sta
   await cluster.withDeposedLeader(() => Promise.resolve());
   const { nodeBudget: budget } = former;
   assert.equal(
-    budget.getFreeBytes("fetch_sessions"),
+    getFreeBytes(budget, "fetch_sessions"),
     budget.limits.fetch_sessions,
   );
   const stale = heartbeat({ memberEpoch: 2 });

@@ -1,7 +1,7 @@
 /** `proglog queues schedule`: lists, sets and deletes schedules. */
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatDuration } from "../../../core/text/units.ts";
-import type { ScheduleInfo } from "../../../net/client/mod.ts";
+import type { ScheduleChange, ScheduleInfo } from "../../../net/client/mod.ts";
 import {
   addOptions,
   type AnyCommand,
@@ -39,22 +39,22 @@ export function scheduleCommand(): AnyCommand {
   return addOptions(addClientOptions(command), own).action(
     async (topic, id, value, values, cmd) => {
       const { cron, timeZone, every: everyMs, missed, key } = values;
-      const hasSettings = [
+      const { skipOverlap, delete: isDelete } = values;
+      const settings = [
         value,
         cron,
         timeZone,
         everyMs,
         missed,
         key,
-        values.skipOverlap,
-      ]
-        .some((setting) => setting !== undefined);
-      const isValid = id === undefined
-        ? !hasSettings && !values.delete
-        : values.delete
-        ? !hasSettings
-        : (cron ?? everyMs) !== undefined;
-      if (!isValid) {
+        skipOverlap,
+      ];
+      const hasSettings = settings.some((setting) => setting !== undefined);
+      const hasRule = (cron ?? everyMs) !== undefined;
+      const lists = id === undefined && !hasSettings && !isDelete;
+      const deletes = id !== undefined && !hasSettings && isDelete;
+      const sets = id !== undefined && hasRule && !isDelete;
+      if (!lists && !deletes && !sets) {
         cmd.error("specify an ID, and --cron, --every or only --delete");
       }
       const options = readClientOptions(cmd);
@@ -62,9 +62,9 @@ export function scheduleCommand(): AnyCommand {
         if (id === undefined) {
           return printSchedules(await queues.schedules(topic), options);
         }
-        const overlap = !values.skipOverlap;
+        const overlap = !skipOverlap;
         const schedule = { cron, timeZone, everyMs, missed, overlap, key };
-        const change = values.delete
+        const change = isDelete
           ? { changed: await queues.deleteSchedule(topic, id) }
           : await queues.putSchedule(topic, id, {
             ...schedule,
@@ -73,17 +73,21 @@ export function scheduleCommand(): AnyCommand {
         if (options.json) {
           return printJson(toPlainJson({ topic, id, ...change }));
         }
-        const outcome = "nextMs" in change
-          ? `${change.changed ? "set" : "unchanged"}; next run: ${
-            formatRun(change.nextMs)
-          }`
-          : change.changed
-          ? "deleted"
-          : "does not exist";
-        printEscaped(`schedule ${id} of topic ${topic}: ${outcome}`);
+        printEscaped(
+          `schedule ${id} of topic ${topic}: ${formatChange(change)}`,
+        );
       });
     },
   );
+}
+
+/** Describes the result of a request. That of a deletion has no next run. */
+function formatChange(change: ScheduleChange | { changed: boolean }): string {
+  if (!("nextMs" in change)) {
+    return change.changed ? "deleted" : "does not exist";
+  }
+  const outcome = change.changed ? "set" : "unchanged";
+  return `${outcome}; next run: ${formatRun(change.nextMs)}`;
 }
 
 function scheduleOptions() {

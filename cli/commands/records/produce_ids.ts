@@ -68,7 +68,8 @@ export async function produceJobs(
 async function readOnlyRecord(source: RecordSource) {
   const records = [];
   for await (const chunk of readRecordChunks(source)) {
-    if (records.push(...chunk) > 1) break;
+    records.push(...chunk);
+    if (records.length > 1) break;
   }
   if (records.length === 1) return records;
   const reason = records.length === 0

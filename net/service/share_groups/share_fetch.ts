@@ -309,7 +309,7 @@ export class ShareFetch {
     return this.#recordCount > 0 ? undefined : { ...run, endOffset };
   }
 
-  /** Locks the records of a run, if it has any, and appends it to `ranges`. */
+  /** Locks the records of a run and appends it to `ranges`, unless it is empty. */
   #lock(queue: LeaderQueue, run: JobRun, ranges: JobRun[]): void {
     const { session, lockMs } = this.#task.request;
     const count = run.endOffset - run.fromOffset;
@@ -317,6 +317,7 @@ export class ShareFetch {
     queue.transient.take(session.worker, run, lockMs);
     ranges.push(run);
     this.#readCount += 1;
+    // A last retry is delivered alone, so it uses up the response.
     this.#recordCount += isLastRetry(queue, run) ? Infinity : count;
   }
 

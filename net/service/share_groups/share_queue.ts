@@ -1,7 +1,7 @@
 /**
  * Creates and updates the queues of a share group, on the leader. The group's settings
  * are copied into a queue's own settings and limits, which then decide. A queue that a
- * native client has created keeps its own, except for those that are set afterwards.
+ * native client has created is adopted: it takes those that are set, and keeps the rest.
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import { isShareGroup } from "../../../core/cluster/groups/generation_changes.ts";
@@ -14,6 +14,7 @@ import {
   findQueueLimits,
   toLimitsRow,
 } from "../../../core/cluster/queues/queue_limits.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
 import {
@@ -36,9 +37,12 @@ import {
   GROUP_KEYS,
   type GroupKey,
   type GroupSettings,
+  readGroupConfigs,
   readGroupSettings,
 } from "../kafka/consumer_groups/group_settings.ts";
 import { identifyGroup } from "../kafka/consumer_groups/group_store.ts";
+
+const LOCKS_KEY: GroupKey = "share.partition.max.record.locks";
 
 /** A share group in one partition. */
 export interface SharePartition {
@@ -70,6 +74,14 @@ export async function openShareQueue(
       { ...ref, offset, createdBy: owner },
       settings,
     );
+  }
+  if (replica.queues.get(ref) !== undefined && !isAdopted(raftGroup, ref)) {
+    const logIds = replica.topics.findByLog(logId)?.topic.logIds ?? [logId];
+    await writeOnce(raftGroup, "adoption", toLimitsRow(replica, ref), () => {
+      const queues = logIds
+        .flatMap((logId) => replica.queues.get({ ...ref, logId }) ?? []);
+      return copySettings(raftGroup, groupId, queues, []);
+    });
   }
   const state = replica.queues.get(ref);
   if (state !== undefined) return consumers.queues.open(state);
@@ -129,25 +141,36 @@ async function createQueue(
     ...model ?? options,
     ...queue,
   });
+  const write = (target: CursorRef, command: Command) =>
+    writeOnce(
+      raftGroup,
+      command.section,
+      target,
+      () => executeCommand(replica, command),
+    );
   // The limits need a cursor, so they follow it in the same step.
   await Promise.all([
-    executeOnce(raftGroup, queue, { section: QUEUES, bytes }),
-    needsLimits &&
-    executeOnce(raftGroup, row, encodeSettingsChange({ ...row, settings })),
+    write(queue, { section: QUEUES, bytes }),
+    needsLimits && write(row, encodeSettingsChange({ ...row, settings })),
   ]);
 }
 
-/** Executes a command, or waits for the one in flight for the same section and target. */
-function executeOnce(
-  { replica, shareQueueWrites: writes }: RaftGroup,
+/** Starts a write, or waits for the one in flight of the same kind and target. */
+function writeOnce(
+  { shareQueueWrites: writes }: RaftGroup,
+  kind: Command["section"] | "adoption",
   { logId, name }: CursorRef,
-  command: Command,
+  start: () => Promise<unknown>,
 ): Promise<unknown> {
-  const key = `${command.section} ${logId} ${name}`;
-  const write = writes.get(key) ??
-    executeCommand(replica, command).finally(() => writes.delete(key));
+  const key = `${kind} ${logId} ${name}`;
+  const write = writes.get(key) ?? start().finally(() => writes.delete(key));
   writes.set(key, write);
   return write;
+}
+
+/** Reports whether a queue has its group's settings, which always limit the locks. */
+function isAdopted({ replica }: RaftGroup, ref: CursorRef): boolean {
+  return findQueueLimits(replica, ref)?.partitionRunningMax !== undefined;
 }
 
 /**
@@ -160,7 +183,7 @@ export async function updateShareQueues(
   groupId: string,
   keys: ReadonlySet<string>,
 ): Promise<void> {
-  const { replica, guard, consumers, shareQueueWrites } = raftGroup;
+  const { replica, guard, shareQueueWrites } = raftGroup;
   // A queue that is being created may have the previous settings.
   await Promise.allSettled(shareQueueWrites.values());
   const name = toCursorName(groupId);
@@ -171,27 +194,45 @@ export async function updateShareQueues(
   const queues = [...replica.queues.values()]
     .filter((queue) => queue.name === name && (exists || mayManage(queue)));
   const topics = Map.groupBy(queues, (ref) => toLimitsRow(replica, ref).logId);
-  for (const [logId, partitions] of topics) {
-    const group = readGroupSettings(replica, groupId);
-    const { options, settings } = toQueueSettings(group, keys);
-    await Promise.all(partitions.map(async (queue) => {
-      const changes = changedSettings(queue, options);
-      const cursor = replica.cursors.get(queue);
-      if (cursor === undefined || changes.length === 0) return;
-      const bytes = encodeQueueCommand({ kind: "open", ...cursor, ...options });
-      await executeCommand(replica, { section: QUEUES, bytes });
-      if (changes.includes("isByKey")) consumers.queues.restart(queue);
-    }));
-    if (settings.size === 0) continue;
-    const row = { logId, name, settings };
-    const previous = findQueueLimits(replica, row) ?? {};
-    await executeCommand(replica, encodeSettingsChange(row));
-    consumers.queues.limitsChanged(row, previous);
-    // The jobs that were already scanned would keep their due times.
-    const { ignoresDelays } = findQueueLimits(replica, row) ?? {};
-    if (ignoresDelays === previous.ignoresDelays) continue;
-    for (const queue of partitions) consumers.queues.restart(queue);
+  for (const partitions of topics.values()) {
+    await copySettings(raftGroup, groupId, partitions, keys);
   }
+}
+
+/**
+ * Copies some settings of a group into its queues in one topic. Queues that are not
+ * adopted yet also take all that are set, and the limit on locks.
+ */
+async function copySettings(
+  raftGroup: RaftGroup,
+  groupId: string,
+  partitions: readonly QueueState[],
+  changedKeys: Iterable<string>,
+): Promise<void> {
+  const { replica, consumers } = raftGroup;
+  const row = toLimitsRow(replica, partitions[0]!);
+  const adoptedKeys = isAdopted(raftGroup, row)
+    ? []
+    : [LOCKS_KEY, ...readGroupConfigs(replica, groupId).keys()];
+  const keys = new Set([...changedKeys, ...adoptedKeys]);
+  const group = readGroupSettings(replica, groupId);
+  const { options, settings } = toQueueSettings(group, keys);
+  await Promise.all(partitions.map(async (queue) => {
+    const changes = changedSettings(queue, options);
+    const cursor = replica.cursors.get(queue);
+    if (cursor === undefined || changes.length === 0) return;
+    const bytes = encodeQueueCommand({ kind: "open", ...cursor, ...options });
+    await executeCommand(replica, { section: QUEUES, bytes });
+    if (changes.includes("isByKey")) consumers.queues.restart(queue);
+  }));
+  if (settings.size === 0) return;
+  const previous = findQueueLimits(replica, row) ?? {};
+  await executeCommand(replica, encodeSettingsChange({ ...row, settings }));
+  consumers.queues.limitsChanged(row, previous);
+  // The jobs that were already scanned would keep their due times.
+  const { ignoresDelays } = findQueueLimits(replica, row) ?? {};
+  if (ignoresDelays === previous.ignoresDelays) return;
+  for (const queue of partitions) consumers.queues.restart(queue);
 }
 
 /** Returns the options and the stored limits of a queue that follow from some keys. */
@@ -203,8 +244,7 @@ function toQueueSettings(
   const copy = (key: GroupKey, limit: string, value: number) => {
     if (keys.has(key)) settings.set(limit, value === 0 ? "" : `${value}`);
   };
-  const locksMax = group.recordLocksMax;
-  copy("share.partition.max.record.locks", "partitionRunningMax", locksMax);
+  copy(LOCKS_KEY, "partitionRunningMax", group.recordLocksMax);
   copy("proglog.delays.enable", "ignoresDelays", group.allowsDelays ? 0 : 1);
   copy("proglog.rate.max", "rateMax", group.rateMax);
   const options = {

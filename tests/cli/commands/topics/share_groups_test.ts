@@ -119,6 +119,18 @@ Deno.test("a share group is a work queue", async (t) => {
     assert.equal((await jobs.get(id)).state, "done");
   });
 
+  await t.step(
+    "a queue of a native client takes earlier settings",
+    async () => {
+      await run("groups set early proglog.order.by.key=true");
+      const jobs = client.queue("early", { queue: "kafka/early" });
+      await jobs.addBulk(["a", "b", "a"].map((key) => ({ key, data: key })));
+      await jobs.add("later", { delayMs: HOUR_MS });
+      const member = await join(kafka, "early");
+      assert.deepEqual(await member.fetch(), [0, 1]);
+    },
+  );
+
   await t.step("proglog.retry.backoff.ms delays a released job", async () => {
     const { member, jobs } = await start("backoff");
     await jobs.add(1);

@@ -12,6 +12,7 @@ import {
   SHARE_ACKNOWLEDGE,
   SHARE_FETCH,
 } from "../../../../net/protocol/kafka/messages/share_records.ts";
+import { changeCursor } from "../../../../net/service/cursors/cursor_changes.ts";
 import { toSettingsRow } from "../../../../net/service/kafka/consumer_groups/group_settings.ts";
 import {
   compressBatch,
@@ -19,7 +20,7 @@ import {
 } from "../../../support/kafka_compression.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { batchOf, testBroker, valuesOf } from "./support/partition_world.ts";
-import { stallDisk, testSingle } from "./support/single_broker.ts";
+import { readValues, stallDisk, testSingle } from "./support/single_broker.ts";
 import { failOver } from "./support/transaction_helpers.ts";
 import { TransactionalProducer } from "./support/transactional_producer.ts";
 
@@ -184,6 +185,77 @@ testSingle("a lock expires unless it is renewed", async (broker) => {
   assert.equal(await x.acknowledge([[1, 1, ACCEPT]]), INVALID_RECORD_STATE);
   assert.equal(await x.acknowledge([[0, 0, ACCEPT]]), 0);
 });
+
+testSingle(
+  "a record whose last lock expires becomes a dead letter",
+  async (broker) => {
+    const [x, y] = await setUp(broker, 1, {
+      "share.delivery.count.limit": "2",
+    });
+    assert.deepEqual(await x.fetch(), ["0-0/1"]);
+    await broker.world.time.run(LOCK_MS + 1);
+    assert.deepEqual(await y.fetch(), ["0-0/2"]);
+    await broker.world.time.run(LOCK_MS + 1_000);
+    assert.deepEqual(await x.fetch(), []);
+    assert.equal((await readValues(broker, "a.dead")).length, 1);
+  },
+);
+
+testSingle(
+  "a lock does not expire while its acceptance is being committed",
+  async (broker) => {
+    const [x, y] = await setUp(broker, 1);
+    await x.fetch();
+    await broker.world.time.run(LOCK_MS - 100);
+    const resume = stallDisk(broker);
+    const accepted = x.start(SHARE_ACKNOWLEDGE, { acks: [[0, 0, ACCEPT]] });
+    await broker.world.time.run(1_000);
+    assert.deepEqual(await y.fetch(), []);
+    resume();
+    const { responses } = await broker.settled(accepted);
+    assert.equal(responses[0].partitions[0].errorCode, 0);
+    assert.deepEqual(await y.fetch(), []);
+  },
+);
+
+testSingle(
+  "a record that is deleted while its release is being committed stays deleted",
+  async (broker) => {
+    const [x, y] = await setUp(broker, 3);
+    await x.fetch({ maxRecords: 2 });
+    const resume = stallDisk(broker);
+    const deleted = broker.start(DELETE_RECORDS, {
+      topics: [{ name: "a", partitions: [{ offset: 2 }] }],
+    });
+    const released = x.start(SHARE_ACKNOWLEDGE, { acks: [[0, 1, RELEASE]] });
+    await broker.world.time.run(100);
+    resume();
+    await broker.settled(Promise.all([deleted, released]));
+    assert.deepEqual(await y.fetch(), ["2-2/1"]);
+    assert.equal(await y.acknowledge([[2, 2, ACCEPT]]), 0);
+    const [{ finished }] = broker.group.replica.queues.values();
+    assert.equal(finished.floor, 3);
+  },
+);
+
+testSingle(
+  "a waiting fetch continues after its queue is reset",
+  async (broker) => {
+    const [x] = await setUp(broker, 2);
+    await x.fetch();
+    const waiting = x.start(SHARE_FETCH, {
+      ...LONG_WAIT,
+      acks: [[0, 1, ACCEPT]],
+    });
+    await broker.world.time.run(100);
+    const [{ logId, name }] = broker.group.replica.queues.values();
+    await broker.settled(
+      changeCursor(broker.group, { kind: "reset", logId, name, offset: 1 }),
+    );
+    const response = await broker.world.time.settled(waiting, 1_000);
+    assert.deepEqual(format(response), ["1-1/1"]);
+  },
+);
 
 testSingle("a share session follows its epochs", async (broker) => {
   const { SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH } = KAFKA_ERROR;
@@ -412,6 +484,11 @@ testBroker(
     await x.fetch();
     assert.equal(await x.acknowledge([[0, 1, ACCEPT, RELEASE]]), 0);
     const { broker: successor } = await failOver(broker);
+    const returning = new Member(successor, "x");
+    assert.equal(
+      await returning.acknowledge([[2, 2, ACCEPT]], { shareSessionEpoch: 2 }),
+      KAFKA_ERROR.SHARE_SESSION_NOT_FOUND,
+    );
     assert.deepEqual(await new Member(successor, "y").fetch(), [
       "1-1/2",
       "2-2/1",

@@ -1,5 +1,7 @@
 /** Tests how the queues of a share group get their start and their settings. */
 import assert from "node:assert/strict";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
 import { SETTINGS_ROWS_MAX } from "../../../../core/limits.ts";
 import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
@@ -91,6 +93,35 @@ testSingle(
     assert.equal(new Set(queues).size, 100);
     assert.equal(commandCount, 101);
     assert.equal(broker.group.shareQueueWrites.size, 0);
+  },
+);
+
+testSingle(
+  "openShareQueue() stores the limits that an earlier leader did not commit",
+  async (broker) => {
+    await createTopic(broker, 100);
+    await configure(broker, { "proglog.rate.max": "7" });
+    const { replica } = broker.group;
+    const { logIds } = replica.topics.find("t");
+    for (const logId of logIds) {
+      const queue = { logId, name: "kafka/g", offset: 0, createdBy: "" };
+      const bytes = encodeQueueCommand({ kind: "open", ...queue });
+      await broker.settled(replica.execute({ section: QUEUES, bytes }));
+    }
+    const { execute } = replica;
+    let commandCount = 0;
+    replica.execute = (...args) => (commandCount++, execute(...args));
+    const [{ state }] = await broker.settled(Promise.all(
+      logIds.map((logId) =>
+        openShareQueue(broker.group, call, { groupId: "g", logId })
+      ),
+    ));
+    assert.deepEqual(findQueueLimits(replica, state), {
+      partitionRunningMax: 2_000,
+      rateMax: 7,
+    });
+    await open(broker, "t");
+    assert.equal(commandCount, 1);
   },
 );
 

@@ -65,9 +65,11 @@ export interface JobLease {
   readonly worker: string;
   /** When the lease expires, on the monotonic clock. */
   readonly endMs: number;
-  /** The jobs that are still held. The dispatcher maintains the set. */
-  readonly jobs: Set<JobStatus>;
-  /** Called when the last job has left the set. */
+  /** A range that contains the jobs. */
+  readonly range: OffsetRange;
+  /** The number of jobs that are still held. The dispatcher maintains it. */
+  heldCount: number;
+  /** Called when the last job is no longer held. */
   readonly onEmpty: () => void;
 }
 
@@ -332,7 +334,7 @@ export class JobDispatcher {
     this.#setState(job, "running");
     job.lease = lease;
     job.attempt = job.attempts + 1;
-    lease.jobs.add(job);
+    lease.heldCount += 1;
     this.#runningCount += 1;
   }
 
@@ -444,9 +446,8 @@ export class JobDispatcher {
 
   #takeFromLease(job: Job, lease: JobLease): void {
     job.lease = undefined;
-    lease.jobs.delete(job);
     this.#runningCount -= 1;
-    if (lease.jobs.size === 0) lease.onEmpty();
+    if (--lease.heldCount === 0) lease.onEmpty();
   }
 
   /** Returns the heap that holds jobs in this job's state, if any. */

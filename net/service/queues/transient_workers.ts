@@ -62,7 +62,7 @@ export class TransientWorkers {
   listJobs(worker?: string): JobStatus[] {
     return [...this.#leases.keys()]
       .filter((lease) => lease.worker === (worker ?? lease.worker))
-      .flatMap(({ jobs }) => [...jobs]);
+      .flatMap((lease) => this.#listLeasedJobs(lease));
   }
 
   /** Returns the first run of up to `countMax` consecutive jobs that may start now. */
@@ -82,11 +82,12 @@ export class TransientWorkers {
   /** Leases the jobs of a run that `peek` has just returned, or of a part of it. */
   take(worker: string, run: OffsetRange, leaseMs: number): void {
     const { pump, dispatcher } = this.#options;
-    const lease = this.#createLease(worker, leaseMs);
-    for (let offset = run.fromOffset; offset < run.endOffset; offset++) {
+    const lease = this.#createLease(worker, run, leaseMs);
+    // The last jobs are the leaves of the heap, from which a removal is cheap.
+    for (let offset = run.endOffset - 1; offset >= run.fromOffset; offset--) {
       dispatcher.lease(offset, lease);
     }
-    pump.recordTake(lease.jobs.size);
+    pump.recordTake(lease.heldCount);
     this.#startTimer(lease, leaseMs);
   }
 
@@ -109,8 +110,8 @@ export class TransientWorkers {
   }
 
   /**
-   * Applies results to the jobs that a worker holds, and skips all others. A renewed
-   * lease lasts `leaseMs`. Resolves when the results are committed and in effect.
+   * Applies results, in offset order, to the jobs that a worker holds, and skips all others.
+   * A renewed lease lasts `leaseMs`. Resolves when the results are committed and in effect.
    */
   settle(
     worker: string,
@@ -118,7 +119,9 @@ export class TransientWorkers {
     leaseMs: number,
   ): Promise<void> {
     const { dispatcher, toOutcome } = this.#options;
-    const renewal = this.#createLease(worker, leaseMs);
+    const fromOffset = results[0]?.fromOffset ?? 0;
+    const span = { fromOffset, endOffset: results.at(-1)?.endOffset ?? 0 };
+    const renewal = this.#createLease(worker, span, leaseMs);
     const outcomes: JobOutcome[] = [];
     for (const { outcome, ...range } of results) {
       const verb = outcome === "dead" ? "rejected" : "released";
@@ -158,11 +161,17 @@ export class TransientWorkers {
     );
   }
 
-  #createLease(worker: string, leaseMs: number): JobLease {
+  #listLeasedJobs(lease: JobLease): JobStatus[] {
+    return this.#options.dispatcher.listRange(lease.range)
+      .filter((job) => job.lease === lease);
+  }
+
+  #createLease(worker: string, range: OffsetRange, leaseMs: number): JobLease {
     const lease: JobLease = {
       worker,
       endMs: this.#options.clock.monotonicMs() + leaseMs,
-      jobs: new Set(),
+      range,
+      heldCount: 0,
       onEmpty: () => {
         this.#leases.get(lease)?.();
         this.#leases.delete(lease);
@@ -172,9 +181,10 @@ export class TransientWorkers {
   }
 
   #startTimer(lease: JobLease, leaseMs: number): void {
-    if (lease.jobs.size === 0) return;
+    if (lease.heldCount === 0) return;
     const reason = `${lease.worker} exceeded its lease of ${leaseMs} ms`;
-    const expire = (): void => void this.#fail([...lease.jobs], reason);
+    const expire = (): void =>
+      void this.#fail(this.#listLeasedJobs(lease), reason);
     this.#leases.set(lease, this.#options.scheduler.after(leaseMs, expire));
   }
 

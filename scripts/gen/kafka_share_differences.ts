@@ -52,6 +52,13 @@ export const SHARE_DIFFERENCES = [
       "The start offset is that of the first unfinished record. Kafka reports a stored offset, which lags behind the acknowledgements.",
   },
   {
+    apis: ["DescribeShareGroupOffsets"],
+    cases: ["all before the first fetch"],
+    fields: { "topics[$t]": ["present", "absent"] },
+    reason:
+      "A group lists a topic once it has a queue there, which the first fetch or a reset creates. Kafka lists it from the first assignment, without a start offset.",
+  },
+  {
     apis: ["AlterShareGroupOffsets", "DescribeShareGroupOffsets"],
     cases: ["startOffset=99"],
     fields: { errorCode: [0, 1], startOffset: [99, 1], lag: [-97, 1] },
@@ -68,6 +75,26 @@ export const SHARE_DIFFERENCES = [
     },
     reason:
       "`MaxRecords` is a strict limit in both acquire modes, because a queue locks single records. In the default mode, Kafka completes the producer's batch.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["minBytes=1000"],
+    fields: {
+      acquiredRecords: ["1x1 2x1", "1x1"],
+      "records[2]": ["present", "absent"],
+    },
+    reason:
+      "`MinBytes` is ignored. A fetch returns as soon as it has a record, because a queue knows which records are available, but not their size.",
+  },
+  {
+    apis: ["ShareFetch"],
+    cases: ["partly deleted batch"],
+    fields: {
+      acquiredRecords: ["1x1 2x1", "2x1"],
+      "records[1]": ["present", "absent"],
+    },
+    reason:
+      "A deleted record is never delivered. Kafka delivers it while the rest of its batch exists.",
   },
   {
     apis: ["ShareFetch"],

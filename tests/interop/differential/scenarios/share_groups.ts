@@ -227,6 +227,9 @@ async function offsets(session: Session): Promise<void> {
   using member = new ShareMember(session, "a");
   await produce(session, 5);
   await describeOffsets(session, "before the first fetch");
+  await describeOffsets(session, "all before the first fetch", {
+    topics: null,
+  });
   await member.awaitAssignment();
   await member.fetch("before a reset");
   await member.acknowledge(

@@ -1,5 +1,6 @@
 /** Scenarios for the delivery and acknowledgement of records in share groups. */
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { ATTRIBUTE, encodeBatch } from "../batches.ts";
 import type { Message } from "../codec.ts";
 import { HANG_TIMEOUT_MS as timeoutMs } from "../connection.ts";
@@ -23,6 +24,9 @@ import { Producer } from "./transactions.ts";
 /** A recent timestamp that is the same for both brokers. */
 const STARTED_MS = Date.now();
 
+/** The time for which a fetch may wait before more records are written. */
+const MINIMUM_SIZE_WAIT_MS = 3_000;
+
 const apis = ["ShareFetch", "ShareAcknowledge"];
 
 /** The scenarios for ShareFetch and ShareAcknowledge. */
@@ -35,12 +39,15 @@ export const SHARE_RECORD_SCENARIOS: readonly Scenario[] = [
   { name: "invalid acknowledgements", apis, run: invalidAcknowledgements },
   { name: "delivery limit", apis, run: deliveryLimit },
   { name: "repeated failures", apis, run: repeatedFailures },
+  { name: "expired lock", apis, run: expiredLock },
   { name: "renewal", apis, run: renewal },
   { name: "acquire modes", apis, run: acquireModes },
   { name: "record lock limit", apis, run: recordLockLimit },
   { name: "closed share sessions", apis, run: closedSessions },
   { name: "share start offsets", apis, run: startOffsets },
   { name: "latest share offset", apis, run: latestOffset },
+  { name: "minimum size of a share fetch", apis, run: minimumSize },
+  { name: "partly deleted batch", apis, run: partlyDeletedBatch },
   { name: "changed share topics", apis, run: changedTopics },
   ...["read_committed", "read_uncommitted"].map((level) => ({
     name: `share group with ${level}`,
@@ -263,6 +270,21 @@ async function repeatedFailures(session: Session): Promise<void> {
   }
 }
 
+async function expiredLock(session: Session): Promise<void> {
+  await createShareGroup(session, { "share.record.lock.duration.ms": "15000" });
+  using holder = new ShareMember(session, "a");
+  using other = new ShareMember(session, "b");
+  await produce(session, 2);
+  await holder.fetch("before an expiry");
+  await holder.acknowledge(
+    "before an expiry",
+    acknowledgements([1, 1, ACCEPT]),
+  );
+  await other.poll("after an expiry", { maxWaitMs: 1_000 });
+  await holder.acknowledge("expired lock", acknowledgements([0, 0, ACCEPT]));
+  await other.acknowledge("after an expiry", acknowledgements([0, 0, ACCEPT]));
+}
+
 async function renewal(session: Session): Promise<void> {
   if (session.version("ShareFetch") < 2) return;
   await createShareGroup(session, { "share.record.lock.duration.ms": "45000" });
@@ -370,7 +392,7 @@ async function startOffsets(session: Session): Promise<void> {
   );
   await produce(session, 1);
   await member.fetch("record to delete");
-  // Kafka would deliver a deleted record whose batch still exists.
+  // The scenario "partly deleted batch" covers a deletion inside a batch.
   await produce(session, 1);
   await produce(session, 1);
   await session.send("DeleteRecords", {
@@ -382,6 +404,33 @@ async function startOffsets(session: Session): Promise<void> {
     "deleted record",
     acknowledgements([3, 3, ACCEPT], [5, 5, ACCEPT]),
   );
+}
+
+async function minimumSize(session: Session): Promise<void> {
+  await createShareGroup(session);
+  using member = new ShareMember(session, "a");
+  await produce(session, 1);
+  await member.fetch("before a minimum size");
+  await produce(session, 1);
+  // Only the second batch reaches the minimum.
+  const fetched = member.fetch("minBytes=1000", { minBytes: 1_000 });
+  await Promise.race([fetched, sleep(MINIMUM_SIZE_WAIT_MS)]);
+  const records = encodeBatch([{ value: "v".repeat(1_000) }]);
+  await session.send("Produce", produceRequest("$t", { records }));
+  await fetched;
+}
+
+async function partlyDeletedBatch(session: Session): Promise<void> {
+  await createShareGroup(session);
+  using member = new ShareMember(session, "a");
+  await produce(session, 1);
+  await member.fetch("before a partial deletion");
+  await produce(session, 2);
+  await session.send("DeleteRecords", {
+    topics: { name: "$t", partitions: { offset: 2 } },
+    timeoutMs,
+  });
+  await member.poll("partly deleted batch");
 }
 
 async function latestOffset(session: Session): Promise<void> {
@@ -411,7 +460,11 @@ async function changedTopics(session: Session): Promise<void> {
   using member = new ShareMember(session, "a");
   await produce(session, 1);
   await member.fetch("before a waiting fetch");
-  await Promise.all([member.fetch("waiting fetch"), produce(session, 1)]);
+  // Kafka can miss a record that is written while the fetch starts to wait.
+  await Promise.all([
+    member.poll("waiting fetch", { maxWaitMs: 2_000 }),
+    produce(session, 1),
+  ]);
   await session.send("DeleteTopics", { topics: { name: "$t" }, timeoutMs });
   await session.awaitMetadata();
   await member.acknowledge("deleted topic", acknowledgements([0, 0, ACCEPT]));

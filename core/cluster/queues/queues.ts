@@ -292,7 +292,7 @@ export class Queues implements TableSection {
   /** Removes the queues whose cursor was reset or deleted. */
   removeOrphaned(): void {
     for (const queue of this.#uncheckedQueues) {
-      if (this.#cursors.get(queue)?.epoch === queue.epoch) continue;
+      if (!this.#isOrphaned(queue)) continue;
       this.#queues.delete(queueKey(queue));
       const queues = this.#queuesByLog.get(queue.logId)!;
       queues.delete(queue);
@@ -301,6 +301,10 @@ export class Queues implements TableSection {
     }
     this.#uncheckedQueues.clear();
     this.pauses.removeOrphaned();
+  }
+
+  #isOrphaned(queue: Queue): boolean {
+    return this.#cursors.get(queue)?.epoch !== queue.epoch;
   }
 
   /**
@@ -348,7 +352,7 @@ export class Queues implements TableSection {
     for (let remaining = reader.varint(); remaining > 0; remaining--) {
       const queue = yield* readQueue(reader);
       this.#add(queue);
-      this.#uncheckedQueues.add(queue);
+      if (this.#isOrphaned(queue)) this.#uncheckedQueues.add(queue);
       yield;
     }
     if (!reader.isAtEnd) {
@@ -457,6 +461,7 @@ function deleteFailed(queue: Queue, offset: number): void {
 
 function* writeHistory(writer: ByteWriter, queue: Queue): Steps {
   writer.varint(queue.deletedCount);
+  yield;
   for (const { reason } of queue.failed.values()) {
     // Most reasons in a large queue are empty, and writing the length byte
     // directly is faster.
@@ -468,6 +473,7 @@ function* writeHistory(writer: ByteWriter, queue: Queue): Steps {
 
 function* readHistory(reader: ByteReader, queue: Queue): Steps {
   queue.deletedCount = reader.varint();
+  yield;
   for (const [offset, job] of queue.failed) {
     const reason = reader.text();
     if (reason !== "") setFailed(queue, offset, { ...job, reason });

@@ -107,8 +107,9 @@ export class Queues implements TableSection {
   #queuesByLog = new Map<LogId, Set<Queue>>();
   /** The queues that `removeOrphaned` has to check. */
   #uncheckedQueues = new Set<Queue>();
-  /** The cached value of `holdings`. */
-  #holdings: SubjectCounts | undefined;
+  #holdings = new SubjectCounts();
+  /** The subject that each queue counts against, because its cursor is deleted first. */
+  #creators = new WeakMap<Queue, string>();
   readonly #getCapacity: () => number;
   #isUsed = false;
 
@@ -136,12 +137,7 @@ export class Queues implements TableSection {
 
   /** The number of queues by the creator of their cursor. */
   get holdings(): Holdings {
-    if (this.#holdings !== undefined) return this.#holdings;
-    const counts = this.#holdings = new SubjectCounts();
-    for (const queue of this.#queues.values()) {
-      counts.add(this.#cursors.get(queue)?.createdBy ?? "", 1);
-    }
-    return counts;
+    return this.#holdings;
   }
 
   /** The number of queues. */
@@ -238,7 +234,6 @@ export class Queues implements TableSection {
       workers: new Map(),
     };
     this.#add(queue);
-    this.#holdings?.add(cursor.createdBy, 1);
     return queue;
   }
 
@@ -246,6 +241,9 @@ export class Queues implements TableSection {
     const queues = this.#queuesByLog.get(queue.logId) ?? new Set();
     this.#queuesByLog.set(queue.logId, queues.add(queue));
     this.#queues.set(queueKey(queue), queue);
+    const creator = this.#cursors.get(queue)?.createdBy ?? "";
+    this.#creators.set(queue, creator);
+    this.#holdings.add(creator, 1);
   }
 
   #modify(
@@ -297,7 +295,7 @@ export class Queues implements TableSection {
       const queues = this.#queuesByLog.get(queue.logId)!;
       queues.delete(queue);
       if (queues.size === 0) this.#queuesByLog.delete(queue.logId);
-      this.#holdings = undefined;
+      this.#holdings.add(this.#creators.get(queue)!, -1);
     }
     this.#uncheckedQueues.clear();
     this.pauses.removeOrphaned();
@@ -367,7 +365,8 @@ export class Queues implements TableSection {
     this.#queues = source.#queues;
     this.#queuesByLog = source.#queuesByLog;
     this.#uncheckedQueues = source.#uncheckedQueues;
-    this.#holdings = undefined;
+    this.#holdings = source.#holdings;
+    this.#creators = source.#creators;
     this.#isUsed = source.#isUsed;
   }
 }

@@ -149,16 +149,16 @@ export class LeaderQueues {
   async scanAll(): Promise<void> {
     const { replica, log } = this.#options;
     const signal = this.#leadership?.signal;
-    const unopenedQueues = [...replica.queues.values()].filter((state) =>
-      !this.get(state) && !isInternalCursor(state)
-    );
-    if (signal === undefined || unopenedQueues.length === 0) return;
+    if (signal === undefined) return;
+    let barrier: Promise<unknown> | undefined;
     try {
-      await log("default")?.readBarrier("leader", signal);
-      for (const ref of unopenedQueues) {
+      for (const ref of [...replica.queues.values()]) {
+        await this.#options.timeSlicer.yieldIfDue();
+        if (signal.aborted) return;
+        if (this.get(ref) || isInternalCursor(ref)) continue;
+        await (barrier ??= log("default")?.readBarrier("leader", signal));
         const state = replica.queues.get(ref);
         if (state && !signal.aborted) await this.scan(state);
-        await this.#options.timeSlicer.yieldIfDue();
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;

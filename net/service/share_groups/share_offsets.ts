@@ -79,7 +79,7 @@ async function describeOffsets(
   };
   const selected = topics ?? listTopics(raftGroup, groupId);
   const all = await visit(raftGroup, call, selected, "describe-offsets", read);
-  return all.filter(({ topicId }) => topics || topicId);
+  return topics ? all : all.filter(({ topicId }) => topicId);
 }
 
 /**

@@ -50,9 +50,11 @@ const FULL_DISK_PACKING_MAX_MS = 180_000;
 const STORE_RECOVERY_MS = 3_000;
 /** The time within which the nodes that were down are started. */
 const START_MS = 200;
-/** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
+/** This many events within `LIVELOCK_WINDOW_MS` are a burst. */
 const LIVELOCK_EVENT_COUNT = 20_000;
 const LIVELOCK_WINDOW_MS = 2_000;
+/** This many consecutive bursts indicate a loop. Pack jobs on an archive can cause one. */
+const LIVELOCK_BURST_COUNT = 2;
 
 /** The outcome and statistics of a run. */
 export interface NodeSimResult {
@@ -296,6 +298,7 @@ async function runUntil(world: NodeWorld, endMs: number) {
   const { events } = world;
   let countFrom = events.ordinal;
   let fromMs = events.nowMs;
+  let burstCount = 0;
   let lastLag = sumLag(world);
   let lastReplicas = listReplicas(world);
   while (await world.step(endMs)) {
@@ -308,7 +311,9 @@ async function runUntil(world: NodeWorld, endMs: number) {
     const replicas = listReplicas(world);
     const isStuck = lag >= lastLag &&
       replicas.every((replica) => lastReplicas.includes(replica));
-    if (events.nowMs - fromMs < LIVELOCK_WINDOW_MS && isStuck) {
+    const isBurst = events.nowMs - fromMs < LIVELOCK_WINDOW_MS && isStuck;
+    burstCount = isBurst ? burstCount + 1 : 0;
+    if (burstCount === LIVELOCK_BURST_COUNT) {
       fail("Livelock: too many events in too little virtual time");
     }
     countFrom = events.ordinal;

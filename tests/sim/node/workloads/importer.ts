@@ -140,7 +140,8 @@ export class Importer implements Workload {
     const result = response?.topics[0]?.partitions[0];
     const end = result && getEndOffset(result.records);
     if (end === undefined) {
-      this.#session.forgetLeader();
+      // This version counts as KafkaJS, whose first fetch on a connection may fail.
+      await this.#session.refreshLeader();
       return result?.errorCode === 0 && fetchOffset === this.#sourceEnd;
     }
     const read = decodeKafkaBatches(result.records)

@@ -325,6 +325,11 @@ export class Replica {
     return this.leadership.role === "leader";
   }
 
+  /** Whether the replica has failed or has begun to stop. It keeps its last role. */
+  get isEnded(): boolean {
+    return this.#fence.failure !== undefined;
+  }
+
   /**
    * Whether this node has processed no message from a leader within the maximum
    * election timeout. Its `leaderId` may then name a former leader indefinitely,

@@ -17,7 +17,7 @@
 import type { Cold } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";
 import type { Steps } from "./steps.ts";
-import { afterPoll, sleep } from "./time.ts";
+import { afterPoll } from "./time.ts";
 
 /** The budget of one turn, and the part of each period during which scans may run. */
 export const SLICE_MS = 5;
@@ -93,6 +93,8 @@ export class TimeSlicer {
   #waitingCount = 0;
   /** The time until which new computations get only the contended grace time. */
   #contendedUntilMs = -Infinity;
+  /** The functions that end the waits for a slice. */
+  readonly #sliceWaiters = new Set<() => void>();
 
   constructor(options: TimeSlicerOptions) {
     this.#clock = options.clock;
@@ -154,8 +156,9 @@ export class TimeSlicer {
     return new Promise((resume) => account.waiters.add({ cost, resume }));
   }
 
-  /** Resumes all work that waits for a turn, and cancels the timer. Call it at shutdown. */
+  /** Resumes all work that waits, and cancels the timers. Call it at shutdown. */
   resumeAll(): void {
+    for (const resume of this.#sliceWaiters) resume();
     for (const { waiters } of this.#contenders) {
       for (const { resume } of waiters) resume();
       waiters.clear();
@@ -205,7 +208,19 @@ export class TimeSlicer {
   yieldIfDue(): Promise<void> | undefined {
     const elapsedInPeriodMs = this.#clock.monotonicMs() % PERIOD_MS;
     if (elapsedInPeriodMs < SLICE_MS) return undefined;
-    return sleep(this.#scheduler, PERIOD_MS - elapsedInPeriodMs);
+    return this.#waitForSlice(PERIOD_MS - elapsedInPeriodMs);
+  }
+
+  #waitForSlice(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const resume = (): void => {
+        cancelTimer();
+        this.#sliceWaiters.delete(resume);
+        resolve();
+      };
+      const cancelTimer = this.#scheduler.after(delayMs, resume);
+      this.#sliceWaiters.add(resume);
+    });
   }
 
   /**
@@ -236,7 +251,7 @@ export class TimeSlicer {
         if (!hasWaited) this.#contendedUntilMs = nowMs + delayMs + PERIOD_MS;
         hasWaited = true;
         this.#waitingCount += 1;
-        await sleep(this.#scheduler, delayMs);
+        await this.#waitForSlice(delayMs);
         this.#waitingCount -= 1;
         signal?.throwIfAborted();
         // A timer that always fires outside the slice must not starve the computation.

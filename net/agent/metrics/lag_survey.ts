@@ -149,10 +149,11 @@ export class LagSurvey {
     return this.#report;
   }
 
-  /** Replaces the report. It abandons the survey if this node stops leading. */
+  /** Replaces the report. It abandons the survey if this node stops or loses leadership. */
   *#update(): Steps {
+    const { replica } = this.#sources.groups;
     const survey = this.#survey();
-    while (this.#sources.groups.replica?.isLeader) {
+    while (replica?.isLeader && !replica.isEnded) {
       const step = survey.next();
       if (step.done) {
         this.#report = step.value;

@@ -111,6 +111,18 @@ Deno.test("TimeSlicer.resumeAll() leaves no waiter and no timer", async () => {
   assert.deepEqual([done.length, timers.size], [1_000, 0]);
 });
 
+Deno.test("TimeSlicer.resumeAll() resumes the scans that wait for a slice", async () => {
+  const { slicer, clock, timers } = createSlicer();
+  function* scan() {
+    yield void (clock.nowMs += SLICE_MS);
+  }
+  const waits = [slicer.run(scan()), slicer.yieldIfDue()];
+  assert.equal(timers.size, 2);
+  slicer.resumeAll();
+  assert.equal(timers.size, 0);
+  await Promise.all(waits);
+});
+
 Deno.test("TimeSlicer.run() does not delay a short computation during a long one", async () => {
   const { slicer, clock, endTurn } = createSlicer();
   function* work(durationMs: number) {

@@ -1,11 +1,14 @@
 /** Tests the metrics of logs, cursors, queues and consumer groups beyond their limits. */
 import assert from "node:assert/strict";
 import { finishSteps } from "../../../core/timing/steps.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
+import { LagSurvey } from "../../../net/agent/metrics/lag_survey.ts";
 import { LastKnown } from "../../../net/agent/metrics/last_known.ts";
 import { computeLag } from "../../../net/service/cursors/cursor_lag.ts";
 import { selectWorst } from "../../../net/agent/metrics/worst_cases.ts";
 import { OFFSET_COMMIT } from "../../../net/protocol/kafka/messages/offsets.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
+import { ReplicaWorld } from "../../core/replica/support/replica_world.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../support/kafka_client.ts";
 import { GroupClient } from "../gateway/kafka/support/group_client.ts";
 import { fc } from "../../support/property.ts";
@@ -174,4 +177,26 @@ Deno.test("a scrape", async (t) => {
       assert.ok(count < 100, "the survey does not end");
     }
   });
+});
+
+Deno.test("LagSurvey ends when its replica stops", async () => {
+  const world = new ReplicaWorld();
+  await world.open("n");
+  await world.bootstrap("n", ["n"]);
+  const { replica } = await world.leader();
+  const env = { clock: world.time, scheduler: world.time };
+  const timeSlicer = new TimeSlicer({ ...env, stepsPerSliceMax: 1 });
+  let readCount = 0;
+  const cursors = {
+    size: 10_000,
+    values: () => range(cursors.size).map((n) => ({ logId: 0, name: `c${n}` })),
+    get: () => void readCount++,
+  };
+  const groups = { replica, serviceReplica: { ...replica.sections, cursors } };
+  await new LagSurvey({ ...env, groups }).measure(timeSlicer);
+  await world.stopAll();
+  const countAtStop = readCount;
+  assert.ok(countAtStop > 0 && countAtStop < cursors.size);
+  await world.time.run(1_000);
+  assert.equal(readCount, countAtStop);
 });

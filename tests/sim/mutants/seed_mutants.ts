@@ -355,6 +355,11 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: "await leaderBarrier(raftGroup, call);",
     replace: "",
   }, "tests/net/service/cursors/subscribe_test.ts"),
+  mutant("reconnecting_consumer_fails_every_fetch", {
+    file: "net/gateway/kafka/workarounds/kafkajs.ts",
+    find: "if (failed?.isDisconnected) return false;",
+    replace: "",
+  }, "tests/sim/node/kafka_transfer_test.ts"),
 ];
 
 export const SEED_MUTANTS: readonly Mutant[] = [

@@ -26,7 +26,11 @@ import { batchOf } from "../../net/gateway/kafka/support/partition_world.ts";
 import { runFor, runUntilSettled, startCluster } from "./scenario.ts";
 import { KAFKA_PORT } from "./sim_sockets.ts";
 
-const { NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS } = KAFKA_ERROR;
+const {
+  NOT_COORDINATOR,
+  NOT_LEADER_OR_FOLLOWER,
+  COORDINATOR_LOAD_IN_PROGRESS,
+} = KAFKA_ERROR;
 const TOPICS = [{ name: "default", partitions: [0] }];
 
 /** Starts three nodes and a producer, whose requests have the versions of KafkaJS. */
@@ -211,16 +215,35 @@ Deno.test("a new leader makes KafkaJS consumers rejoin only if a node has stoppe
     const fetch = async () =>
       (await rig.settle(client.request(FETCH, 11, { topics }))).topics[0]
         .partitions[0].errorCode;
-    return [await fetch(), await fetch()];
+    const errorCodes = [await fetch(), await fetch()];
+    await rig.settle(client.close());
+    await runFor(world, 100);
+    return errorCodes;
   };
   await transfer(b);
   assert.deepEqual(await fetchTwice(), [0, 0]);
   world.hosts.get(b.name)!.crash();
   await runFor(world, 3_000);
-  assert.deepEqual(await fetchTwice(), [KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER, 0]);
+  assert.deepEqual(await fetchTwice(), [NOT_LEADER_OR_FOLLOWER, 0]);
+  // Another consumer with the same client ID must also rejoin.
+  assert.deepEqual(await fetchTwice(), [NOT_LEADER_OR_FOLLOWER, 0]);
   assert.deepEqual(await fetchTwice("kgo"), [0, 0]);
   await runFor(world, 30_000);
   assert.deepEqual(await fetchTwice(), [0, 0]);
+});
+
+Deno.test("a new leader serves a consumer that reconnects after each error", async () => {
+  const { world, nodes: [a], connect, ...rig } = await start();
+  world.hosts.get(a.name)!.crash();
+  await runFor(world, 3_000);
+  const topics = [{ name: "default", partitions: [{ fetchOffset: 0 }] }];
+  for (const errorCode of [NOT_LEADER_OR_FOLLOWER, 0, 0]) {
+    const client = await connect(rig.getLeader());
+    const response = await rig.settle(client.request(FETCH, 11, { topics }));
+    assert.equal(response.topics[0].partitions[0].errorCode, errorCode);
+    await rig.settle(client.close());
+    await runFor(world, 100);
+  }
 });
 
 Deno.test("a leader wakes librdkafka until its offsets arrive", async () => {

@@ -23,6 +23,8 @@ const VERSIONS = {
 } as const;
 /** How long after an election consumers are made to rejoin: their session timeout. */
 const REJOIN_PERIOD_MS = 30_000;
+/** Maximum number of client IDs whose failed fetch is remembered. */
+const FAILED_CLIENTS_MAX = 1_000;
 const RECONNECT_REASON =
   "this node has become the leader, and transactions need a new connection";
 
@@ -36,6 +38,8 @@ export class KafkaJsWorkaround implements Workaround {
   #electionArrival = 0;
   /** The connections that have fetched since an election. */
   readonly #fetching = new WeakSet<KafkaConnection>();
+  /** The last connection of each client ID whose only fetch was made to fail. */
+  readonly #failed = new Map<string, KafkaConnection>();
   #rejoinUntilMs = -Infinity;
 
   constructor(context: WorkaroundContext) {
@@ -87,6 +91,7 @@ export class KafkaJsWorkaround implements Workaround {
     const { service, clock } = this.#context;
     this.#electionArrival = service.transactions.nextArrival();
     this.#rejoinUntilMs = clock.monotonicMs() + REJOIN_PERIOD_MS;
+    this.#failed.clear();
     for (const connection of this.#context.listConnections()) {
       const isKafkaJs = this.#recognized.has(connection) ||
         connection.handshakeVersion === VERSIONS.handshake;
@@ -128,12 +133,23 @@ export class KafkaJsWorkaround implements Workaround {
    * would send its heartbeats there until it fails, and then wait for its own session
    * to expire. An error in a fetch makes it look up the coordinator and rejoin.
    */
-  #needsRejoin({ connection }: KafkaCall): boolean {
+  #needsRejoin({ connection, clientId }: KafkaCall): boolean {
     const { clock, listStoppedIds } = this.#context;
-    if (clock.monotonicMs() >= this.#rejoinUntilMs) return false;
+    if (clock.monotonicMs() >= this.#rejoinUntilMs) {
+      this.#failed.clear();
+      return false;
+    }
+    const failed = this.#failed.get(clientId);
+    if (failed === connection) this.#failed.delete(clientId);
     if (this.#fetching.has(connection)) return false;
     this.#fetching.add(connection);
-    return listStoppedIds(connection).length > 0;
+    // Unlike KafkaJS, this client reconnects after an error, so every fetch would fail.
+    if (failed?.isDisconnected) return false;
+    if (listStoppedIds(connection).length === 0) return false;
+    if (this.#failed.size < FAILED_CLIENTS_MAX) {
+      this.#failed.set(clientId, connection);
+    }
+    return true;
   }
 }
 

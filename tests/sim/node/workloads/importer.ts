@@ -140,9 +140,7 @@ export class Importer implements Workload {
     const result = response?.topics[0]?.partitions[0];
     const end = result && getEndOffset(result.records);
     if (end === undefined) {
-      // The broker takes this client for KafkaJS. After an election, it may fail the
-      // first fetch on each connection, so reconnecting would repeat the error.
-      await this.#session.refreshLeader();
+      this.#session.forgetLeader();
       return result?.errorCode === 0 && fetchOffset === this.#sourceEnd;
     }
     const read = decodeKafkaBatches(result.records)

@@ -34,7 +34,7 @@ export const SIMULATORS: readonly SimulatorPlan[] = [
   {
     name: "replica",
     testSeeds: 20,
-    regressionSeeds: [],
+    regressionSeeds: [33329692],
     soakSeeds: 2_000,
     batchSeeds: 200,
   },

@@ -63,16 +63,19 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
       };
     });
   });
-  return segments.map((segment, i) => {
+  const recovered = segments.map((segment, i) => {
     const header = segment.header ??
       recoverHeader(segment, {
         previous: segments[i - 1],
         next: segments[i + 1],
       });
     if (header === undefined) throwIfOtherVersion(disk, segment.path);
-    const next = segments[i + 1]?.header;
-    return excludeLeftoverPadding(disk, { ...segment, header }, next);
+    return { ...segment, header };
   });
+  // One power loss can both leave padding and tear the next segment's header.
+  return recovered.map((segment, i) =>
+    excludeLeftoverPadding(disk, segment, recovered[i + 1]?.header)
+  );
 }
 
 /**

@@ -7,6 +7,11 @@ import type { Edit, Killer, Mutant } from "./mutant.ts";
 const REPLICA = "tests/core/replica";
 
 const STORAGE_MUTANTS: readonly Mutant[] = [
+  mutant("keep_padding_before_a_torn_header", {
+    file: "core/log/segment/segment_files.ts",
+    find: "recovered[i + 1]?.header",
+    replace: "segments[i + 1]?.header",
+  }, "tests/core/log/segment/padding_test.ts"),
   mutant("write_a_backup_that_a_trim_has_overtaken", {
     file: "cli/commands/backup/take_backup.ts",
     find: "writtenEnd === undefined || writtenEnd >= nextOffset",

@@ -201,6 +201,24 @@ Deno.test("open() removes only padding from the end of a sealed segment", async 
   assert.deepEqual(readValues(reopened), numberedValues(20));
 });
 
+Deno.test("open() recovers from a power loss during several unsynced rolls", async () => {
+  let repairCount = 0;
+  for (let seed = 1; seed <= 200; seed++) {
+    const { disk, log } = await newBusyLog(SMALL_SEGMENTS);
+    for (let i = 0; i < 3; i++) appendEntries(log, [["x".repeat(3_000)]]);
+    await disk.syncDirectory(DIRECTORY);
+    disk.crash(new SeededRandom(seed));
+    const { log: reopened, recovery } = await openLog(disk, SMALL_SEGMENTS);
+    assert.deepEqual(
+      readValues(reopened, 10_000).slice(0, 20),
+      numberedValues(20),
+    );
+    assert.deepEqual(new Set(paddingSizes(disk, reopened)), new Set([0]));
+    repairCount += recovery.mendedHeaders.length;
+  }
+  assert.ok(repairCount > 15, `only ${repairCount} repaired headers`);
+});
+
 Deno.test("a padded log keeps every synced entry through power losses", async () => {
   let tornTails = 0;
   for (let seed = 1; seed <= 120; seed++) {

@@ -48,7 +48,14 @@ export const SIMULATORS: readonly SimulatorPlan[] = [
   {
     name: "groups",
     testSeeds: 300,
-    regressionSeeds: [7778228],
+    regressionSeeds: [
+      7778228,
+      33329926,
+      33334410,
+      33334757,
+      33335918,
+      33336261,
+    ],
     soakSeeds: 10_000,
     batchSeeds: 5_000,
   },

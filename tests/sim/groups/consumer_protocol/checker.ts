@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Generation } from "../../../../core/cluster/groups/consumer_group_types.ts";
 import { isConsumerGeneration } from "../../../../core/cluster/groups/generation_changes.ts";
+import { decodeMembers } from "../../../../core/kafka/consumer/member_record.ts";
 import { findSubscribedTopics } from "../../../../core/kafka/consumer_protocol.ts";
 import { GENERATION_BYTES_MAX } from "../../../../core/limits.ts";
 import type { MemberClaim } from "../../../../core/kafka/types.ts";
@@ -101,9 +102,12 @@ export class Checker {
     );
     assert.ok(bytes <= GENERATION_BYTES_MAX, `A store has ${bytes} bytes`);
     if (!world.options.hasPattern || !isConsumerGeneration(result)) return;
+    // A full group may admit a member without topics. Unlike a member that borrows
+    // its lists, that one can be decoded without the others.
     const omitsTopics = result.members.some((member) =>
       member.metadata.length < 1_000 &&
-      findSubscribedTopics([member])?.size === 0
+      findSubscribedTopics([member])?.size === 0 &&
+      decodeMembers([member]).length === 0
     );
     if (!omitsTopics) return;
     assert.ok(

@@ -140,7 +140,7 @@ async function recoverTail(
   },
 ): Promise<RecoveredTail> {
   const { disk, canRepair } = context;
-  const sealedCount = countSealed(segments, provenIndex);
+  const sealedCount = countSealed(context, segments, provenIndex);
   checkSealed(segments, sealedCount);
   const scan = new RecoveryScan(disk, segments, {
     firstSegmentNumber: sealedCount,
@@ -191,6 +191,7 @@ export function findDurableIndex(
 
 /** Returns the number of leading segments that are sealed (rule 1). */
 function countSealed(
+  { disk, directory }: RecoveryContext,
   segments: readonly FoundSegment[],
   provenIndex: number,
 ): number {
@@ -199,6 +200,12 @@ function countSealed(
     const next = segments[count + 1];
     if (next === undefined || next.header === undefined) return count;
     if (next.firstIndex - 1 > provenIndex) return count;
+    // A power loss can keep a roll, but undo the truncation of a failed append before it.
+    const mayHaveTornTail = provenIndex < next.firstIndex &&
+      next.header.previousFirstIndex === segments[count]!.firstIndex &&
+      next.header.previousSizeBytes < segments[count]!.sizeBytes &&
+      readShutdownMarker(disk, directory) === 0;
+    if (mayHaveTornTail) return count;
     count += 1;
   }
 }

@@ -7,6 +7,11 @@ import type { Edit, Killer, Mutant } from "./mutant.ts";
 const REPLICA = "tests/core/replica";
 
 const STORAGE_MUTANTS: readonly Mutant[] = [
+  mutant("seal_a_segment_with_a_failed_append", {
+    file: "core/log/recovery/recovery.ts",
+    find: "if (mayHaveTornTail) return count;",
+    replace: "",
+  }, "tests/core/log/recovery/interrupted_roll_test.ts"),
   mutant("keep_padding_before_a_torn_header", {
     file: "core/log/segment/segment_files.ts",
     find: "recovered[i + 1]?.header",

@@ -201,6 +201,21 @@ Deno.test("open() removes only padding from the end of a sealed segment", async 
   assert.deepEqual(readValues(reopened), numberedValues(20));
 });
 
+Deno.test("open() keeps the entries after leftover padding and a damaged header", async () => {
+  const { disk, log } = await newBusyLog(SMALL_SEGMENTS);
+  const padded = disk.contentOf(FIRST_SEGMENT);
+  await log.repairer.seal();
+  await syncEach(log, 1);
+  await log.repairer.seal();
+  disk.kill();
+  const second = segmentPaths(disk)[1]!;
+  disk.put(FIRST_SEGMENT, padded);
+  disk.put(second, disk.contentOf(second).fill(0, 0, 64));
+  const { log: reopened, recovery } = await openLog(disk);
+  assert.deepEqual(recovery.mendedHeaders, [second]);
+  assert.deepEqual(readValues(reopened), numberedValues(21));
+});
+
 Deno.test("open() recovers from a power loss during several unsynced rolls", async () => {
   let repairCount = 0;
   for (let seed = 1; seed <= 200; seed++) {

@@ -8,8 +8,13 @@ import { isProglogError } from "../../../core/errors.ts";
 import { logIndex, offset, term } from "../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES, stampLocation } from "../../../core/log/entry.ts";
 import type { Log } from "../../../core/log/log.ts";
+import { LogWriter, resolveConfig } from "../../../core/log/log_writer.ts";
+import { NonBlockingDisk } from "../../../core/log/non_blocking_disk.ts";
+import { recoverSegments } from "../../../core/log/recovery/recovery.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
 import { findIntactEntries } from "../../../core/log/segment/intact_entries.ts";
+import { SegmentSet } from "../../../core/log/segment/segment_set.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
@@ -60,6 +65,27 @@ for (
     }
   });
 }
+
+Deno.test("LogWriter.sync() ignores its result if the writer was reset meanwhile", async () => {
+  const disk = new NonBlockingDisk(new MemoryDisk());
+  const options = { disk, directory: "/log", random: new SeededRandom(1) };
+  disk.makeDirectory("/log");
+  const recovered = await recoverSegments({ ...options, durableIndexMin: 0 });
+  const segments = new SegmentSet(disk, "/log", recovered, new NodeBudget());
+  const writer = new LogWriter(
+    { ...options, config: resolveConfig({}) },
+    segments,
+  );
+  const noop = { term: 1, kind: "noop", baseOffset: 0, appendTimeMs: 1 };
+  writer.append([{ ...noop, index: 1 }]);
+  await writer.sync();
+  writer.append([{ ...noop, index: 2 }]);
+  const synced = writer.sync();
+  segments.active.rewindTo(logIndex(2));
+  writer.resetToActiveSegment();
+  await synced;
+  assert.equal(writer.durableIndex, 1);
+});
 
 Deno.test("Log.open() searches later segments for proof that a damaged entry was durable", async () => {
   const disk = new MemoryDisk();

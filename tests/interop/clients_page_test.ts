@@ -77,6 +77,9 @@ testWith(
     // The page's shell has another home, but shares Go's caches and proxy.
     const names = ["GOCACHE", "GOMODCACHE", "GOPROXY", "GOSUMDB"];
     const settings = await runProgram("go", ["env", "-json", ...names]);
+    // With empty caches, the page's build would take long enough to count as a hang.
+    const library = "github.com/twmb/franz-go/pkg/kgo";
+    await runProgram("go", ["build", "-C", GO_MODULE, library]);
     await runPage("docs/clients.md", {
       before: [
         "proglog certs init",

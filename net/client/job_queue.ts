@@ -222,7 +222,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /**
    * Cancels a job that has not finished, and reports whether it did. If the job is
-   * running, its signal is aborted and its result is discarded.
+   * running, its signal is aborted and its result is discarded. Like `retry`, it is not
+   * repeated if the leader fails during the call: the error's outcome is then "unknown".
    */
   async cancel(id: JobId): Promise<boolean> {
     const selection = { ...this.#select(id), drop: true };

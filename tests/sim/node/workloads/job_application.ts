@@ -2,7 +2,7 @@
  * An application that adds, runs, looks up, cancels and retries jobs by ID. Two of them
  * share a queue and a model, and often add the same job.
  */
-import { isProglogError } from "../../../../core/errors.ts";
+import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
 import { readJobId } from "../../../../net/client/new_jobs.ts";
 import { ModelJob } from "../model/job_model.ts";
 
@@ -87,10 +87,13 @@ export class JobApplication {
     world.countEvent(`job_found_${status.state}`);
     if (status.state === "dead") {
       job.isRetrySent = true;
-      await this.#queue.retry(job.id);
+      await this.#queue.retry(job.id).catch(ignoreUnknownOutcome);
     } else if (world.isSafetyPhase && random.chance(0.2)) {
       job.isCancelSent = true;
-      if (await this.#queue.cancel(job.id)) job.finish("canceled");
+      const isCanceled = await this.#queue.cancel(job.id).catch(
+        ignoreUnknownOutcome,
+      );
+      if (isCanceled) job.finish("canceled");
     }
   }
 
@@ -137,8 +140,22 @@ export class JobApplication {
     if (job.isPoison && !job.isRetrySent) return delivery.dead("poison");
     if (world.isSafetyPhase) {
       await this.#machine.pause(500);
-      if (random.chance(0.2)) throw new Error("The job has failed");
+      if (random.chance(0.2)) throw createJobError();
     }
     return result;
   }
+}
+
+/** Exempts a call that the client must not repeat, because it may have taken effect. */
+function ignoreUnknownOutcome(error) {
+  if (!isProglogError(error) || outcomeOf(error) !== "unknown") throw error;
+}
+
+/**
+ * Returns an error with a fixed stack. The queue stores the stack, so a real one would
+ * make the run depend on the path of the checkout and on `Error.stackTraceLimit`.
+ */
+function createJobError() {
+  const error = new Error("The job has failed");
+  return Object.assign(error, { stack: `${error}` });
 }

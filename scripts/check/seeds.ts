@@ -27,7 +27,7 @@ export const SIMULATORS: readonly SimulatorPlan[] = [
   {
     name: "node",
     testSeeds: 40,
-    regressionSeeds: [539748532, 33328933, 33329381, 33330090],
+    regressionSeeds: [539748532, 33328933, 33329381, 33330090, 33330442],
     soakSeeds: 3_000,
     batchSeeds: 100,
   },

@@ -10,6 +10,7 @@ import { leaderBarrier } from "../barriers.ts";
 import { requireTopic } from "../logs/live_topics.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { cancelledError } from "../records/produce.ts";
+import { waitForPublication } from "../records/publication.ts";
 import type { Call } from "../types.ts";
 import {
   checkJobCount,
@@ -126,7 +127,16 @@ function openIds(
 ): (id: string) => Promise<RegisteredJob | undefined> {
   const { openedLog } = new JobInspector(raftGroup, name, call);
   const ownerId = requireTopic(raftGroup, openedLog.name).logIds[0]!;
-  return (id) => findLiveJob(raftGroup, { ownerId, id }, call.signal);
+  return async (id) => {
+    const job = await findLiveJob(raftGroup, { ownerId, id }, call.signal);
+    if (job === undefined) return undefined;
+    // The ID can become visible before the record of the same write.
+    const endOffset = raftGroup.replica.logs.nextOffset(job.logId) ?? Infinity;
+    if (job.offset >= endOffset) {
+      await waitForPublication(raftGroup, [job.logId], call);
+    }
+    return job;
+  };
 }
 
 /** Returns the scope of an inspector for jobs of one partition. */

@@ -365,6 +365,11 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: "await leaderBarrier(raftGroup, call);",
     replace: "",
   }, "tests/net/service/cursors/subscribe_test.ts"),
+  mutant("report_a_job_before_its_record_is_published", {
+    file: "net/service/queues/job_ids.ts",
+    find: "await waitForPublication(raftGroup, [job.logId], call);",
+    replace: "",
+  }, "tests/net/service/atomic_writes/new_jobs_test.ts"),
   mutant("reconnecting_consumer_fails_every_fetch", {
     file: "net/gateway/kafka/workarounds/kafkajs.ts",
     find: "if (failed?.isDisconnected) return false;",

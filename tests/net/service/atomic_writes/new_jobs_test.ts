@@ -141,3 +141,40 @@ Deno.test("TransactJobs stores a result together with the completion and the app
     assert.equal(await queue.waitFor("a"), 42);
     assert.deepEqual(await read(client, "next"), ["b"]);
   }));
+
+Deno.test("GetJob waits for the record of a job whose ID is published first", () =>
+  withClient(async (client, fixture) => {
+    const { world, leader: { replica } } = fixture.cluster;
+    const queue = client.queue(TOPIC);
+    await queue.add(0);
+    const { atomicWrites } = replica.sections;
+    const { logIds } = replica.sections.topics.find(TOPIC);
+    const hasOnlyRecordsLeft = () =>
+      atomicWrites.partCount > 0 &&
+      atomicWrites.listLogs().every((logId) => logIds.includes(logId));
+    // Commit one entry at a time, until the ledger is published.
+    world.filter = (message) => {
+      if (message.kind !== "append_accepted") return true;
+      const indexMax = replica.status().commitIndex +
+        (hasOnlyRecordsLeft() ? 0 : 1);
+      message.matchIndex = Math.min(message.matchIndex, indexMax);
+      return true;
+    };
+    const ids = [..."abcdefgh"];
+    const added = Promise.all(ids.map((id) => {
+      const record = { key: btoa(id), value: btoa(`"${id}"`) };
+      return add(fixture, [{ id, record }], { topic: TOPIC });
+    }));
+    for (let waitedMs = 0; !hasOnlyRecordsLeft(); waitedMs++) {
+      assert.ok(waitedMs < 5_000, "the ledger was not published first");
+      await fixture.sleep(1);
+    }
+    const found = Promise.all(ids.map((id) => queue.get(id)));
+    await fixture.sleep(100);
+    world.filter = () => true;
+    // Some of the concurrent writes may not have been decided yet.
+    const known = (await found).filter((job) => job !== undefined);
+    assert.ok(known.length > 0);
+    for (const { id, data } of known) assert.equal(data, id);
+    await added;
+  }));

@@ -21,6 +21,8 @@
  *    its truncation is not reported. In earlier segments it is removed first.
  * 6. If the caller can repair entries from other replicas, damaged durable entries
  *    are skipped instead, provided that an intact entry or segment follows them.
+ * 7. If a torn tail would start at the size that the next segment's header records,
+ *    only the excess is truncated, because the next segment continues the log.
  */
 import { withFile } from "../../disk/directories.ts";
 import type { Disk, DiskFile, Random } from "../../env.ts";
@@ -130,7 +132,7 @@ export async function recoverSegments(
   return { ...recovered, report: { ...recovered.report, mendedHeaders } };
 }
 
-/** Scans and recovers the segments that are not sealed. Under rule 6, it scans them twice. */
+/** Scans and recovers the segments that are not sealed. Rules 6 and 7 repeat the scan. */
 async function recoverTail(
   context: RecoveryContext,
   { segments, provenIndex, skipsDamage }: {
@@ -157,20 +159,34 @@ async function recoverTail(
       provenIndex = Math.max(provenIndex, laterIndex);
     }
     const error = damage && checkDamage(segments, damage, provenIndex);
-    if (error === undefined) {
+    if (error !== undefined) {
+      if (skipsDamage || !canRepair?.()) throw error;
+      skipsDamage = true;
+    } else if (damage !== undefined && isAtRecordedEnd(segments, damage)) {
+      scan.active!.file.truncate(damage.position);
+      await scan.active!.file.sync();
+      segments = findSegments(disk, context.directory);
+    } else {
       return await finishRecovery(context, { segments, scan, sealedCount });
     }
-    if (skipsDamage || !canRepair?.()) throw error;
   } catch (error) {
     scan.active?.file.close();
     throw error;
   }
   scan.active?.file.close();
-  return await recoverTail(context, {
-    segments,
-    provenIndex,
-    skipsDamage: true,
-  });
+  return await recoverTail(context, { segments, provenIndex, skipsDamage });
+}
+
+/** Reports whether the damage starts where the next segment continues the log (rule 7). */
+function isAtRecordedEnd(
+  segments: readonly FoundSegment[],
+  { segmentNumber, position, expectedIndex }: DamageLocation,
+): boolean {
+  const next = segments[segmentNumber + 1];
+  // An empty segment may be left from a failed roll, after which the previous one grew.
+  return next?.firstIndex === expectedIndex &&
+    next.sizeBytes > SEGMENT_HEADER_BYTES &&
+    next.header?.previousSizeBytes === position && position > 0;
 }
 
 /**

@@ -12,6 +12,11 @@ const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "if (mayHaveTornTail) return count;",
     replace: "",
   }, "tests/core/log/recovery/interrupted_roll_test.ts"),
+  mutant("truncate_the_log_at_the_excess_of_a_segment", {
+    file: "core/log/recovery/recovery.ts",
+    find: "damage !== undefined && isAtRecordedEnd(segments, damage)",
+    replace: "false",
+  }, "tests/core/log/recovery/interrupted_roll_test.ts"),
   mutant("keep_padding_before_a_torn_header", {
     file: "core/log/segment/segment_files.ts",
     find: "recovered[i + 1]?.header",

@@ -62,3 +62,20 @@ Deno.test("open() rejects a segment that has grown after a durable roll", async 
     code: "corrupt",
   });
 });
+
+Deno.test("open() keeps the last synced entry if the segment before it has grown", async () => {
+  for (const isSyncedAtRoll of [true, false]) {
+    const { disk, log } = await createSyncedLog();
+    appendEntries(log, [["before"]]);
+    if (isSyncedAtRoll) await log.sync();
+    appendEntries(log, [[LARGE]]);
+    await log.sync();
+    disk.kill();
+    const original = disk.contentOf(FIRST_SEGMENT).slice();
+    disk.put(FIRST_SEGMENT, concatBytes([original, Uint8Array.of(1)]));
+    const { log: reopened } = await openLog(disk, CONFIG);
+    assert.deepEqual(readValues(reopened, 10_000), ["synced", "before", LARGE]);
+    disk.crash(new SeededRandom(1));
+    assert.deepEqual(disk.contentOf(FIRST_SEGMENT), original);
+  }
+});

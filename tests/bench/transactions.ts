@@ -33,7 +33,7 @@ const PARTITION_COUNTS = [1, 100];
 const BURST_SECONDS = 2;
 const WARM_UP_SECONDS = 10;
 /** The number of times that a comparison runs while Kafka is warming up. */
-const COMPARISON_COUNT_MAX = 3;
+const COMPARISON_COUNT_MAX = 12;
 const KILL_COUNT = 3;
 /** The commit intervals of the producers in a failover. The first spans all kills. */
 const FAILOVER_COMMITS_MS = ["inf", 50, 50, 50];

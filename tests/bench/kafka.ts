@@ -16,6 +16,7 @@ import {
   unreadRow,
 } from "./kafka/pressure_rows.ts";
 import { measureRestarts } from "./kafka/restart_row.ts";
+import { measureShareMonth } from "./kafka/share_month_row.ts";
 
 await runGoalTable({
   task: "bench:kafka",
@@ -35,5 +36,8 @@ await runGoalTable({
     "unread": unreadRow(1_000),
     "unread-large": unreadRow(1_000_000),
     "quota": measureQuota,
+    "share-month": measureShareMonth,
   },
+  // This row takes longer than all others together.
+  optionalRows: ["share-month"],
 });

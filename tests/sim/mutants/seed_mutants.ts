@@ -17,6 +17,11 @@ const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "damage !== undefined && isAtRecordedEnd(segments, damage)",
     replace: "false",
   }, "tests/core/log/recovery/interrupted_roll_test.ts"),
+  mutant("hide_a_torn_tail_before_an_empty_segment", {
+    file: "core/log/recovery/recovery.ts",
+    find: "next.sizeBytes > SEGMENT_HEADER_BYTES &&",
+    replace: "",
+  }, "tests/core/log/recovery/interrupted_roll_test.ts"),
   mutant("keep_padding_before_a_torn_header", {
     file: "core/log/segment/segment_files.ts",
     find: "recovered[i + 1]?.header",

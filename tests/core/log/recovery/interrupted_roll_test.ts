@@ -79,3 +79,16 @@ Deno.test("open() keeps the last synced entry if the segment before it has grown
     assert.deepEqual(disk.contentOf(FIRST_SEGMENT), original);
   }
 });
+
+Deno.test("open() reports a torn tail if only an empty segment follows it", async () => {
+  const { disk, log } = await createSyncedLog();
+  await log.repairer.seal();
+  disk.kill();
+  disk.put(
+    FIRST_SEGMENT,
+    concatBytes([disk.contentOf(FIRST_SEGMENT), Uint8Array.of(1)]),
+  );
+  const { log: reopened, recovery } = await openLog(disk, CONFIG);
+  assert.deepEqual(readValues(reopened, 10_000), ["synced"]);
+  assert.equal(recovery.cut?.file, FIRST_SEGMENT);
+});

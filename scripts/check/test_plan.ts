@@ -1,111 +1,15 @@
 /**
- * Defines the tiers of tests, and the steps and seeds of the tasks that
- * run them.
- *
- * - "test" needs only Deno and npm packages. Its budget is 5 minutes on two
- *   cores.
- * - "ci" needs other programs, root and the git history. With the installation
- *   and the first tier, its budget is 30 minutes.
- * - "ecosystem" runs third-party applications and test suites.
- * - "soak" has no budget. Its task also repeats the other tiers, with other
- *   seeds, all releases and tests of full size.
+ * Defines the steps and seeds of the tasks that run tests. tiers.ts assigns the
+ * test files to tiers.
  */
 import { spawnSync } from "node:child_process";
-import { globSync } from "node:fs";
 import { join } from "node:path";
 import { type Release, RELEASES } from "./released.ts";
 import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
+import { listProcessTests, type Tier, UNIT_GROUPS } from "./tiers.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-
-/** The tiers, from the fastest to the slowest. */
-export const TIERS = ["test", "ci", "ecosystem", "soak"] as const;
-
-/** The name of a tier. */
-export type Tier = typeof TIERS[number];
-
-/**
- * The folders whose unit tests share a process, with the slowest first. A file
- * belongs to the innermost folder that contains it, unless it is listed in
- * `PROCESS_TESTS`. All groups are in the tier "test".
- */
-const UNIT_GROUPS: readonly string[] = [
-  "tests/cli",
-  "tests/core/replica",
-  "tests/sim/node",
-  "tests/net/service",
-  "tests/net/client",
-  "tests/net/gateway",
-  "tests/net",
-  "tests/sim",
-  "tests/core",
-  "tests/scripts",
-  "tests/certs",
-  "tests/bench",
-];
-
-/**
- * The test files that each run in a process of their own, by tier. A file
- * belongs to the first entry that matches it, and the files of a tier start in
- * the order of the entries.
- */
-const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
-  // The main guarantees: kill -9, a full disk, the archive, Kafka and TLS.
-  {
-    tier: "test",
-    pattern:
-      "tests/e2e/{cluster_kill,low_disk,archive,archive_kafka,security}_test.ts",
-  },
-  // Endurance runs, which look for leaks over thousands of connections.
-  {
-    tier: "soak",
-    pattern: "tests/interop/{endurance,http1_endurance}_test.ts",
-  },
-  // A real client's timeouts. Unit tests and the simulator cover follower fetches.
-  { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
-  // Less common networks. The tier "ci" follows the invitations of the manual.
-  { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
-  // Three installations of the chart. The tier "ci" tests its other operations.
-  { tier: "soak", pattern: "tests/e2e/kubernetes_restore_test.ts" },
-  // Repeated builds. The tier "ci" installs and runs the executable and the npm
-  // packages once.
-  { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },
-  // Third-party frameworks and a conformance suite.
-  {
-    tier: "ecosystem",
-    pattern: "tests/interop/{durable_streams,kafka_frameworks}_test.ts",
-  },
-  // The slowest files start first, so that no core is idle at the end.
-  {
-    tier: "ci",
-    pattern: "tests/interop/{kafka_migration,mirror_maker}_test.ts",
-  },
-  {
-    tier: "ci",
-    pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_restarts,kubernetes,invite,join,upgrade,formats,three_machines,console,runbook}_test.ts",
-  },
-  {
-    tier: "ci",
-    pattern:
-      "tests/{combinations,compat,e2e,formats,host,interop,loops}/**/*_test.ts",
-  },
-  // Fixed seeds that reach every common event. The first tier runs the same
-  // simulators with fewer seeds.
-  { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
-  // Builds the bundle and the npm packages.
-  { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
-  // Checks that a hostile client cannot bypass security.
-  {
-    tier: "ci",
-    pattern:
-      "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
-  },
-  { tier: "ecosystem", pattern: "tests/ecosystem/*_test.ts" },
-  // Floods, fuzzers and fault campaigns. Each needs the whole machine.
-  { tier: "soak", pattern: "tests/{attacks,campaign}/**/*_test.ts" },
-];
 
 /**
  * The size of the batch from seed 1 with which a soak checks that a simulator
@@ -321,45 +225,6 @@ function addVariables(
   env: Readonly<Record<string, string>>,
 ): Step[] {
   return steps.map((step) => ({ ...step, env: { ...step.env, ...env } }));
-}
-
-/** Lists the test files of a tier, relative to the repository. */
-export function listTests(tier: Tier): string[] {
-  const unitTests = tier === "test" ? UNIT_GROUPS.flatMap(listUnitTests) : [];
-  return [...unitTests, ...listProcessTests(tier)];
-}
-
-/** Lists the files of a group of unit tests. An unknown group has none. */
-export function listUnitTests(group: string): string[] {
-  if (!UNIT_GROUPS.includes(group)) return [];
-  const isInside = (path: string, folder: string) =>
-    path.startsWith(`${folder}/`);
-  const innerGroups = UNIT_GROUPS.filter((other) => isInside(other, group));
-  const processTests = assignProcessTests();
-  return glob(`${group}/**/*_test.ts`).filter((file) =>
-    !processTests.has(file) &&
-    !innerGroups.some((inner) => isInside(file, inner))
-  );
-}
-
-function listProcessTests(tier: Tier): string[] {
-  const tiers = assignProcessTests();
-  return [...tiers.keys()].filter((file) => tiers.get(file) === tier);
-}
-
-/** Returns the tier of each file of `PROCESS_TESTS`, in the order of the entries. */
-function assignProcessTests(): Map<string, Tier> {
-  const tiers = new Map<string, Tier>();
-  for (const entry of PROCESS_TESTS) {
-    for (const file of glob(entry.pattern)) {
-      if (!tiers.has(file)) tiers.set(file, entry.tier);
-    }
-  }
-  return tiers;
-}
-
-function glob(pattern: string): string[] {
-  return globSync(pattern, { cwd: ROOT }).sort();
 }
 
 /** One of `count` disjoint parts of a list. `index` starts at 0. */

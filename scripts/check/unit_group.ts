@@ -6,7 +6,7 @@
  * each test module, so one module per file would spend more time loading than
  * testing.
  */
-import { listUnitTests } from "./test_plan.ts";
+import { listUnitTests } from "./tiers.ts";
 
 const [group = ""] = Deno.args;
 const files = listUnitTests(group);

@@ -5,15 +5,13 @@ import { join } from "node:path";
 import {
   DEFAULT_SEED,
   getCommitSeed,
-  listTests,
-  listUnitTests,
   parseShard,
   planTask,
   takeShard,
   type Task,
-  TIERS,
 } from "../../scripts/check/test_plan.ts";
 import { SIMULATORS } from "../../scripts/check/seeds.ts";
+import { listTests, listUnitTests, TIERS } from "../../scripts/check/tiers.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

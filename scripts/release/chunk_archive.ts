@@ -8,6 +8,7 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
 import { Script } from "node:vm";
 import { constants, zstdCompressSync } from "node:zlib";
 import type { Range } from "./chunk_loader.ts";
@@ -26,6 +27,8 @@ export interface SplitProgram {
 
 /** The compression level. Higher levels make the build much slower. */
 const ZSTD_LEVEL = 9;
+/** The number of hex digits in the digest of a chunk. */
+const DIGEST_LENGTH = 16;
 
 const STATIC_IMPORT =
   /^import (?:(\{[^}]*\}|\* as [\w$]+|[\w$]+) from )?"(?:\.\/)?([^"]+)";$/gm;
@@ -92,8 +95,9 @@ function nameChunks({ chunks, entry }: SplitProgram): Map<string, string> {
 }
 
 /**
- * Converts a chunk to a function expression that takes the loader's `Host` and
- * returns the exports. Only the entry chunk may use `await` at its top level.
+ * Converts a chunk to a script whose value is the loader's `ScriptValue`: a digest,
+ * and a function that takes the loader's `Host` and returns the exports. Only the
+ * entry chunk may use `await` at its top level.
  */
 function toScript(
   file: string,
@@ -124,7 +128,10 @@ function toScript(
     .replace(DEFAULT_EXPORT, "return { default: $1 };")
     .replace(EXPORT_LIST, (_, list) => toReturnStatement(list, code));
   const keyword = file === entry ? "async function" : "function";
-  const script = `(${keyword} (__host) { "use strict"; ${body}\n})`;
+  // The parentheses make V8 compile the function at once, and so cache its code.
+  const chunk = `(${keyword} (__host) { "use strict"; ${body}\n})`;
+  const digest = createHash("sha256").update(chunk).digest("hex");
+  const script = `["${digest.slice(0, DIGEST_LENGTH)}", ${chunk}]`;
   // Throws a SyntaxError if any module syntax is left.
   new Script(script, { filename: file });
   return escapeNonAscii(script);

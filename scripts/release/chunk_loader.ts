@@ -34,9 +34,12 @@ interface Host {
 /** A compiled chunk. It returns its exports. */
 type Chunk = (host: Host) => unknown;
 
+/** The value of a chunk's script. The digest identifies the chunk's source. */
+type ScriptValue = readonly [digest: string, chunk: Chunk];
+
 /** The part of Deno's internal API that evaluates a script. */
 interface Core {
-  evalContext?(source: string, url: string): [Chunk, unknown] | undefined;
+  evalContext?(source: string, url: string): [unknown, unknown] | undefined;
 }
 
 /** Evaluates the entry chunk. `meta` is the `import.meta` of the bundle. */
@@ -77,11 +80,27 @@ export async function runArchive(
 /**
  * Compiles a chunk. Only Deno's internal `evalContext` uses its code cache, so
  * `node:vm` is the slower fallback.
+ *
+ * The cache has one entry per URL, which Deno validates with V8's hash of the
+ * source. For a string of 16 KiB or more, that hash is only the length, so the entry
+ * may belong to another build. The digest that the compiled code returns detects
+ * this. A digest in the URL would also work, but each upgrade would then add its
+ * chunks to the cache, which Deno never prunes.
  */
 function compile(source: string, url: string): Chunk {
   const internal = Reflect.get(Deno, Reflect.get(Deno, "internal"));
   const core: Core | undefined = internal?.core;
-  const chunk = core?.evalContext?.(source, url)?.[0];
-  if (typeof chunk === "function") return chunk;
-  return process.getBuiltinModule("node:vm").runInThisContext(source, url);
+  // A source of another length misses a stale entry, and replaces it.
+  for (const padding of ["", "\n"]) {
+    const value = core?.evalContext?.(source + padding, url)?.[0];
+    if (isValueOf(source, value)) return value[1];
+  }
+  const vm = process.getBuiltinModule("node:vm");
+  const [, chunk]: ScriptValue = vm.runInThisContext(source, url);
+  return chunk;
+}
+
+/** Reports whether `value` was computed by the code of `source`. */
+function isValueOf(source: string, value: unknown): value is ScriptValue {
+  return Array.isArray(value) && source.startsWith(`["${value[0]}",`);
 }

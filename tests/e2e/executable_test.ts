@@ -145,6 +145,19 @@ Deno.test("buildSelfExtracting() unpacks once when several processes start at th
     ]);
   }));
 
+Deno.test("buildSelfExtracting() runs the new program after an upgrade to one of equal size and version", () =>
+  withExecutable(() => undefined, async (installation) => {
+    for (const build of [1, 2]) {
+      const executable = buildSelfExtracting({
+        runtime: RUNTIME,
+        program: Buffer.from(`console.log("build ${build}");`),
+        version: "0.0.0",
+      });
+      Deno.writeFileSync(installation.executable, executable, { mode: 0o755 });
+      assert.equal((await start(installation)).out, `build ${build}\n`);
+    }
+  }));
+
 Deno.test("buildSelfExtracting() passes arguments, input, exit code and signals", () =>
   withExecutable(
     writeEcho,

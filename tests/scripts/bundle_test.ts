@@ -41,7 +41,7 @@ const sources = JSON.parse(Deno.readTextFileSync("chunks.json"));
 const loaded = {};
 const load = (name) => name.startsWith("node:")
   ? process.getBuiltinModule(name)
-  : loaded[name] ??= (0, eval)(sources[name])({ require: load, meta: { url: import.meta.url } }) ?? {};
+  : loaded[name] ??= (0, eval)(sources[name])[1]({ require: load, meta: { url: import.meta.url } }) ?? {};
 for (const [name, source] of Object.entries(sources)) {
   if (!name.endsWith(".js")) continue;
   await load(name);

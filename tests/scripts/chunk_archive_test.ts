@@ -1,6 +1,9 @@
 /** Tests the archive of chunks and its loader, with small programs. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { globSync } from "node:fs";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { buildArchive } from "../../scripts/release/chunk_archive.ts";
 
 const LOADER_URL = new URL(
@@ -17,22 +20,34 @@ function build(chunks, workers = {}) {
   });
 }
 
-/** Runs an archive after the code in `preload`, and returns its output. */
-async function run(archive, preload = "") {
+async function withFolder(action) {
   const folder = await Deno.makeTempDir({ prefix: "proglog-archive-" });
   try {
-    await Deno.writeTextFile(join(folder, "program.js"), archive);
-    await Deno.writeTextFile(join(folder, "preload.js"), preload);
-    const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: ["run", "-A", "--preload", "./preload.js", "program.js"],
-      cwd: folder,
-      env: { NO_COLOR: "1" },
-    }).output();
-    const decoder = new TextDecoder();
-    return decoder.decode(stdout) + decoder.decode(stderr);
+    return await action(folder);
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
+}
+
+/**
+ * Installs an archive in `folder`, which also holds Deno's caches. Runs it after
+ * the code in `preload`, and returns its output.
+ */
+async function runIn(folder, archive, preload = "") {
+  await Deno.writeTextFile(join(folder, "program.js"), archive);
+  await Deno.writeTextFile(join(folder, "preload.js"), preload);
+  const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "-A", "--preload", "./preload.js", "program.js"],
+    cwd: folder,
+    env: { NO_COLOR: "1", DENO_DIR: join(folder, "cache") },
+  }).output();
+  const decoder = new TextDecoder();
+  return decoder.decode(stdout) + decoder.decode(stderr);
+}
+
+/** Runs an archive in a new folder, and returns its output. */
+function run(archive, preload = "") {
+  return withFolder((folder) => runIn(folder, archive, preload));
 }
 
 const PROGRAM = {
@@ -95,6 +110,55 @@ worker.onmessage = ({ data }) => console.log(data);
   }, { "thread.ts": `postMessage("worker"); close();` });
   assert.equal(await run(archive), "chunk\nworker\n");
 });
+
+/** A comment that makes a script so long that V8 hashes only its length. */
+const LONG_COMMENT = `// ${"x".repeat(20_000)}\n`;
+
+/**
+ * Returns an archive whose module, chunks and worker each print the digit
+ * `version`. Each of them has the same length in every version.
+ */
+function buildVersion(version) {
+  const print = (part) => `console.log("${part} ${version}");\n`;
+  const archive = build({
+    "main.js": `${LONG_COMMENT}${print("entry")}
+await import("./long-AAAAAAAA.js");
+await import("./short-BBBBBBBB.js");
+new Worker(new URL("./thread.ts", import.meta.url), { type: "module" });
+`,
+    "long-AAAAAAAA.js": LONG_COMMENT + print("long"),
+    "short-BBBBBBBB.js": print("short"),
+  }, { "thread.ts": `${LONG_COMMENT}${print("worker")}close();` });
+  return (print("module") + archive).padEnd(LONG_COMMENT.length);
+}
+
+/** Returns the messages in the compiled chunks of Deno's code cache. */
+function readCachedMessages(folder) {
+  const [path] = globSync(join(folder, "cache", "v8_code_cache_v?"));
+  using cache = new DatabaseSync(path);
+  const query = "SELECT data FROM codecache WHERE specifier LIKE '%.js/%.js%'";
+  return cache.prepare(query).all()
+    .map(({ data }) => /(entry|long|short) \d/.exec(Buffer.from(data))?.[0])
+    .sort();
+}
+
+Deno.test("runArchive() runs and caches the new code after its file is replaced with one of equal length", () =>
+  withFolder(async (folder) => {
+    // An installation, an upgrade, a restart and a rollback.
+    for (const version of [1, 2, 2, 1]) {
+      const label = (part) => `${part} ${version}`;
+      const output = await runIn(folder, buildVersion(version));
+      assert.deepEqual(
+        output.trimEnd().split("\n"),
+        ["module", "entry", "long", "short", "worker"].map(label),
+      );
+      // The cache does not keep the chunks of earlier versions.
+      assert.deepEqual(
+        readCachedMessages(folder),
+        ["entry", "long", "short"].map(label),
+      );
+    }
+  }));
 
 Deno.test("runArchive() reports an uncaught error with its chunk and line", async () => {
   const output = await run(

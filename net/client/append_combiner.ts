@@ -1,128 +1,120 @@
 /**
- * Combines concurrent appends to one log into one request, which costs the client and
- * the agent far less than a request for each.
+ * Orders the appends of a client to each log, and combines concurrent ones into one
+ * request, which costs the client and the agent far less than a request for each.
  */
 import type { Accepted } from "../../core/cluster/proposal.ts";
-import { checkRecords } from "../../core/log/record/record_walk.ts";
-import { isInvalidRequest } from "../../core/outcomes.ts";
-import { deferred } from "../../core/timing/deferred.ts";
+import type { Clock } from "../../core/env.ts";
+import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,
   joinRecords,
 } from "../rpc/log_messages.ts";
 import type { ProduceRequest } from "../rpc/types.ts";
+import { type CallInput, CallQueue, type CallSize } from "./call_queue.ts";
+import type { KeptRecords } from "./records.ts";
 
-/** Maximum size of the records of a combined request. */
-export const COMBINED_BYTES_MAX = 64 * 1024;
+/** The limits of a combined request. */
+const REQUEST_SIZE_MAX: CallSize = { count: 20_000, sizeBytes: 1024 * 1024 };
 
 /** The fields of a request that make an append conditional. */
 type Conditions = Pick<ProduceRequest, "expectNextOffset" | "offsetDeltas">;
 
-/** The appends that wait for one request. */
-interface Group {
-  readonly appends: {
-    readonly records: Uint8Array;
-    readonly count: number;
-    readonly result: PromiseWithResolvers<Accepted>;
-  }[];
-  bytes: number;
+/** An append that waits for its request. */
+interface Append extends CallInput, Conditions {
+  readonly records: Uint8Array;
 }
 
-/**
- * Sends the appends of a client, to each log in the order of the calls. An append is
- * sent at once, and those that follow it before the next microtask share a request.
- * No append waits for a timer or for the response to another.
- */
-export class AppendCombiner {
-  readonly #call: (request: Uint8Array) => Promise<Uint8Array>;
-  /** The open group of each log that has had an append since the last microtask. */
-  readonly #groups = new Map<string, Group>();
+/** The dependencies and settings of an {@link AppendCombiner}. */
+export interface AppendCombinerOptions {
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  /** Sends an encoded Produce request, and retries it only if it was not applied. */
+  readonly call: (
+    request: Uint8Array,
+    startedMs: number,
+  ) => Promise<Uint8Array>;
+}
 
-  /** `call` sends an encoded Produce request, and retries it only if it was not applied. */
-  constructor(call: (request: Uint8Array) => Promise<Uint8Array>) {
-    this.#call = call;
+/** Sends the appends of a client, to each log in the order of the calls. */
+export class AppendCombiner {
+  readonly #options: AppendCombinerOptions;
+  /** The queue of each log that has unfinished appends. */
+  readonly #queues = new Map<string, CallQueue<Append, Accepted>>();
+
+  constructor(options: AppendCombinerOptions) {
+    this.#options = options;
   }
 
   /**
-   * Appends encoded records atomically. They have a request of their own if they are
+   * Appends records atomically. They have a request of their own if they are
    * conditional, large or malformed.
    */
   append(
     log: string,
-    records: Uint8Array,
-    conditions: Conditions,
+    { records, count, isCombinable }: KeptRecords,
+    { expectNextOffset, offsetDeltas }: Conditions,
   ): Promise<Accepted> {
-    const group = this.#groups.get(log);
-    if (group === undefined) {
-      this.#open(log);
-      return this.#send(log, records, conditions);
-    }
-    const count = countCombinable(records, conditions);
-    if (count === 0 || group.bytes + records.length > COMBINED_BYTES_MAX) {
-      this.#flush(log, group);
-    }
-    if (count === 0) return this.#send(log, records, conditions);
-    const result = deferred<Accepted>();
-    // The caller may reuse its buffer.
-    group.appends.push({ records: new Uint8Array(records), count, result });
-    group.bytes += records.length;
-    return result.promise;
-  }
-
-  #open(log: string): void {
-    const group = { appends: [], bytes: 0 };
-    this.#groups.set(log, group);
-    Promise.resolve().then(() => {
-      this.#groups.delete(log);
-      this.#flush(log, group);
+    const isConditional = expectNextOffset !== undefined ||
+      offsetDeltas !== undefined;
+    const queue = this.#queues.get(toQueueKey(log)) ?? this.#openQueue(log);
+    return queue.add({
+      records,
+      count,
+      isCombinable: isCombinable && !isConditional,
+      sizeBytes: records.length,
+      expectNextOffset,
+      offsetDeltas,
     });
   }
 
-  #flush(log: string, group: Group): void {
-    if (group.appends.length === 0) return;
-    const appends = group.appends.splice(0);
-    group.bytes = 0;
-    const joined = joinRecords(appends.map(({ records }) => records));
-    this.#send(log, joined).then(({ offset }) => {
-      for (const { count, result } of appends) {
-        result.resolve({ offset, count });
-        offset += count;
-      }
-    }, (error) => {
-      // One invalid append, or their total size, must not fail the others.
-      const isResent = appends.length > 1 && isInvalidRequest(error);
-      for (const { records, result } of appends) {
-        if (isResent) result.resolve(this.#send(log, records));
-        else result.reject(error);
-      }
+  /** Resolves when the unfinished appends to a log have ended; undefined if it has none. */
+  whenSettled(log: string): Promise<void> | undefined {
+    return this.#queues.get(toQueueKey(log))?.whenSettled();
+  }
+
+  #openQueue(log: string): CallQueue<Append, Accepted> {
+    const { clock, timeoutMs } = this.#options;
+    const key = toQueueKey(log);
+    const queue = new CallQueue<Append, Accepted>({
+      clock,
+      timeoutMs,
+      requestSizeMax: REQUEST_SIZE_MAX,
+      isRepeatable: "no",
+      send: (appends, startedMs) => this.#send(log, appends, startedMs),
+      onIdle: () => this.#queues.delete(key),
     });
+    this.#queues.set(key, queue);
+    return queue;
   }
 
   async #send(
     log: string,
-    records: Uint8Array,
-    { expectNextOffset, offsetDeltas }: Conditions = {},
-  ): Promise<Accepted> {
+    appends: readonly Append[],
+    startedMs: number,
+  ): Promise<Accepted[]> {
+    const { expectNextOffset, offsetDeltas } = appends[0]!;
     const request = encodeProduceRequest({
       log,
       expectNextOffset,
       offsetDeltas,
-      records,
+      records: joinRecords(appends.map(({ records }) => records)),
       producerId: 0n,
       sequence: 0,
     });
-    return decodeProduceResponse(await this.#call(request));
+    const response = await this.#options.call(request, startedMs);
+    const accepted = decodeProduceResponse(response);
+    if (appends.length === 1) return [accepted];
+    let nextOffset = accepted.offset;
+    return appends.map(({ count }) => {
+      const offset = nextOffset;
+      nextOffset += count;
+      return { offset, count };
+    });
   }
 }
 
-/** Returns the number of records of an append, or 0 if it must not be combined. */
-function countCombinable(
-  records: Uint8Array,
-  { expectNextOffset, offsetDeltas }: Conditions,
-): number {
-  if (expectNextOffset !== undefined || offsetDeltas !== undefined) return 0;
-  if (records.length > COMBINED_BYTES_MAX) return 0;
-  const validation = checkRecords(records);
-  return validation.ok ? validation.count : 0;
+/** Returns the same key for both names of the default log. */
+function toQueueKey(log: string): string {
+  return log === "" ? DEFAULT_LOG : log;
 }

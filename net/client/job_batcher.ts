@@ -1,98 +1,100 @@
-/** Sends the jobs of a `JobQueue`, and combines concurrent ones into one request. */
+/** Sends the jobs of a `JobQueue` in order, and combines concurrent calls into one request. */
 import { isProglogError, withOutcome } from "../../core/errors.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
-import { isInvalidRequest } from "../../core/outcomes.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
+import { type CallInput, CallQueue, type CallSize } from "./call_queue.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
 const PATH = methodPath(Transactions.method.transactJobs);
-/** Maximum size of the records of a request with several jobs. */
-const BATCH_BYTES_MAX = 512 * 1024;
+/** The limits of a request with several jobs. */
+const REQUEST_SIZE_MAX: CallSize = {
+  count: ATOMIC_WRITE_PARTS_MAX,
+  sizeBytes: 512 * 1024,
+};
 
-/** The jobs of one request. */
-interface Batch {
+/** Consecutive jobs of one call that fit into a request. */
+interface Batch extends CallInput {
   readonly jobs: TransactNewJob[];
+  count: number;
   sizeBytes: number;
 }
 
 /**
  * Adds jobs to a topic. Their IDs make a request safe to repeat, so it needs no producer
- * sequence, and any number of requests may be in flight.
+ * sequence.
  */
 export class JobBatcher {
   readonly #deps: WriterDependencies;
-  /** The batch that is sent in the next microtask. */
-  #next: { readonly batch: Batch; readonly sent: Promise<void> } | undefined;
+  readonly #queue: CallQueue<Batch, void>;
 
-  constructor(deps: WriterDependencies) {
+  constructor(deps: WriterDependencies & { readonly timeoutMs: number }) {
     this.#deps = deps;
+    this.#queue = new CallQueue({
+      clock: deps.clock,
+      timeoutMs: deps.timeoutMs,
+      requestSizeMax: REQUEST_SIZE_MAX,
+      isRepeatable: "yes",
+      send: (batches, startedMs) => this.#send(batches, startedMs),
+    });
   }
 
-  /** Adds a job, in one request with the others of the current microtask. */
-  async add(job: TransactNewJob): Promise<void> {
-    if (this.#next === undefined || !tryAppend(this.#next.batch, job)) {
-      const batch = newBatch(job);
-      const sent = Promise.resolve().then(() => {
-        this.#next = undefined;
-        return this.#send(batch.jobs);
-      });
-      this.#next = { batch, sent };
-    }
-    const { batch, sent } = this.#next;
+  /**
+   * Adds jobs in order, and stops at the first failure. If they need several requests,
+   * the jobs of later calls may be stored between those.
+   */
+  async add(jobs: readonly TransactNewJob[]): Promise<void> {
+    let isPartial = false;
     try {
-      await sent;
+      for (const batch of splitIntoBatches(jobs)) {
+        await this.#queue.add(batch);
+        isPartial = true;
+      }
     } catch (error) {
-      // One invalid job must not fail the others.
-      if (batch.jobs.length === 1 || !isInvalidRequest(error)) throw error;
-      await this.#send([job]);
+      throw isPartial && isProglogError(error)
+        ? withOutcome(error, "unknown")
+        : error;
     }
   }
 
-  /** Adds jobs in order, in as many requests as they need. */
-  async addAll(jobs: readonly TransactNewJob[]): Promise<void> {
-    const batches: Batch[] = [];
-    for (const job of jobs) {
-      const last = batches.at(-1);
-      if (!last || !tryAppend(last, job)) batches.push(newBatch(job));
-    }
-    for (const [index, batch] of batches.entries()) {
-      await this.#send(batch.jobs).catch((error) => {
-        const isPartial = index > 0 && isProglogError(error);
-        throw isPartial ? withOutcome(error, "unknown") : error;
-      });
-    }
-  }
-
-  async #send(newJobs: readonly TransactNewJob[]): Promise<void> {
-    const append = { topic: this.#deps.topic, newJobs };
+  async #send(batches: readonly Batch[], startedMs: number): Promise<void[]> {
     const request = TRANSACT_CODEC.encodeRequest({
       appends: [{
-        ...append,
+        topic: this.#deps.topic,
+        newJobs: batches.flatMap(({ jobs }) => jobs),
         log: "",
         records: EMPTY_BYTES,
         expectKeys: [],
         expectLogId: 0,
       }],
-      ...{ commits: [], jobs: [], producerId: 0n, sequence: 0 },
+      commits: [],
+      jobs: [],
+      producerId: 0n,
+      sequence: 0,
     });
-    await sendIdempotent(this.#deps, PATH, request);
+    await sendIdempotent(this.#deps, PATH, request, startedMs);
+    return batches.map(() => undefined);
   }
 }
 
-function newBatch(job: TransactNewJob): Batch {
-  return { jobs: [job], sizeBytes: job.records.length };
-}
-
-/** Appends a job to a batch if it fits, and reports whether it did. */
-function tryAppend(batch: Batch, job: TransactNewJob): boolean {
-  const sizeBytes = batch.sizeBytes + job.records.length;
-  const isFull = batch.jobs.length === ATOMIC_WRITE_PARTS_MAX;
-  if (isFull || sizeBytes > BATCH_BYTES_MAX) return false;
-  batch.jobs.push(job);
-  batch.sizeBytes = sizeBytes;
-  return true;
+/** Splits jobs into the fewest consecutive batches that each fit into a request. */
+function splitIntoBatches(jobs: readonly TransactNewJob[]): Batch[] {
+  const batches: Batch[] = [];
+  for (const job of jobs) {
+    const last = batches.at(-1);
+    const sizeBytes = job.records.length;
+    const fits = last !== undefined && last.count < REQUEST_SIZE_MAX.count &&
+      last.sizeBytes + sizeBytes <= REQUEST_SIZE_MAX.sizeBytes;
+    if (fits) {
+      last.jobs.push(job);
+      last.count += 1;
+      last.sizeBytes += sizeBytes;
+    } else {
+      batches.push({ jobs: [job], count: 1, sizeBytes, isCombinable: true });
+    }
+  }
+  return batches;
 }

@@ -146,7 +146,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /**
    * Adds a job unless its ID is known, and resolves to the ID once the job is committed.
-   * With an `id`, a failed call is safe to repeat. Concurrent calls share requests.
+   * With an `id`, a failed call is safe to repeat. Concurrent calls share requests, and
+   * add their jobs in the order of the calls.
    */
   async add(data: Data, options: AddOptions = {}): Promise<string> {
     const job = encodeNewJob({
@@ -157,11 +158,14 @@ export class JobQueue<Data = unknown, Result = unknown> {
         headers: undefined,
       },
     }, this.#deps.random);
-    await this.#whenOpen(() => this.#batcher.add(job));
+    await this.#whenOpen(() => this.#batcher.add([job]));
     return job.id;
   }
 
-  /** Adds any number of jobs in order, and returns their IDs. It is not atomic. */
+  /**
+   * Adds any number of jobs in order, and returns their IDs. It is not atomic: beyond
+   * 1,000 jobs or 512 KiB, the jobs of later calls may be stored between them.
+   */
   async addBulk(jobs: readonly NewJob<Data>[]): Promise<string[]> {
     const encoded = listOf((job, name) => {
       const policy = { ...strict("queue.addBulk()"), name, prefix: `${name}.` };
@@ -170,7 +174,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
         this.#deps.random,
       );
     })(jobs, "jobs");
-    await this.#whenOpen(() => this.#batcher.addAll(encoded));
+    await this.#whenOpen(() => this.#batcher.add(encoded));
     return encoded.map(({ id }) => id);
   }
 

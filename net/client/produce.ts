@@ -23,7 +23,7 @@ import {
   RECORD_OPTION_CHECKS,
   type RecordOptions,
 } from "./record_options.ts";
-import { type BatchInput, encodeBatch } from "./records.ts";
+import { type BatchInput, encodeBatchToKeep } from "./records.ts";
 import type { Transact, TransactionAppend } from "./transact.ts";
 
 /** The default of `inFlightBytesMax` for producers. */
@@ -134,7 +134,10 @@ export async function produce(
   });
   const { log = "", expectNextOffset, offsetDeltas, idempotencyKey } = options;
   incompleteReads.checkCondition(log, expectNextOffset);
-  const encoded = encodeBatch(batch, createRecordTransform(options, clock));
+  const encoded = encodeBatchToKeep(
+    batch,
+    createRecordTransform(options, clock),
+  );
   if (idempotencyKey !== undefined) {
     if (offsetDeltas !== undefined) throw keyConflictError("offsetDeltas");
     const append = {
@@ -142,13 +145,15 @@ export async function produce(
       ...(expectNextOffset !== undefined && { expectNextOffset }),
       records: encoded,
     };
+    const earlierAppends = combiner.whenSettled(log);
+    if (earlierAppends !== undefined) await earlierAppends;
     const result = await appendOnce(transact, append, {
       ...options,
       idempotencyKey,
     });
     return { ...result, count: encoded.count };
   }
-  return await combiner.append(log, encoded.records, options);
+  return await combiner.append(log, encoded, options);
 }
 
 /**

@@ -143,6 +143,8 @@ export class Producer {
   #fatalError: ProglogError | undefined;
   readonly #failed = deferred<void>();
   #isClosing = false;
+  /** Whether requests are sent one at a time, to find the one that is too large. */
+  #isIsolating = false;
   #wakeSender: (() => void) | undefined;
   /**
    * The most recent stream error, which is reported if the producer times out.
@@ -224,7 +226,8 @@ export class Producer {
     const message = this.#encodeNext(records);
     return new Promise((resolve, reject) => {
       const startTimeMs = this.#options.clock.monotonicMs();
-      const sentCount = this.#call === undefined ? 0 : 1;
+      const isHeld = this.#isIsolating && this.#unacknowledged.length > 0;
+      const sentCount = this.#call === undefined || isHeld ? 0 : 1;
       this.#unacknowledged.push({
         startedMs: startTimeMs,
         records,
@@ -237,7 +240,7 @@ export class Producer {
       this.#inFlightBytes += message.length;
       this.#timeoutTimer.start();
       this.#healthCheckTimer.start();
-      this.#trySend(message);
+      if (!isHeld) this.#trySend(message);
       this.#runPromise ??= this.#run();
     });
   }
@@ -318,6 +321,7 @@ export class Producer {
         }
         const failure = asProglogError(error);
         if (this.#restartIfExpired(failure)) continue;
+        if (this.#isolateIfTooLarge(failure)) continue;
         this.#lastStreamError = failure;
         await retry.backOff(failure).catch((finalError) =>
           this.#fail(finalError)
@@ -351,6 +355,18 @@ export class Producer {
       request.sentCount = 0;
     }
     return true;
+  }
+
+  /**
+   * Starts to send requests one at a time if one of several was too large, and reports
+   * whether it did. The agent ends the stream as soon as such a request arrives, without
+   * responding to earlier ones, which it may still append.
+   */
+  #isolateIfTooLarge({ code }: ProglogError): boolean {
+    const isAmbiguous = code === "too_large" && !this.#isIsolating &&
+      this.#unacknowledged.length > 1;
+    if (isAmbiguous) this.#isIsolating = true;
+    return isAmbiguous;
   }
 
   #isFinished(): boolean {
@@ -429,10 +445,16 @@ export class Producer {
     for (const request of this.#unacknowledged) {
       request.sentCount += 1;
       call.requests.send(request.message);
+      if (this.#isIsolating) break;
     }
     for await (const response of call.responses) {
       onResponse();
       this.#acknowledge(decodeProduceResponse(response));
+      const next = this.#unacknowledged[0];
+      if (this.#isIsolating && next !== undefined) {
+        next.sentCount += 1;
+        this.#trySend(next.message);
+      }
       if (this.#isFinished()) call.requests.end();
     }
   }
@@ -503,9 +525,12 @@ export class Producer {
     this.#fatalError ??= failure;
     this.#failed.resolve();
     this.#stopTimers();
+    // Until the large request is found, any request of the ended stream may precede it.
+    const isUnresolved = this.#call !== undefined ||
+      (this.#isIsolating && failure.code !== "too_large");
     for (const request of this.#unacknowledged) {
       const mayBeAppended = request.mayBeAppended ||
-        (this.#call !== undefined && request.sentCount > 0);
+        (isUnresolved && request.sentCount > 0);
       request.reject(
         withOutcome(failure, mayBeAppended ? "unknown" : "not_done"),
       );

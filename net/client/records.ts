@@ -107,6 +107,36 @@ export function encodeBatch(
   return { records: encodeRecords(records), count: records.length };
 }
 
+/**
+ * Encoded records that the client owns until it sends them.
+ * @internal
+ */
+export interface KeptRecords extends EncodedRecords {
+  /** Whether the records may share a request: they are well-formed, and at least one. */
+  readonly isCombinable: boolean;
+}
+
+/**
+ * Like {@link encodeBatch}, for a batch that is sent later. It copies an encoded input,
+ * whose buffer the caller may reuse, and counts its records.
+ * @internal
+ */
+export function encodeBatchToKeep(
+  input: BatchInput,
+  transform: RecordTransform | undefined,
+): KeptRecords {
+  const { records, count } = encodeBatch(input, transform);
+  if (!isEncoded(input) || transform !== undefined) {
+    return { records, count, isCombinable: count > 0 };
+  }
+  const validation = checkRecords(records);
+  return {
+    records: new Uint8Array(records),
+    count: validation.ok ? validation.count : count,
+    isCombinable: validation.ok && validation.count > 0,
+  };
+}
+
 function decodeBatch(batch: EncodedRecords): NewRecord[] {
   const { records } = checkBatch(batch);
   if (checkRecords(records).ok) return decode(records);

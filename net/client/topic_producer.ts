@@ -5,17 +5,17 @@
 import type { Clock } from "../../core/env.ts";
 import {
   isProglogError,
-  outcomeOf,
   ProglogError,
   withOutcome,
 } from "../../core/errors.ts";
+import { isInvalidRequest } from "../../core/outcomes.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { joinRecords } from "../rpc/log_messages.ts";
 import { readSendOptions, type RecordOptions } from "./record_options.ts";
 import {
   type BatchInput,
-  encodeBatch,
-  type EncodedRecords,
+  encodeBatchToKeep,
+  type KeptRecords,
 } from "./records.ts";
 import type { TopicAccepted, TopicWriter } from "./topic_writer.ts";
 
@@ -37,7 +37,7 @@ export interface TopicProducerOptions {
 }
 
 /** A batch that has not been acknowledged. */
-interface PendingBatch extends EncodedRecords {
+interface PendingBatch extends KeptRecords {
   readonly result: PromiseWithResolvers<TopicAccepted>;
 }
 
@@ -54,7 +54,10 @@ export class TopicProducer {
   /** The unacknowledged batches in order. The first ones may be in flight. */
   #pending: PendingBatch[] = [];
   #pendingBytes = 0;
-  /** The size up to which batches are combined. It shrinks if an agent has a lower limit. */
+  /**
+   * The size up to which batches are combined. It shrinks if an agent has a lower limit,
+   * and to isolate an invalid batch, so that the batches before it are appended.
+   */
   #requestBytesMax = REQUEST_BYTES_MAX;
   /** Resolves when the request in flight has completed. Undefined while idle. */
   #inFlight: Promise<void> | undefined;
@@ -85,7 +88,7 @@ export class TopicProducer {
     options?: RecordOptions,
   ): Promise<TopicAccepted> {
     const transform = readSendOptions(options, this.#options.clock);
-    const encoded = encodeBatch(batch, transform);
+    const encoded = encodeBatchToKeep(batch, transform);
     if (this.#failure !== undefined) throw asNotDone(this.#failure.error);
     if (this.#pending.length >= PENDING_BATCHES_MAX) {
       throw new ProglogError(
@@ -141,28 +144,33 @@ export class TopicProducer {
       this.#pendingBytes -= records.length;
       let start = 0;
       for (const { count, result } of batches) {
-        result.resolve({ offsets: offsets.slice(start, start += count) });
+        const end = batches.length === 1 ? offsets.length : start + count;
+        result.resolve({ offsets: offsets.slice(start, end) });
+        start = end;
       }
     } catch (error) {
-      const canSplit = batches.length > 1 && records.length > 0 &&
-        isProglogError(error, "too_large") && outcomeOf(error) === "not_done";
+      const canSplit = batches.length > 1 && isInvalidRequest(error);
       if (canSplit) this.#requestBytesMax = records.length / 2;
       else this.#fail(error, batches.length);
     }
     this.#inFlight = this.#pending.length > 0 ? this.#sendRequest() : undefined;
   }
 
-  /** Returns the first pending batches that fit into a request, and at least one. */
+  /** Returns the first pending batches that can share a request, and at least one. */
   #selectBatches(): PendingBatch[] {
+    const first = this.#pending[0]!;
+    if (!first.isCombinable) return [first];
     let sizeBytes = 0;
     let recordCount = 0;
-    const end = this.#pending.findIndex(({ records, count }, index) => {
-      sizeBytes += records.length;
-      recordCount += count;
-      return index > 0 &&
-        (sizeBytes > this.#requestBytesMax ||
-          recordCount > REQUEST_RECORDS_MAX);
-    });
+    const end = this.#pending.findIndex(
+      ({ records, count, isCombinable }, index) => {
+        sizeBytes += records.length;
+        recordCount += count;
+        const isFull = sizeBytes > this.#requestBytesMax ||
+          recordCount > REQUEST_RECORDS_MAX;
+        return index > 0 && (isFull || !isCombinable);
+      },
+    );
     return this.#pending.slice(0, end === -1 ? undefined : end);
   }
 

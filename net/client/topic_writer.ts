@@ -78,11 +78,15 @@ export interface WriterDependencies {
   readonly topic: string;
   readonly clock: Clock;
   readonly producerIds: ProducerIds;
-  /** Sends a request to the leader with retries, and reports each failed attempt. */
+  /**
+   * Sends a request to the leader with retries, and reports each failed attempt. The
+   * timeout counts from `startedMs`, by default from now.
+   */
   readonly sendRepeatable: (
     path: string,
     request: Uint8Array,
     onFailure: (failure: ProglogError) => void,
+    startedMs?: number,
   ) => Promise<Uint8Array>;
 }
 
@@ -188,12 +192,13 @@ export async function sendIdempotent(
   { sendRepeatable }: Pick<WriterDependencies, "sendRepeatable">,
   path: string,
   request: Uint8Array,
+  startedMs?: number,
 ): Promise<Uint8Array> {
   let mayBeAppended = false;
   try {
     return await sendRepeatable(path, request, (failure) => {
       mayBeAppended ||= outcomeOf(failure) === "unknown";
-    });
+    }, startedMs);
   } catch (error) {
     if (!isProglogError(error)) throw error;
     // A stored rejection is the result of every attempt.

@@ -54,6 +54,8 @@ export interface CallPolicy {
   readonly failsOverToLeader?: boolean;
   /** The highest feature level to which the call may raise the cluster. Defaults to any. */
   readonly featureLevelMax?: number | undefined;
+  /** The monotonic time from which the timeout counts. Defaults to now. */
+  readonly startedMs?: number | undefined;
   /** Called with the address of the agent before each attempt. */
   readonly onAttempt?: (address: string) => void;
   /** Called with the error of each attempt that was sent. */

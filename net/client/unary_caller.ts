@@ -82,6 +82,7 @@ export class UnaryCaller {
           }
           await this.#confirmation?.reply;
           // The wait for the user does not count against the timeout.
+          policy = { ...policy, startedMs: undefined };
           return await attempt(level);
         });
     return attempt(0);
@@ -93,6 +94,7 @@ export class UnaryCaller {
     request: Uint8Array,
   ): Promise<Uint8Array> {
     const retry = new RetryState(this.#env, this.#env.timeoutMs);
+    if (policy.startedMs !== undefined) retry.startAt(policy.startedMs);
     const { deadlineMs } = retry;
     for (;;) {
       const route = await this.#routeWithRetries(policy, retry);

@@ -8,6 +8,8 @@ function test(file: string): TestKiller {
   return { kind: "test", file };
 }
 
+const CALL_QUEUE = "net/client/call_queue.ts";
+const COMBINED_CALLS = test("tests/net/client/combined_calls_test.ts");
 const FORWARD = test("tests/net/service/requests/forward_test.ts");
 const LARGE_ENTRY = test("tests/core/log/read/large_entry_test.ts");
 
@@ -24,11 +26,57 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "invalid_job_fails_its_batch",
     edits: [{
-      file: "net/client/job_batcher.ts",
-      find: "await this.#send([job]);",
-      replace: "throw error;",
+      file: CALL_QUEUE,
+      find: "calls.length > 1 && this.#canSplitAfter(error)",
+      replace: "false",
     }],
     killers: [test("tests/net/client/job_queue_test.ts")],
+  },
+  {
+    name: "resent_call_passes_a_later_one",
+    edits: [{
+      file: CALL_QUEUE,
+      find: "this.#callsMax = Math.ceil(calls.length / 2);",
+      replace:
+        "this.#callsMax = 1;\nthis.#calls.push(...this.#calls.splice(0, calls.length));",
+    }],
+    killers: [COMBINED_CALLS],
+  },
+  {
+    name: "append_passes_the_request_in_flight",
+    edits: [{
+      file: "net/client/append_combiner.ts",
+      find: "    this.#queues.set(key, queue);\n",
+      replace: "",
+    }],
+    killers: [COMBINED_CALLS],
+  },
+  {
+    name: "invalid_batch_fails_earlier_batches",
+    edits: [{
+      file: "net/client/topic_producer.ts",
+      find: "batches.length > 1 && isInvalidRequest(error)",
+      replace: "false",
+    }],
+    killers: [COMBINED_CALLS],
+  },
+  {
+    name: "large_request_fails_earlier_ones",
+    edits: [{
+      file: "net/client/producer.ts",
+      find: "if (this.#isolateIfTooLarge(failure)) continue;",
+      replace: "",
+    }],
+    killers: [COMBINED_CALLS],
+  },
+  {
+    name: "timeout_omits_the_time_in_the_queue",
+    edits: [{
+      file: "net/client/unary_caller.ts",
+      find: "retry.startAt(policy.startedMs);",
+      replace: ";",
+    }],
+    killers: [COMBINED_CALLS],
   },
   {
     name: "share_batch_without_access_check",

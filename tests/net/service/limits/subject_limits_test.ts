@@ -1,6 +1,5 @@
 /** Tests the per-subject limits, mostly with a real agent and client. */
 import assert from "node:assert/strict";
-import { COMBINED_BYTES_MAX } from "../../../../net/client/append_combiner.ts";
 import { fromBinary } from "@bufbuild/protobuf";
 import { anyUnpack } from "@bufbuild/protobuf/wkt";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -44,11 +43,11 @@ async function measureSeconds(work: () => Promise<unknown>): Promise<number> {
 Deno.test("requests over the rate limit are delayed, and the client retries rejected ones", async () => {
   await withLimit(["requests", 100], async ({ client, agent }) => {
     const producing = client();
-    // The client would combine smaller appends.
-    const value = "x".repeat(COMBINED_BYTES_MAX / 2);
+    // Concurrent calls of `produce` would share a request.
+    const appends = [{ records: "x" }];
     const all = (count: number) =>
       Promise.all(
-        Array.from({ length: count }, () => producing.produce(value)),
+        Array.from({ length: count }, () => producing.transact({ appends })),
       );
     // The first 100 run at once, the next 100 wait on the agent, and the rest
     // are rejected and retried.

@@ -1,0 +1,191 @@
+/**
+ * An ordered queue of write calls, which combines waiting calls into one request. A
+ * caller observes the same outcomes and the same order as if it had awaited each call.
+ *
+ * Invariants:
+ * 1. At most one request is in flight, including its retries. A request that is sent
+ *    again therefore never passes a later call.
+ * 2. A call stays at its place in `#calls` until it is settled.
+ * 3. A call fails as invalid only if it was alone in its request.
+ * 4. A call's timeout includes its time in the queue.
+ */
+import type { Clock } from "../../core/env.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  type ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
+import {
+  isInvalidRequest,
+  isOutage,
+  type Repeatable,
+} from "../../core/outcomes.ts";
+import { deferred } from "../../core/timing/deferred.ts";
+import { timeoutError } from "./retry.ts";
+
+/**
+ * The fraction of the timeout by which a call may fail early. A request has the deadline
+ * of its first call, so it takes only calls that were made this soon after that one.
+ */
+const TIMEOUT_TOLERANCE = 0.1;
+/**
+ * The number of microtasks to wait before each request. The callers of the previous
+ * request resume meanwhile, so that their next calls share one request and one sync.
+ */
+const GATHER_MICROTASKS = 8;
+
+/** The size of a call, or the maximum total of a request with several calls. */
+export interface CallSize {
+  /** The number of records or jobs. */
+  readonly count: number;
+  readonly sizeBytes: number;
+}
+
+/** What a {@link CallQueue} must know about a call. */
+export interface CallInput extends CallSize {
+  /** Whether the call may share a request with others. */
+  readonly isCombinable: boolean;
+}
+
+/** The dependencies and settings of a {@link CallQueue}. */
+export interface CallQueueOptions<Input, Result> {
+  readonly clock: Clock;
+  /** Time limit of each call. */
+  readonly timeoutMs: number;
+  readonly requestSizeMax: CallSize;
+  /** Whether a call may be sent again after an unknown outcome. */
+  readonly isRepeatable: Repeatable;
+  /**
+   * Sends calls as one atomic request, with retries, and returns the result of each.
+   * The timeout counts from `startedMs` on the monotonic clock.
+   */
+  readonly send: (
+    inputs: readonly Input[],
+    startedMs: number,
+  ) => Promise<readonly Result[]>;
+  /** Called when the queue has become empty. */
+  readonly onIdle?: () => void;
+}
+
+/** A call that has not been settled. */
+interface PendingCall<Input, Result> {
+  readonly input: Input;
+  readonly startedMs: number;
+  readonly result: PromiseWithResolvers<Result>;
+  /** Whether an earlier request with this call had an unknown outcome. */
+  mayBeApplied: boolean;
+}
+
+/** Sends calls in the order in which they are added. */
+export class CallQueue<Input extends CallInput, Result> {
+  readonly #options: CallQueueOptions<Input, Result>;
+  readonly #calls: PendingCall<Input, Result>[] = [];
+  /** Maximum number of calls in a request. It shrinks to isolate an invalid call. */
+  #callsMax = Infinity;
+  #isRunning = false;
+
+  constructor(options: CallQueueOptions<Input, Result>) {
+    this.#options = options;
+  }
+
+  /** Adds a call, and returns its result. */
+  add(input: Input): Promise<Result> {
+    const startedMs = this.#options.clock.monotonicMs();
+    const result = deferred<Result>();
+    this.#calls.push({ input, startedMs, result, mayBeApplied: false });
+    if (!this.#isRunning) void this.#run();
+    return result.promise;
+  }
+
+  /** Resolves when the calls that were added so far have succeeded or failed. */
+  async whenSettled(): Promise<void> {
+    await Promise.allSettled([this.#calls.at(-1)?.result.promise]);
+  }
+
+  /** Sends requests until the queue is empty. It never rejects: errors go to the calls. */
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    while (this.#calls.length > 0) {
+      for (let turn = 0; turn < GATHER_MICROTASKS; turn++) await undefined;
+      const outage = await this.#sendRequest(this.#selectCalls());
+      this.#rejectExpired(outage);
+    }
+    this.#isRunning = false;
+    this.#callsMax = Infinity;
+    this.#options.onIdle?.();
+  }
+
+  /** Returns the first calls that can share a request, and at least one. */
+  #selectCalls(): PendingCall<Input, Result>[] {
+    const { requestSizeMax, timeoutMs } = this.#options;
+    const first = this.#calls[0]!;
+    if (!first.input.isCombinable) return [first];
+    const startedMaxMs = first.startedMs + TIMEOUT_TOLERANCE * timeoutMs;
+    let { count, sizeBytes } = first.input;
+    let end = 1;
+    for (; end < Math.min(this.#calls.length, this.#callsMax); end++) {
+      const { input, startedMs } = this.#calls[end]!;
+      count += input.count;
+      sizeBytes += input.sizeBytes;
+      const fits = count <= requestSizeMax.count &&
+        sizeBytes <= requestSizeMax.sizeBytes;
+      if (!fits || !input.isCombinable || startedMs > startedMaxMs) break;
+    }
+    return this.#calls.slice(0, end);
+  }
+
+  /**
+   * Sends the first calls of the queue, and settles them unless they must be sent again
+   * in smaller requests. Returns the error if it is an outage.
+   */
+  async #sendRequest(
+    calls: readonly PendingCall<Input, Result>[],
+  ): Promise<ProglogError | undefined> {
+    try {
+      const inputs = calls.map(({ input }) => input);
+      const results = await this.#options.send(inputs, calls[0]!.startedMs);
+      this.#calls.splice(0, calls.length);
+      this.#callsMax *= 2;
+      calls.forEach(({ result }, index) => result.resolve(results[index]!));
+      return undefined;
+    } catch (error) {
+      if (calls.length > 1 && this.#canSplitAfter(error)) {
+        this.#callsMax = Math.ceil(calls.length / 2);
+        const mayBeApplied = outcomeOf(error) === "unknown";
+        for (const call of calls) call.mayBeApplied ||= mayBeApplied;
+        return undefined;
+      }
+      this.#reject(calls.length, error);
+      return isProglogError(error) && isOutage(error) ? error : undefined;
+    }
+  }
+
+  /** Reports whether an error may concern only some calls, which are safe to send again. */
+  #canSplitAfter(error: unknown): error is ProglogError {
+    if (!isProglogError(error)) return false;
+    const isRepeatable = this.#options.isRepeatable === "yes";
+    return isInvalidRequest(
+      isRepeatable ? withOutcome(error, "not_done") : error,
+    );
+  }
+
+  /** Rejects the calls that have spent their time in the queue, with the cause if known. */
+  #rejectExpired(outage: ProglogError | undefined): void {
+    const { clock, timeoutMs } = this.#options;
+    const cutoffMs = clock.monotonicMs() - (1 - TIMEOUT_TOLERANCE) * timeoutMs;
+    const index = this.#calls.findIndex((call) => call.startedMs > cutoffMs);
+    const count = index === -1 ? this.#calls.length : index;
+    if (count === 0) return;
+    const error = outage ?? timeoutError(timeoutMs);
+    this.#reject(count, withOutcome(error, "not_done"));
+  }
+
+  /** Removes the first `count` calls, and rejects them. */
+  #reject(count: number, error: unknown): void {
+    for (const { result, mayBeApplied } of this.#calls.splice(0, count)) {
+      const isUnknown = mayBeApplied && isProglogError(error);
+      result.reject(isUnknown ? withOutcome(error, "unknown") : error);
+    }
+  }
+}

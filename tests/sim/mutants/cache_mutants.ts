@@ -14,6 +14,11 @@ const MATCHES_TEST =
   "tests/net/service/kafka/consumer_groups/pattern_matches_test.ts";
 const PACKS = "core/replica/packs/local_packs.ts";
 const PACKS_TEST = "tests/core/replica/packs/local_packs_test.ts";
+const LEDGERS = "net/service/ledger/ledgers.ts";
+const READER = "core/replica/reads/reader.ts";
+const READER_TEST = "tests/core/replica/reads/stale_reads_test.ts";
+const TIMER = "net/service/schedules/schedule_timer.ts";
+const TIMER_TEST = "tests/net/service/schedules/schedule_timer_test.ts";
 
 export const CACHE_MUTANTS: readonly Mutant[] = [
   mutant(
@@ -213,4 +218,68 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     find: " ${logCount} ",
     replace: " ",
   }),
+  mutant(
+    "keep_key_filters_after_a_restore",
+    "tests/cli/commands/backup/ledgers_test.ts",
+    {
+      file: LEDGERS,
+      find: " && this.#state.resetIndex === resetIndex",
+      replace: "",
+    },
+  ),
+  {
+    name: "keep_key_filters_in_another_term",
+    edits: [{
+      file: LEDGERS,
+      find: "this.#state?.term === term && this.#state.resetIndex",
+      replace: "this.#state?.resetIndex",
+    }, {
+      file: LEDGERS,
+      find: 'term.addEventListener("abort", () => this.#state = undefined);',
+      replace: "",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/ledger/ledgers_test.ts",
+      filter: "between two of its terms",
+    }],
+  },
+  mutant("keep_the_content_version_after_a_compaction", READER_TEST, {
+    file: READER,
+    find: "${this.#manifest.name} ${storage.resetIndex}",
+    replace: "${storage.resetIndex}",
+  }),
+  mutant(
+    "keep_the_content_version_after_a_restore",
+    "tests/net/gateway/kafka/read_ahead_test.ts",
+    {
+      file: READER,
+      find: " ${storage.resetIndex} ",
+      replace: " ",
+    },
+  ),
+  mutant("keep_the_content_version_after_a_truncation", READER_TEST, {
+    file: READER,
+    find: " ${records.generation}",
+    replace: "",
+  }),
+  mutant("keep_the_index_of_schedules_in_another_term", TIMER_TEST, {
+    file: TIMER,
+    find: "${replica.term} ",
+    replace: "",
+  }),
+  mutant("keep_the_index_of_schedules_after_a_restore", TIMER_TEST, {
+    file: TIMER,
+    find: " ${replica.resetIndex}",
+    replace: "",
+  }),
+  mutant(
+    "run_the_cached_code_of_another_build",
+    "tests/scripts/chunk_archive_test.ts",
+    {
+      file: "scripts/release/chunk_loader.ts",
+      find: ' && source.startsWith(`["${value[0]}",`)',
+      replace: "",
+    },
+  ),
 ];

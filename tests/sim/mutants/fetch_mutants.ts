@@ -132,6 +132,16 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
     find: "results.every(",
     replace: "results.some(",
   }),
+  killedBy(SHARE_TEST, "deliver_from_a_queue_that_has_ended", {
+    file: SHARE_FETCH,
+    find: "if (!delivery.queue.isEnded) ",
+    replace: "",
+  }),
+  killedBy(SHARE_TEST, "drop_the_deliveries_behind_a_queue_that_has_ended", {
+    file: SHARE_FETCH,
+    find: "if (!delivery.queue.isEnded) ",
+    replace: "if (delivery.queue.isEnded) break;\n      ",
+  }),
 ];
 
 function killedBy(file: string, name: string, edit: Edit): Mutant {

@@ -2,6 +2,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const SERVICE = "tests/net/service/records/import_batches_test.ts";
+const DECODER = "net/protocol/kafka/records/decode_import.ts";
 
 /** Returns a mutant that the importer of the node simulator must kill too. */
 function withSeeds({ killers, ...rest }: Mutant): Mutant {
@@ -21,8 +22,23 @@ export const IMPORT_MUTANTS: readonly Mutant[] = [
     replace: "",
   })),
   withSeeds(mutant("expire_a_batch_without_a_timestamp", SERVICE, {
-    file: "net/protocol/kafka/records/decode_import.ts",
+    file: DECODER,
     find: "isValid ? timeMs : 0",
     replace: "isValid ? timeMs : 1",
   })),
+  mutant("keep_a_batch_that_passes_the_end_of_an_import", SERVICE, {
+    file: DECODER,
+    find: " && base + count <= end;",
+    replace: ";",
+  }),
+  mutant("keep_a_batch_that_passes_the_end_of_an_import_by_one", SERVICE, {
+    file: DECODER,
+    find: "base + count <= end;",
+    replace: "base + count - 1 <= end;",
+  }),
+  mutant("keep_a_batch_that_starts_before_an_import", SERVICE, {
+    file: DECODER,
+    find: "mayKeep = base >= from && ",
+    replace: "mayKeep = ",
+  }),
 ];

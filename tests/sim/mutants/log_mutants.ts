@@ -26,6 +26,11 @@ const COLD_READ: TestKiller = {
   file: "tests/core/log/read/cold_read_test.ts",
 };
 
+const DURABLE_REPAIRS: TestKiller = {
+  kind: "test",
+  file: "tests/core/log/recovery/durable_repairs_test.ts",
+};
+
 export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "trust_damaged_index_block",
@@ -213,5 +218,32 @@ import { believeTornEntry } from "../../../tests/sim/mutants/believe_torn_entry.
       replace: "    Math.min(CHUNK_BYTES, remaining),",
     }],
     killers: [TRUNCATE_CRASH],
+  },
+  {
+    name: "truncate_the_excess_of_a_segment_without_a_sync",
+    edits: [{
+      file: "core/log/recovery/recovery.ts",
+      find: "await scan.active!.file.sync();",
+      replace: "",
+    }],
+    killers: [DURABLE_REPAIRS],
+  },
+  {
+    name: "remove_leftover_padding_without_a_sync",
+    edits: [{
+      file: "core/log/segment/segment_files.ts",
+      find: "file.truncate(sizeBytes);\n      await file.sync();",
+      replace: "file.truncate(sizeBytes);",
+    }],
+    killers: [DURABLE_REPAIRS],
+  },
+  {
+    name: "repair_a_header_without_a_sync",
+    edits: [{
+      file: "core/log/segment/segment_files.ts",
+      find: "encodeSegmentHeader(header), 0);\n      await file.sync();",
+      replace: "encodeSegmentHeader(header), 0);",
+    }],
+    killers: [DURABLE_REPAIRS],
   },
 ];

@@ -2,6 +2,8 @@
 import { type Mutant, mutant, type SeedKiller } from "./mutant.ts";
 
 const COMPRESSION_TEST = "tests/net/gateway/kafka/compression_test.ts";
+const FILTERS = "net/service/ledger/key_filters.ts";
+const LEDGERS_TEST = "tests/net/service/ledger/ledgers_test.ts";
 
 /** Returns a mutant that a workload of the node simulator must kill too. */
 function withSeeds(
@@ -87,6 +89,34 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
       file: "net/service/atomic_writes/transact.ts",
       find: "if (command.commits.length > 0) consumers.commits.flush();",
       replace: "",
+    },
+  ),
+  mutant("filter_misses_the_second_ledger_of_a_write", LEDGERS_TEST, {
+    file: FILTERS,
+    find: "const own = keys.find(",
+    replace: "const own = keys.slice(0, 1).find(",
+  }),
+  mutant("write_updates_only_its_first_filter", LEDGERS_TEST, {
+    file: FILTERS,
+    find: "for (const { logId } of keys)",
+    replace: "for (const { logId } of keys.slice(0, 1))",
+  }),
+  mutant(
+    "unfinished_filter_misses_the_second_ledger_of_a_write",
+    LEDGERS_TEST,
+    {
+      file: FILTERS,
+      find: "this.#building?.addWrite(keys);",
+      replace: "this.#building?.addWrite(keys.slice(0, 1));",
+    },
+  ),
+  mutant(
+    "new_filter_misses_the_second_ledger_of_a_write_in_flight",
+    LEDGERS_TEST,
+    {
+      file: FILTERS,
+      find: "filter.addWrite(keys);",
+      replace: "filter.addWrite(keys.slice(0, 1));",
     },
   ),
 ];

@@ -122,6 +122,22 @@ Deno.test("keys, job IDs, results and schedules follow their topic", async (t) =
   }
 });
 
+Deno.test("restored keys are known to a leader that had another ledger with the same ID", async () => {
+  await using cluster = await TestCluster.start();
+  const file = `${cluster.directory}/f`;
+  await cluster.create("a");
+  await sendKeyed(cluster.client, "a", "restored");
+  await run(cluster, `backup ${file}`);
+  await cluster.replace();
+  // These lookups make the leader build a filter of the keys of its own ledger.
+  await cluster.create("a");
+  for (const key of ["x", "y", "z"]) await sendKeyed(cluster.client, "a", key);
+  await run(cluster, "topics delete a --yes");
+  await run(cluster, `backup restore ${file}`);
+  assert.ok(await sendKeyed(cluster.client, "a", "restored"));
+  assert.ok(!await sendKeyed(cluster.client, "a", "x"));
+});
+
 Deno.test("a backup with a ledger is not restored below its feature level", async () => {
   await using source = await TestCluster.start();
   await sendKeyed(source.client, "default");

@@ -1,7 +1,12 @@
-/** Tests that a node does not use what it cached before it lost entries. */
+/** Tests that a node does not use what it cached before its records changed. */
 import assert from "node:assert/strict";
+import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
+import { whenWarm } from "../../../../core/cold_read.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
+import { encodePairs } from "../../pack/support/compacted_logs.ts";
+import { createCluster, packAll } from "../packs/pack_world.ts";
 import {
+  createLog,
   encodeValues,
   readValues,
   ReplicaWorld,
@@ -57,4 +62,30 @@ Deno.test("contentVersion changes with a truncation but not with an append, and 
   assert.ok(![version, undefined].includes(log.contentVersion));
   await world.stopAll();
   assert.equal(log.contentVersion, undefined);
+});
+
+Deno.test("contentVersion changes when a compaction rewrites a pack and no segment", async () => {
+  const tombstoneAgeMs = 20_000;
+  await using cluster = await createCluster(["a"]);
+  const { time } = cluster;
+  const { replica } = await cluster.leader();
+  const labels = new Map([
+    [COMPACTION_LABELS.mode, "on"],
+    [COMPACTION_LABELS.tombstoneAgeMs, `${tombstoneAgeMs}`],
+  ]);
+  const log = replica.log(
+    await time.settled(createLog(replica, "users", { labels })),
+  );
+  const records = encodePairs([["a", null], ["b", "1"]]);
+  await time.settled(log.propose({ records, count: 2 }));
+  await packAll(cluster);
+  const hasTombstone = async () => {
+    const request = { offset: 0, endOffset: 1, bytesMax: 1, headroomBytes: 0 };
+    return (await time.settled(whenWarm(() => log.read(request))))?.count === 1;
+  };
+  assert.ok(await hasTombstone());
+  const version = log.contentVersion;
+  await time.run(2 * tombstoneAgeMs);
+  assert.ok(!await hasTombstone());
+  assert.ok(![version, undefined].includes(log.contentVersion));
 });

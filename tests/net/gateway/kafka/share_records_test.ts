@@ -257,6 +257,50 @@ testSingle(
   },
 );
 
+/** The changes that end the queue of topic "a", and the next fetch of another member. */
+const QUEUE_ENDINGS = {
+  reset: {
+    end: ({ group }) => {
+      const logId = group.replica.logs.findId("a");
+      const [{ name }] = group.replica.queues.values();
+      return changeCursor(group, { kind: "reset", logId, name, offset: 2 });
+    },
+    next: ["2-2/1"],
+  },
+  deleted: {
+    end: ({ service }) => service.logs.delete(createTestCall(), { name: "a" }),
+    next: [KAFKA_ERROR.UNKNOWN_TOPIC_ID],
+  },
+};
+
+for (const [ending, { end, next }] of Object.entries(QUEUE_ENDINGS)) {
+  testSingle(
+    `a response omits the records of a queue that is ${ending} after they were locked`,
+    async (broker) => {
+      const [, y] = await setUp(broker, 3);
+      await broker.produce("b", batchOf(["w0", "w1"]));
+      const x = new Member(broker, "x", ["b", "a"]);
+      // After this record of "b", the next fetch reads "a" first.
+      assert.deepEqual(await x.fetch({ maxRecords: 1 }), ["0-0/1"]);
+      // The response waits for the commit of the acknowledgement.
+      const resume = stallDisk(broker);
+      const fetching = x.start(SHARE_FETCH, { acks: [[0, 0, ACCEPT]] });
+      await broker.world.time.run(1);
+      const ended = end(broker);
+      await broker.world.time.run(100);
+      resume();
+      const [{ responses }] = await broker.settled(
+        Promise.all([fetching, ended]),
+      );
+      const values = responses.flatMap(({ partitions: [{ records }] }) =>
+        valuesOf(records)
+      );
+      assert.deepEqual(values, ["w1"]);
+      assert.deepEqual(await y.fetch(), next);
+    },
+  );
+}
+
 testSingle("a share session follows its epochs", async (broker) => {
   const { SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH } = KAFKA_ERROR;
   const [x, y] = await setUp(broker, 3);

@@ -138,3 +138,65 @@ Deno.test("Ledgers.get() skips the search for new keys, and misses no key while 
     assert.notEqual(await get("k2999"), undefined);
     assert.equal(measure(), 1_536);
   }));
+
+/** The states of a ledger's filter when a write starts. Each function leads to one. */
+const FILTER_STATES = {
+  "is complete": async ({ lookUp, sleep, write }) => {
+    await lookUp();
+    await sleep();
+    await write();
+  },
+  "is being built": async ({ lookUp, replica, write }) => {
+    // The write starts after the scan of the build has fixed its range.
+    const { logById } = replica;
+    const written = Promise.withResolvers();
+    replica.logById = (id) => {
+      replica.logById = logById;
+      written.resolve(write());
+      return logById(id);
+    };
+    await lookUp();
+    await written.promise;
+  },
+  "is built during the write": ({ lookUp, write }) =>
+    Promise.all([write(), lookUp()]),
+};
+
+for (const [state, writeInState] of Object.entries(FILTER_STATES)) {
+  Deno.test(`Ledgers.get() finds the keys of a write's second ledger if its filter ${state}`, () =>
+    withLedger(async ({ client, fixture, leader, entry }) => {
+      const { ledgers, replica } = leader();
+      await client.logs.create("second");
+      const ownerId = replica.logs.findId("second");
+      await ledgers.create(ownerId);
+      const entries = [
+        entry("ka"),
+        ...["kb", "kc"].map((key) => entry(key, { ownerId })),
+      ];
+      const sleep = () => fixture.sleep(100);
+      await writeInState({
+        lookUp: () => ledgers.get({ ownerId, key: "knew" }, signal),
+        write: () => ledgers.write({}, entries),
+        replica,
+        sleep,
+      });
+      await sleep();
+      for (const written of entries) {
+        assert.equal((await ledgers.get(written, signal))?.key, written.key);
+      }
+    }));
+}
+
+Deno.test("Ledgers.get() finds a key that another leader wrote between two of its terms", () =>
+  withLedger(async ({ client, fixture, leader, entry, get }) => {
+    const { ledgers } = leader();
+    const { nodeId } = fixture.cluster.leader.replica;
+    assert.equal(await get("ka"), undefined);
+    await fixture.sleep(100);
+    await fixture.changeLeader();
+    await leader().ledgers.write({}, [entry("ka")]);
+    while (leader().ledgers !== ledgers) {
+      await client.transferLeader({ to: nodeId });
+    }
+    assert.equal((await get("ka"))?.key, "ka");
+  }));

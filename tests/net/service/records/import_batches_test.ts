@@ -201,6 +201,27 @@ testWithAgent(
 );
 
 testWithAgent(
+  "an import cuts the batches that pass either end of its range",
+  async ({ create }) => {
+    for (const codec of [undefined, "gzip"]) {
+      const topic = await create(`cut-${codec}`);
+      // These batches are large enough to be stored as they are, unless they are cut.
+      const records = recordsAt(sequence(0, 300));
+      const batches = [0, 100, 200].map((from) =>
+        buildSourceBatch(records.slice(from, from + 100), { codec })
+      );
+      // The first range ends one record before the end of the second batch.
+      for (const [from, end] of [[0, 199], [199, 201], [201, 300]]) {
+        await topic.append(from, end, batches);
+        const { records: found, position } = await topic.fetch();
+        assert.equal(position, end);
+        assert.deepEqual(found, records.slice(0, end));
+      }
+    }
+  },
+);
+
+testWithAgent(
   "an import keeps the source's LogAppendTime",
   async ({ create }) => {
     const topic = await create("stamped", {

@@ -8,6 +8,7 @@ import type {
   AgentOptions,
   AgentSecurity,
 } from "../../net/agent/agent_config.ts";
+import { RESIDENT_THRESHOLD_BYTES } from "../../net/agent/memory_manager.ts";
 import type { CertificateFiles } from "../../net/auth/certificate_files.ts";
 import { createClient } from "../../net/client/mod.ts";
 import { createLogger, type RootLogger } from "../../net/telemetry/logger.ts";
@@ -15,6 +16,14 @@ import { until } from "../e2e/support/process.ts";
 
 const MIB = 1024 * 1024;
 const LOOPBACK = { host: "127.0.0.1", port: 0 } as const;
+
+// An agent forces full garbage collections while its process is large. Here the size
+// is that of the tests, and the collections would take a quarter of their CPU time.
+const { memoryUsage } = Deno;
+Deno.memoryUsage = () => {
+  const usage = memoryUsage();
+  return { ...usage, rss: Math.min(usage.rss, RESIDENT_THRESHOLD_BYTES - 1) };
+};
 
 /**
  * Returns the options of an agent that bootstraps a single-node cluster on free

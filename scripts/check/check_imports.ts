@@ -1,7 +1,7 @@
 /**
- * Checks the source tree against the rules in import_rules.ts, cycle_rules.ts
- * and source_rules.ts. It prints each violation as `file:line message`, and
- * exits with status 1 if there are any.
+ * Checks the source tree against the rules in import_rules.ts, cycle_rules.ts,
+ * source_rules.ts and tls_rules.ts. It prints each violation as
+ * `file:line message`, and exits with status 1 if there are any.
  *
  * Usage: `deno run -A scripts/check/check_imports.ts [ROOT]`.
  */
@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { checkCode } from "./source_rules.ts";
 import { checkImports } from "./import_rules.ts";
 import type { SourceFile, Violation } from "./source_text.ts";
+import { checkTls } from "./tls_rules.ts";
 
 const SOURCE_DIRECTORIES: readonly string[] = [
   "certs",
@@ -25,7 +26,7 @@ export function checkTree(root: string): Violation[] {
   const files = SOURCE_DIRECTORIES.flatMap((directory) =>
     readSources(root, directory)
   );
-  return [...checkImports(files), ...checkCode(files)];
+  return [...checkImports(files), ...checkCode(files), ...checkTls(files)];
 }
 
 function readSources(root: string, directory: string): SourceFile[] {

@@ -5,6 +5,7 @@ import {
   checkTree,
   formatViolation,
 } from "../../scripts/check/check_imports.ts";
+import { checkTls } from "../../scripts/check/tls_rules.ts";
 
 /** Returns the violations in a temporary tree that contains the given files. */
 function findViolations(files: Record<string, string>): string[] {
@@ -286,4 +287,31 @@ Deno.test("checkTree() reports sibling folders that import each other", () => {
     }),
     ["core/log/index/:1 is in an import cycle with core/log/read/"],
   );
+});
+
+Deno.test("checkTree() lets only the TLS client open TLS connections", () => {
+  const forbidden = [
+    'import tls from "node:tls";',
+    'import * as tls from "node:tls";',
+    'import { connect as dial, TLSSocket } from "node:tls";',
+    'const tls = await import("node:tls");',
+    'import { request } from "node:https";',
+    'import http2 from "node:http2";',
+    "new TLSSocket(socket);",
+    "await Deno.connectTls(options);",
+    "await fetch(url);",
+    'import grpc from "@grpc/grpc-js";',
+    'import request from "a-new-package";',
+  ];
+  for (const text of forbidden) {
+    const violations = checkTls([{ path: "net/os/a.ts", text }]);
+    assert.equal(violations.length, 1, text);
+  }
+  const allowed = [
+    { path: "net/os/a.ts", text: 'import { TLSSocket } from "node:tls";' },
+    { path: "net/os/a.ts", text: "await reader.fetch(request);" },
+    { path: "net/transport/tls_client.ts", text: forbidden[2] },
+  ];
+  assert.deepEqual(checkTls(allowed), []);
+  assert.equal(findViolations({ "net/os/a.ts": forbidden[0] }).length, 1);
 });

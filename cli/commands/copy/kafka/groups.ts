@@ -110,14 +110,14 @@ async function* readGroups(
     for (let start = 0; start < groups.length; start += GROUPS_PER_REQUEST) {
       const batch = groups.slice(start, start + GROUPS_PER_REQUEST);
       const request = { groups: batch, requireStable: true };
-      const fetch = (groupId: string) =>
+      const fetchOffsets = (groupId: string) =>
         source.send(OFFSET_FETCH, { ...request, groupId }, options);
-      const all = (await fetch(batch[0]!.groupId)).groups;
+      const all = (await fetchOffsets(batch[0]!.groupId)).groups;
       const page = [];
       for (const { groupId: name, groupState, protocolType: type } of batch) {
         // Before version 8, a request has one group.
         const found = all.find(({ groupId }) => groupId === name);
-        const { errorCode, topics } = found ?? await fetch(name);
+        const { errorCode, topics } = found ?? await fetchOffsets(name);
         const error = errorCode && errorCode !== KAFKA_ERROR.GROUP_ID_NOT_FOUND
           ? toSourceError(errorCode, "read the group's offsets")
           : undefined;

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import type { KeyObject } from "node:crypto";
 import forge from "node-forge";
-import { readDer } from "./certificate_identity.ts";
+import { readDer } from "./der.ts";
 import { parseBlocks } from "./pem.ts";
 
 const JKS_MAGIC = 0xfeedfeed;

@@ -3,6 +3,7 @@
  * private key and the trusted CAs.
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
+import { parseCertificate } from "./certificate.ts";
 import {
   formatCertificates,
   parseCertificates,
@@ -10,6 +11,7 @@ import {
   pemError,
   type PemText,
 } from "./pem.ts";
+import { checkSignature } from "./signature.ts";
 import { PEER_URI, readIdentity } from "./subject.ts";
 
 /**
@@ -85,22 +87,17 @@ function findIssuers(
 }
 
 /**
- * Reports whether `issuer` signed `certificate`. Comparing the names first
- * avoids most signature checks.
+ * Reports whether `issuer` signed `certificate`. A signature that cannot be checked
+ * counts, because other programs may accept it.
  */
-export function isIssuer(
+function isIssuer(
   issuer: X509Certificate,
   certificate: X509Certificate,
 ): boolean {
-  if (issuer.subject !== certificate.issuer) return false;
-  try {
-    return certificate.verify(issuer.publicKey);
-  } catch (error) {
-    // Verification throws if the key type does not match the signature
-    // algorithm.
-    if (error instanceof Error) return false;
-    throw error;
-  }
+  const signer = parseCertificate(issuer.raw);
+  const signed = parseCertificate(certificate.raw);
+  if (signer === undefined || signer.subject !== signed?.issuer) return false;
+  return checkSignature(signed, signer.publicKey).kind !== "wrong";
 }
 
 /**

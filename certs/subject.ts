@@ -6,16 +6,11 @@
  */
 import { createHash, X509Certificate } from "node:crypto";
 import { isPlainName, normalizeName, quoteName } from "../core/names.ts";
+import type { Validity } from "./certificate.ts";
 import { type CertificateNames, readNames } from "./certificate_identity.ts";
 
 /** The subject alternative name that marks a peer certificate. */
 export const PEER_URI = "proglog://peer";
-
-/** The period in which a certificate is valid, in milliseconds since the epoch. */
-export interface Validity {
-  readonly fromMs: number;
-  readonly untilMs: number;
-}
 
 /**
  * The subject and role in a certificate, or the reason why it has no valid

@@ -22,8 +22,8 @@ import { formatRemoteAddress, type TlsMaterial } from "../transport/types.ts";
 import {
   certificateHosts,
   checkCertificateHost,
-  type DialMaterial,
-} from "../transport/connector.ts";
+} from "../transport/certificate_hosts.ts";
+import type { DialMaterial } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
 import { createSecondAlignedScheduler } from "../../core/timing/whole_second.ts";

@@ -4,19 +4,11 @@
  */
 import { Buffer } from "node:buffer";
 import net from "node:net";
-import tls, { type TLSSocket } from "node:tls";
-import { isVersion1 } from "../../certs/certificate_identity.ts";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { METADATA } from "../protocol/kafka/messages/cluster.ts";
 import type { ValueOf } from "../protocol/kafka/schema.ts";
-import { checkCertificateHost } from "../transport/connector.ts";
-import {
-  type ClientConfig,
-  type Options,
-  readConfig,
-  type TlsConfig,
-} from "./config.ts";
+import { type ClientConfig, type Options, readConfig } from "./config.ts";
 import { Connection } from "./connection.ts";
 import { logIn } from "./sasl.ts";
 import type { ClusterMetadata, KafkaClient, TopicMetadata } from "./types.ts";
@@ -121,14 +113,17 @@ class ClusterClient implements KafkaClient {
     const config = this.#config;
     const idle = this.#findIdle(name);
     const connection = idle ??
-      new Connection(openSocket(address, config), config.timeoutMs);
+      new Connection(
+        config.tls?.connect(address) ?? net.connect(address),
+        config.timeoutMs,
+      );
     this.#connections.set(connection, undefined);
     const abort = () => connection.close();
     signal?.addEventListener("abort", abort);
     if (this.#isClosed || signal?.aborted) abort();
     try {
       if (idle === undefined) {
-        this.#checkCluster(await handshake(connection, address, config));
+        this.#checkCluster(await handshake(connection, config));
       }
       const result = await run(connection);
       this.#preferred = [address];
@@ -198,43 +193,14 @@ function failOffline(subject: string): never {
   throw new ProglogError("unavailable", `${subject} of the source is offline`);
 }
 
-/** Starts connecting to a broker. */
-function openSocket(at: Endpoint, config: ClientConfig): net.Socket {
-  if (config.tls === undefined) return net.connect(at);
-  return tls.connect({
-    ...at,
-    ...config.tls.material,
-    servername: net.isIP(at.host) === 0 ? at.host : undefined,
-    rejectUnauthorized: config.tls.verifier !== undefined,
-    checkServerIdentity: () => undefined, // `verify` checks the host.
-  });
-}
-
-/** Negotiates versions, verifies the broker, logs in, and returns the cluster ID. */
+/** Negotiates versions, logs in, and returns the cluster ID. */
 async function handshake(
   connection: Connection,
-  { host }: Endpoint,
   config: ClientConfig,
 ): Promise<string> {
   await connection.negotiate();
-  if (config.tls) verify(connection.socket as TLSSocket, host, config.tls);
   if (config.login) await logIn(connection, config.login);
   return (await connection.send(METADATA, { topics: [] })).clusterId ?? "";
-}
-
-/** Verifies a broker's certificate. No secret has been sent before. */
-function verify(socket: TLSSocket, host: string, tls: TlsConfig): void {
-  if (tls.verifier === undefined) return;
-  const certificate = socket.getPeerCertificate();
-  let reason = tls.verifier.check(socket, Date.now());
-  if (isVersion1(certificate.raw)) {
-    reason =
-      "it has an X.509 version 1 certificate, which cannot be verified; issue one with a subjectAltName, or set enable.ssl.certificate.verification=false";
-  } else if (tls.checksHost && checkCertificateHost(host, certificate)) {
-    reason ??=
-      `its certificate does not name ${host}; use a name in it, or set ssl.endpoint.identification.algorithm to an empty value`;
-  }
-  if (reason !== undefined) throw new ProglogError("unauthenticated", reason);
 }
 
 /** Returns the remedy for the reason of a failed handshake, if one is known. */
@@ -243,6 +209,12 @@ function findRemedy(reason: string, config: ClientConfig): string {
   const other = config.tls ? "PLAINTEXT" : "SSL";
   if (/client cert|rejected/.test(reason)) return "check ssl.keystore.location";
   if (/not signed/.test(reason)) return "set ssl.truststore.location to its CA";
+  if (/does not name/.test(reason)) {
+    return "use a name in it, or set ssl.endpoint.identification.algorithm to an empty value";
+  }
+  if (/cannot be checked/.test(reason)) {
+    return "to accept any server, set enable.ssl.certificate.verification=false";
+  }
   if (/closed at once|not speak/.test(reason)) {
     return `check the port, or try security.protocol=${other} or SASL_${other}`;
   }

@@ -1,12 +1,12 @@
 /** Reads the settings of Java and librdkafka clients. Errors quote no secret value. */
 import { Buffer } from "node:buffer";
-import tls from "node:tls";
+import { getCACertificates, rootCertificates } from "node:tls";
 import { parseKeyStore } from "../../certs/key_store.ts";
 import { formatCertificates } from "../../certs/pem.ts";
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { readBytes } from "../os/files.ts";
-import { ChainVerifier } from "../transport/trusted_connections.ts";
+import { type ServerVerification, TlsClient } from "../transport/tls_client.ts";
 import { findJaasOption, parseProperties } from "./properties.ts";
 import { type Login, MECHANISMS } from "./sasl.ts";
 
@@ -31,15 +31,8 @@ export interface Options {
 
 /** The settings of a client. */
 export interface ClientConfig extends Options {
-  readonly tls: TlsConfig | undefined;
+  readonly tls: TlsClient | undefined;
   readonly login: Login | undefined;
-}
-
-/** The TLS settings. Without a verifier, every certificate is accepted. */
-export interface TlsConfig {
-  readonly material: { ca: string; cert?: string; key?: string };
-  readonly verifier: ChainVerifier | undefined;
-  readonly checksHost: boolean;
 }
 
 type Properties = ReadonlyMap<string, string>;
@@ -81,20 +74,23 @@ function readLogin(properties: Properties): Login {
   return { mechanism, user: find("username"), password: find("password") };
 }
 
-function readTls(properties: Properties): TlsConfig {
+function readTls(properties: Properties): TlsClient {
   const password = get(properties, "ssl.truststore.password") ?? "";
   const ca = readStore(properties, TRUST_KEYS, (bytes) => {
     const { certificates } = parseKeyStore(bytes, password);
     if (certificates.length === 0) fail("the trust store has no certificate");
     return formatCertificates(certificates);
-  }) ?? tls.getCACertificates("system").concat(tls.rootCertificates).join("\n");
-  const verifies = get(properties, "enable.ssl.certificate.verification");
+  }) ?? getCACertificates("system").concat(rootCertificates).join("\n");
+  const verification = readVerification(properties);
+  return new TlsClient({ ca, verification, ...readIdentity(properties) });
+}
+
+function readVerification(properties: Properties): ServerVerification {
+  if (get(properties, "enable.ssl.certificate.verification") === "false") {
+    return "none";
+  }
   const algorithm = properties.get("ssl.endpoint.identification.algorithm");
-  return {
-    material: { ca, ...readIdentity(properties) },
-    verifier: verifies === "false" ? undefined : new ChainVerifier(ca),
-    checksHost: !/^(none|""|)$/i.test(algorithm ?? "https"),
-  };
+  return /^(none|""|)$/i.test(algorithm ?? "https") ? "any_host" : "full";
 }
 
 /** Returns the client's key and its certificate chain as PEM, if it has one. */

@@ -43,7 +43,7 @@ const TIMEOUT_MAX_MS = 3_600_000;
 export class Connection {
   /** The wall time after which no request may start, because the session ends. */
   expiresAtMs = Infinity;
-  readonly socket: Socket;
+  readonly #socket: Socket;
   readonly #timeoutMs: number;
   readonly #frames = new FrameReader();
   /** The broker's versions. Every broker supports version 0 of ApiVersions. */
@@ -57,7 +57,7 @@ export class Connection {
 
   /** Takes over a socket, which may still be connecting. */
   constructor(socket: Socket, timeoutMs: number) {
-    this.socket = socket.setNoDelay(true);
+    this.#socket = socket.setNoDelay(true);
     this.#timeoutMs = timeoutMs;
     socket.on("data", (chunk: Uint8Array) => this.#receive(chunk));
     const explainClose = () =>
@@ -105,7 +105,7 @@ export class Connection {
       Math.min(delayMs, TIMEOUT_MAX_MS),
     );
     this.#response = Promise.withResolvers();
-    this.socket.write(encodeRequest(api, { version, id }, request));
+    this.#socket.write(encodeRequest(api, { version, id }, request));
     const bytes = await this.#response.promise;
     const encoding = toMessageVersion(api, version);
     const reader = new MessageReader(bytes, encoding, RESPONSE_ELEMENTS_MAX);
@@ -121,7 +121,7 @@ export class Connection {
     this.#failure ??= new ProglogError(code, reason);
     this.#response?.reject(this.#failure);
     clearTimeout(this.#timer);
-    this.socket.destroy();
+    this.#socket.destroy();
   }
 
   #receive(chunk: Uint8Array): void {

@@ -2,7 +2,7 @@
  * The types that the service shares with its protocol adapters: callers, calls,
  * streams, and the requests and responses of the operations on records.
  */
-import type { Validity } from "../../certs/subject.ts";
+import type { Validity } from "../../certs/certificate.ts";
 import type { ReadAdmission } from "../../core/cold_read.ts";
 import type { BufferPool } from "../../core/bytes/buffer_pool.ts";
 import type {

@@ -23,6 +23,7 @@ import {
   type ReadableSpan,
 } from "@opentelemetry/sdk-trace";
 import type { TraceFields } from "../../core/trace.ts";
+import { createCollectorAgent } from "./collector_agent.ts";
 import type { EndedSpan, SpanLink } from "./tracer.ts";
 
 /** Maximum time that a span waits for its batch to fill. */
@@ -55,7 +56,12 @@ export class SpanPipeline {
 
   constructor(options: SpanPipelineOptions) {
     const { url, timeoutMs, onExported } = options;
-    const exporter = new OTLPTraceExporter({ url, timeoutMillis: timeoutMs });
+    const agent = createCollectorAgent(new URL(url), timeoutMs);
+    const exporter = new OTLPTraceExporter({
+      url,
+      timeoutMillis: timeoutMs,
+      httpAgentOptions: () => agent,
+    });
     this.#resource = resourceFromAttributes(options.resource);
     this.#processor = new BatchSpanProcessor({
       maxQueueSize: options.queueSizeMax,
@@ -72,7 +78,7 @@ export class SpanPipeline {
             // shutdown() reject before the other batches have been sent.
             done({ code: ExportResultCode.SUCCESS });
           }),
-        shutdown: () => exporter.shutdown(),
+        shutdown: () => exporter.shutdown().finally(() => agent.destroy()),
       },
     });
   }

@@ -1,26 +1,21 @@
 /**
- * Opens outgoing TCP and TLS connections. The server's certificate must be
- * signed by the given CA and match the host. IP addresses are matched here,
- * because the runtime checks only DNS names. Every failure is a `ProglogError`
- * that describes the cause.
+ * Opens the TCP and TLS connections to agents, with timeouts. tls_client.ts
+ * verifies the server. Every failure is a `ProglogError` that describes the cause.
  */
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
-import { Buffer } from "node:buffer";
-import { connect as connectTcp, isIP, type Socket } from "node:net";
-import tls, { type PeerCertificate, type TLSSocket } from "node:tls";
+import { connect as connectTcp, type Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 import type { Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { ErrorKind } from "../../core/error_kinds.ts";
-import { readHosts } from "../../certs/certificate_identity.ts";
+import { HOST_MISMATCH_CODE } from "./certificate_hosts.ts";
+import { TlsClient } from "./tls_client.ts";
 import {
   explainServerFailure,
   isConnectionRefused,
   isHangUp,
 } from "./tls_errors.ts";
-import {
-  ChainVerifier,
-  type TrustedConnections,
-} from "./trusted_connections.ts";
+import type { TrustedConnections } from "./trusted_connections.ts";
 import type { TlsMaterial } from "./types.ts";
 
 /**
@@ -28,8 +23,6 @@ import type { TlsMaterial } from "./types.ts";
  * need to contain it.
  */
 const FALLBACK_SERVER_NAME = "proglog";
-/** The code of node:tls for a certificate that is not valid for the host. */
-const HOST_MISMATCH_CODE = "ERR_TLS_CERT_ALTNAME_INVALID";
 
 /** The TLS credentials for outgoing connections. */
 export interface DialMaterial extends Partial<TlsMaterial> {
@@ -69,7 +62,14 @@ export interface ConnectOptions {
  */
 export function connect(options: ConnectOptions): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = openSocket(options);
+    const socket = openSocket(options, () => {
+      const error = options.tls && admitServer(socket as TLSSocket, options);
+      if (error !== undefined) return fail(error);
+      cancelTimeouts();
+      socket.off("error", onError);
+      socket.off("close", onClose);
+      resolve(socket);
+    });
     const fail = (error: ProglogError) => {
       cancelTimeouts();
       socket.on("error", () => undefined);
@@ -93,131 +93,34 @@ export function connect(options: ConnectOptions): Promise<Socket> {
     socket.on("error", onError);
     socket.on("close", onClose);
     socket.once("connect", cancelTcpTimeout);
-    socket.once(options.tls === undefined ? "connect" : "secureConnect", () => {
-      const error = options.tls === undefined
-        ? undefined
-        : verifyServer(socket as TLSSocket, options);
-      if (error !== undefined) return fail(error);
-      cancelTimeouts();
-      socket.off("error", onError);
-      socket.off("close", onClose);
-      resolve(socket);
-    });
   });
 }
 
 /**
- * Starts connecting. The runtime throws synchronously for an invalid address,
- * such as "host:99999".
+ * Starts connecting, and calls `onOpen` when the connection is ready. The runtime
+ * throws synchronously for an invalid address, such as "host:99999".
  */
-function openSocket(options: ConnectOptions): Socket {
-  const { host, port, tls } = options;
+function openSocket(options: ConnectOptions, onOpen: () => void): Socket {
+  const { host, port, protocol, tls } = options;
+  const target = { host, port, protocol, fallbackName: FALLBACK_SERVER_NAME };
   try {
     return tls === undefined
-      ? connectTcp({ host, port })
-      : connectTls(options, tls);
+      ? connectTcp({ host, port }, onOpen)
+      : new TlsClient(tls).connect(target, onOpen);
   } catch (cause) {
     if (!(cause instanceof Error)) throw cause;
     throw connectError(options, "unavailable", cause.message, { cause });
   }
 }
 
-function connectTls(
-  options: ConnectOptions,
-  material: DialMaterial,
-): TLSSocket {
-  const isAddress = isIP(options.host) !== 0;
-  return tls.connect({
-    host: options.host,
-    port: options.port,
-    cert: material.cert,
-    key: material.key,
-    ca: material.ca,
-    servername: isAddress ? FALLBACK_SERVER_NAME : options.host,
-    ALPNProtocols: [options.protocol],
-    minVersion: "TLSv1.2",
-    rejectUnauthorized: true,
-    checkServerIdentity: (_name, certificate) =>
-      checkCertificateHost(options.host, certificate),
-  });
-}
-
 /**
- * Checks that a certificate is valid for `host` (RFC 9525 section 6), and
- * returns an error if it is not. The names are parsed from the DER bytes,
- * because in the runtime's text form a name with a comma looks like two names.
+ * Passes a verified connection to the trust monitor. Returns an error if the monitor
+ * rejects it, or if the server has not selected the ALPN protocol.
  */
-export function checkCertificateHost(
-  host: string,
-  { subject, raw }: Pick<PeerCertificate, "subject" | "raw">,
-): Error | undefined {
-  const { names, addresses } = readHosts(raw);
-  if (isIP(host) === 0) {
-    const validNames = names.filter((name) => HOST_NAME.test(name));
-    // The common name counts only if there are no DNS names.
-    return tls.checkServerIdentity(host, {
-      subject: names.length === 0 ? subject : {},
-      subjectaltname: validNames.map((name) => `DNS:${name}`).join(", "),
-    } as PeerCertificate);
-  }
-  const hasMatchingAddress = addresses.map(formatAddress)
-    .some((address) => isSameAddress(address, host));
-  if (hasMatchingAddress) return undefined;
-  const error = new Error(
-    `the server's certificate does not name ${host}, only ${
-      certificateHosts(raw).join(", ")
-    }`,
-  );
-  return Object.assign(error, { code: HOST_MISMATCH_CODE });
-}
-
-/**
- * Returns the DNS names and then the IP addresses of a DER-encoded certificate.
- */
-export function certificateHosts(raw: Uint8Array): string[] {
-  const { names, addresses } = readHosts(raw);
-  return [...names, ...addresses.map(formatAddress)];
-}
-
-/** A DNS name, which may contain a wildcard. */
-const HOST_NAME = /^[\w.*-]+$/;
-
-function formatAddress(bytes: Uint8Array): string {
-  if (bytes.length === 4) return bytes.join(".");
-  const { buffer, byteOffset, length } = bytes;
-  return Buffer.from(buffer, byteOffset, length).toString("hex")
-    .replace(/.{4}(?!$)/g, "$&:");
-}
-
-/**
- * Reports whether two IP addresses are equal. An IPv6 address has several
- * spellings.
- */
-function isSameAddress(left: string, right: string): boolean {
-  return canonicalizeAddress(left) === canonicalizeAddress(right);
-}
-
-function canonicalizeAddress(address: string): string {
-  if (isIP(address) !== 6) return address;
-  // Neither a certificate nor a URL can contain a zone, such as "%eth0".
-  return new URL(`http://[${address.split("%")[0]}]`).hostname;
-}
-
-/**
- * Returns an error if the server is not trusted or has not selected the ALPN
- * protocol.
- */
-function verifyServer(
+function admitServer(
   socket: TLSSocket,
   options: ConnectOptions,
 ): ProglogError | undefined {
-  if (!socket.authorized) {
-    return connectError(
-      options,
-      "unauthenticated",
-      "the server's certificate is not trusted",
-    );
-  }
   if (socket.alpnProtocol !== options.protocol) {
     return connectError(
       options,
@@ -225,11 +128,7 @@ function verifyServer(
       `the server does not speak ${options.protocol}`,
     );
   }
-  // The runtime does not check the signature of an X.509 version 1 certificate.
-  const { ca, trustMonitor } = options.tls!;
-  const reason = trustMonitor === undefined
-    ? new ChainVerifier(ca).check(socket, Date.now())
-    : trustMonitor.admit(socket);
+  const reason = options.tls?.trustMonitor?.admit(socket);
   return reason === undefined
     ? undefined
     : connectError(options, "unauthenticated", reason);

@@ -107,8 +107,8 @@ function explainAlert(code: string): string {
 function explainVerification(code: string, message = code): string {
   switch (code) {
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
-      // The runtime reports this code for expired certificates too.
-      return "the certificate is not signed by the given CA, or it has expired";
+      // The runtime reports this code for each of these causes.
+      return "the certificate is not signed by the given CA, or it has expired, or its algorithm is not supported";
     case "UNABLE_TO_GET_ISSUER_CERT_LOCALLY":
     case "UNABLE_TO_GET_ISSUER_CERT":
     case "SELF_SIGNED_CERT_IN_CHAIN":

@@ -12,7 +12,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { GrpcLink } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { GetServersResponseSchema } from "../../net/rpc/gen/log/v1/log_pb.ts";
-import { checkCertificateHost } from "../../net/transport/connector.ts";
+import { checkCertificateHost } from "../../net/transport/certificate_hosts.ts";
 import { PROTOCOL_GRPC } from "../../net/transport/types.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { PYTHON, python } from "../interop/programs.ts";

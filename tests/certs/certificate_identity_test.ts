@@ -1,7 +1,8 @@
 // Tests the DER parser and the extraction of names from certificates.
 
 import assert from "node:assert/strict";
-import { readDer, readNames } from "../../certs/certificate_identity.ts";
+import { readNames } from "../../certs/certificate_identity.ts";
+import { readDer } from "../../certs/der.ts";
 import { fc } from "../support/property.ts";
 
 function summary(hex: string): string | undefined {

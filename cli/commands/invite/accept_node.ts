@@ -25,7 +25,7 @@ import {
   type ContextChange,
   readConfigOrEmpty,
 } from "../../../net/settings/config_writer.ts";
-import { checkCertificateHost } from "../../../net/transport/connector.ts";
+import { checkCertificateHost } from "../../../net/transport/certificate_hosts.ts";
 import {
   acceptError,
   checkValidity,

@@ -8,7 +8,7 @@ import type { CertificateTexts } from "../../../net/auth/certificate_files.ts";
 import { readPem } from "../../../net/auth/pem_file.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { pathExists } from "../../../net/os/files.ts";
-import { certificateHosts } from "../../../net/transport/connector.ts";
+import { certificateHosts } from "../../../net/transport/certificate_hosts.ts";
 
 /** Returns the certificates in a file, or none if it does not exist. */
 export function readInstalled(path: string): X509Certificate[] {

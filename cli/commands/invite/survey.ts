@@ -39,7 +39,7 @@ import { probeAddress } from "../../../net/settings/probe.ts";
 import {
   certificateHosts,
   checkCertificateHost,
-} from "../../../net/transport/connector.ts";
+} from "../../../net/transport/certificate_hosts.ts";
 import { optionSource } from "../../options/commander.ts";
 import { chooseDataDirectory } from "../../options/data_directory.ts";
 import {

@@ -7,16 +7,18 @@
  * demand.
  */
 import { Buffer } from "node:buffer";
-import { isIP } from "node:net";
-import { checkServerIdentity } from "node:tls";
+import type { Socket } from "node:net";
+import type { ChannelCredentials } from "@grpc/grpc-js";
 import { isProglogError } from "../../../core/errors.ts";
 import { loadCredentials } from "../../../net/client/credentials.ts";
 import { readBytes } from "../../../net/os/files.ts";
 import { getEnv } from "../../../net/os/process.ts";
+import { TlsClient } from "../../../net/transport/tls_client.ts";
+import { PROTOCOL_GRPC } from "../../../net/transport/types.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { Diagnosis } from "./diagnoses.ts";
-import { parseEndpoint } from "../../../core/address.ts";
+import { type Endpoint, requireEndpoint } from "../../../core/address.ts";
 
 /**
  * A unary method with an empty request, which any authenticated client may
@@ -29,12 +31,6 @@ const PROBE_TIMEOUT_MS = 5_000;
  * The variables from which gRPC libraries take a proxy, in order of precedence.
  */
 const PROXY_VARIABLES = ["grpc_proxy", "https_proxy", "http_proxy"];
-/**
- * The TLS server name sent to an IP address. grpc-js would send the address
- * itself, which RFC 6066 forbids and Deno rejects. The certificate is still
- * verified against the address.
- */
-const PLACEHOLDER_SERVER_NAME = "proglog.invalid";
 
 /**
  * How a probe connects: "default" honors the proxy variables, and "direct"
@@ -94,7 +90,7 @@ async function checkAddress(
  * Makes one call with grpc-js. Returns the reason if it fails, or undefined on
  * success.
  */
-async function probe(
+export async function probe(
   address: string,
   { tls, bearer, timeoutMs }: ClientOptions,
   proxyMode: ProxyMode,
@@ -102,23 +98,25 @@ async function probe(
   const { default: grpc } = await import("@grpc/grpc-js");
   // The library would otherwise print connection errors to stderr.
   grpc.setLogVerbosity(grpc.logVerbosity.NONE);
-  const host = parseEndpoint(address)?.host ?? address;
   let client: InstanceType<typeof grpc.Client> | undefined;
   try {
-    const credentials = tls === undefined
-      ? grpc.credentials.createInsecure()
-      : grpc.credentials.createSsl(
-        readPem(tls.caFile),
-        "keyFile" in tls ? readPem(tls.keyFile) : null,
-        "certFile" in tls ? readPem(tls.certFile) : null,
-        { checkServerIdentity: (_, peer) => checkServerIdentity(host, peer) },
-      );
+    let credentials = grpc.credentials.createInsecure();
+    if (tls !== undefined) {
+      const ca = readPem(tls.caFile);
+      const key = "keyFile" in tls ? readPem(tls.keyFile) : undefined;
+      const cert = "certFile" in tls ? readPem(tls.certFile) : undefined;
+      credentials = grpc.credentials.createSsl(ca, key, cert);
+      const tlsClient = new TlsClient({
+        ca: ca.toString(),
+        key: key?.toString(),
+        cert: cert?.toString(),
+      });
+      replaceHandshake(credentials, tlsClient, requireEndpoint(address));
+    }
     client = new grpc.Client(address, credentials, {
       "grpc.enable_http_proxy": proxyMode === "direct" ? 0 : 1,
       // Skip the DNS lookup of TXT records, which only adds delay.
       "grpc.service_config_disable_resolution": 1,
-      ...(isIP(host) !== 0 &&
-        { "grpc.ssl_target_name_override": PLACEHOLDER_SERVER_NAME }),
     });
     const { promise, resolve } = Promise.withResolvers<Error | null>();
     const identity = (bytes: Buffer): Buffer => bytes;
@@ -149,6 +147,28 @@ async function probe(
   } finally {
     client?.close();
   }
+}
+
+/**
+ * Makes grpc-js leave the TLS handshake to `client`. The library still resolves the
+ * address and opens the TCP connection, directly or through a proxy.
+ */
+function replaceHandshake(
+  credentials: ChannelCredentials,
+  client: TlsClient,
+  server: Endpoint,
+): void {
+  const createConnector = credentials._createSecureConnector.bind(credentials);
+  credentials._createSecureConnector = (...args) => {
+    const connector = createConnector(...args);
+    connector.connect = (tunnel: Socket) =>
+      new Promise((resolve, reject) => {
+        const target = { ...server, protocol: PROTOCOL_GRPC, tunnel };
+        const onVerified = (): void => resolve({ socket, secure: true });
+        const socket = client.connect(target, onVerified).on("error", reject);
+      });
+    return connector;
+  };
 }
 
 function readPem(path: string): Buffer {

@@ -21,7 +21,7 @@ import type { Resolver } from "../../gossip/types.ts";
 import {
   certificateHosts,
   checkCertificateHost,
-} from "../../transport/connector.ts";
+} from "../../transport/certificate_hosts.ts";
 import type { AgentOptions } from "../agent_config.ts";
 import { KnownPeers } from "../cluster/known_peers.ts";
 import type { Host } from "../host.ts";

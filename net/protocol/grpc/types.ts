@@ -3,7 +3,7 @@
  * deadlines and cancellation. They do not expose HTTP/2 or sockets, so other
  * protocols and tests can call a handler in process.
  */
-import type { Validity } from "../../../certs/subject.ts";
+import type { Validity } from "../../../certs/certificate.ts";
 import type { ReadAdmission } from "../../../core/cold_read.ts";
 import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { Trace } from "../../../core/trace.ts";

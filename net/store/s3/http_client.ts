@@ -4,7 +4,7 @@
  * progress. It never follows redirects or decompresses a response.
  */
 import * as http from "node:http";
-import * as https from "node:https";
+import { NOT_SIGNED_REASON } from "../../../certs/chain_verifier.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   getErrorMessage,
@@ -12,6 +12,9 @@ import {
   ProglogError,
 } from "../../../core/errors.ts";
 import { getSystemCode } from "../../os/system_error.ts";
+import { HttpsAgent } from "../../transport/https_agent.ts";
+import { parseProxy } from "../../transport/proxy.ts";
+import { explainServerFailure } from "../../transport/tls_errors.ts";
 import { type Deadline, withDeadline } from "../deadline.ts";
 import type { StoreContext } from "../types.ts";
 import { readFileSetting, readSetting } from "./environment.ts";
@@ -102,23 +105,23 @@ export class HttpClient {
    * Creates the pool for HTTPS. Only this pool uses a proxy, so that a proxy
    * never sees a token or a record.
    */
-  #createTlsAgent(ca: string | undefined): https.Agent {
+  #createTlsAgent(ca: string | undefined): http.Agent {
     const read = (name: string): string | undefined =>
       readSetting(this.#context, name.toLowerCase()) ??
         readSetting(this.#context, name);
-    const proxy = read("HTTPS_PROXY");
-    if (proxy === undefined) return new https.Agent({ ...POOL_OPTIONS, ca });
-    // By convention, a proxy without a scheme uses HTTP.
-    const url = URL.parse(proxy.includes("://") ? proxy : `http://${proxy}`);
-    if (url === null || !/^https?:$/.test(url.protocol)) {
-      throw new ProglogError(
-        "invalid_argument",
-        "HTTPS_PROXY is not an http:// or https:// URL",
-      );
-    }
-    const proxyEnv = { HTTPS_PROXY: url.href, NO_PROXY: read("NO_PROXY") };
-    const options = { ...POOL_OPTIONS, ca, proxyEnv };
-    return new https.Agent(options);
+    const proxy = parseProxy({
+      name: "HTTPS_PROXY",
+      url: read("HTTPS_PROXY"),
+      exceptions: read("NO_PROXY"),
+    });
+    const { getEnv, stallTimeoutMs: connectTimeoutMs } = this.#context;
+    const tls = { ca };
+    return new HttpsAgent(POOL_OPTIONS, {
+      tls,
+      proxy,
+      connectTimeoutMs,
+      getEnv,
+    });
   }
 
   async #readCaBundle(): Promise<string | undefined> {
@@ -142,7 +145,7 @@ async function exchange(
   agent: http.Agent,
   deadline: Deadline,
 ): Promise<HttpResponse> {
-  const request = (url.protocol === "https:" ? https : http).request(url, {
+  const request = http.request(url, {
     method,
     agent,
     headers: { ...headers, ...(body && { "content-length": body.length }) },
@@ -236,17 +239,12 @@ function readBody(
 function describeConnectionError(error: unknown): string {
   const code = getSystemCode(error);
   const message = (getErrorMessage(error)).trim();
-  if (
-    /SELF_SIGNED|UNABLE_TO_(VERIFY|GET_ISSUER)|UnknownIssuer/.test(
-      code + message,
-    )
-  ) {
-    return "the server's certificate is not trusted; set AWS_CA_BUNDLE to the file of its CA";
+  const reason = error instanceof Error ? explainServerFailure(error) : message;
+  if (reason.startsWith(NOT_SIGNED_REASON)) {
+    return `${reason}; set AWS_CA_BUNDLE to the file of its CA`;
   }
   if (/WRONG_VERSION_NUMBER|InvalidContentType/.test(code + message)) {
     return "the server does not use TLS; check whether the URL should start with http://";
   }
-  // The message of a failed tunnel contains the proxy's URL with its password.
-  return CONNECTION_ERROR_REASONS[code] ??
-    (message.replace(/\/\/[^/\s]*@/g, "//") || code);
+  return CONNECTION_ERROR_REASONS[code] ?? (message || code);
 }

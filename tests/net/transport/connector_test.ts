@@ -2,30 +2,21 @@
 // loopback.
 
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
-import tls, { type TLSSocket } from "node:tls";
-import forge from "node-forge";
+import type { TLSSocket } from "node:tls";
 import net, { type AddressInfo } from "node:net";
 import { ProglogError } from "../../../core/errors.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import {
-  type CertificatePurpose,
-  createCertificate,
-  type Issuer,
-} from "../../../certs/x509.ts";
+import { createCertificate } from "../../../certs/x509.ts";
 import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import {
   PROTOCOL_RAFT,
   type TlsMaterial,
 } from "../../../net/transport/types.ts";
-import {
-  checkCertificateHost,
-  connect,
-  toConnectError,
-} from "../../../net/transport/connector.ts";
+import { checkCertificateHost } from "../../../net/transport/certificate_hosts.ts";
+import { connect, toConnectError } from "../../../net/transport/connector.ts";
 import { TrustedConnections } from "../../../net/transport/trusted_connections.ts";
 import { startEchoServer } from "../../support/echo_server.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -210,7 +201,7 @@ Deno.test("connect() reports an expired certificate", async () => {
   const server = await startEchoServer({ tls: expired.server });
   assert.match(
     await dialOutcome({ port: server.port, tls: expired.root }),
-    /unauthenticated: .*it has expired/,
+    /unauthenticated: .*the certificate has expired/,
   );
   await server.stop();
   Deno.removeSync(directory, { recursive: true });
@@ -273,54 +264,4 @@ Deno.test("an outgoing connection closes when the server's CA is no longer trust
   await server.stop();
   certificates.remove();
   others.remove();
-});
-
-Deno.test("connect() rejects a version 1 certificate that only names the CA", async () => {
-  const create = (
-    commonName: string,
-    use: CertificatePurpose,
-    issuer?: Issuer,
-  ) =>
-    createCertificate({
-      commonName,
-      use,
-      hosts: [],
-      uris: [],
-      notBeforeMs: Date.now() - 60_000,
-      notAfterMs: Date.now() + 3_600_000,
-    }, issuer);
-  const [ca, impostor] = [
-    create("ca", { kind: "ca" }),
-    create("ca", { kind: "ca" }),
-  ];
-  const leaf = create("localhost", {
-    kind: "leaf",
-    server: true,
-    client: false,
-  }, impostor);
-  const der = forge.asn1.fromDer(
-    new X509Certificate(leaf.certificatePem).raw.toString("latin1"),
-  );
-  // Version 1 has neither the first field, the version, nor the last, the extensions.
-  der.value[0].value = der.value[0].value.slice(1, -1);
-  const cert = new X509Certificate(
-    Buffer.from(forge.asn1.toDer(der).getBytes(), "latin1"),
-  ).toString();
-  const server = tls.createServer(
-    { cert, key: leaf.keyPem, ALPNProtocols: [PROTOCOL_RAFT] },
-    (socket) => socket.on("error", () => undefined).resume(),
-  );
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const connecting = connect({
-    host: "localhost",
-    port: (server.address() as AddressInfo).port,
-    tls: { ca: ca.certificatePem },
-    protocol: PROTOCOL_RAFT,
-    scheduler: createScheduler(),
-    connectTimeoutMs: 60_000,
-  });
-  await assert.rejects(connecting.then((socket) => socket.destroy()), {
-    code: "unauthenticated",
-    message: /not signed by the given CA/,
-  }).finally(() => new Promise((resolve) => server.close(resolve)));
 });

@@ -78,6 +78,7 @@ import { TRANSACTIONAL_ID_MUTANTS } from "./transactional_id_mutants.ts";
 import { TRANSACTION_SEED_MUTANTS } from "./transaction_seed_mutants.ts";
 import { WORKER_MUTANTS } from "./worker_mutants.ts";
 import { TRANSACTION_STATE_MUTANTS } from "./transaction_state_mutants.ts";
+import { TLS_MUTANTS } from "./tls_mutants.ts";
 
 /** All mutants. */
 export const MUTANTS: readonly Mutant[] = [
@@ -159,4 +160,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...IMPORT_MUTANTS,
   ...SWEEPER_MUTANTS,
   ...SCHEDULE_MUTANTS,
+  ...TLS_MUTANTS,
 ];

@@ -1,8 +1,8 @@
 /** Tests the verification of certificate chains and their validity periods. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { createCertificate } from "../../../certs/x509.ts";
-import { ChainVerifier } from "../../../net/transport/trusted_connections.ts";
+import { createCertificate } from "../../certs/x509.ts";
+import { ChainVerifier } from "../../certs/chain_verifier.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 const DAY = 86_400_000;
@@ -27,7 +27,7 @@ function make(name: string, issuer?: Issuer, days = 10): Issuer {
 
 const pem = (...made: Issuer[]) =>
   made.map(({ certificatePem }) => certificatePem).join("");
-const read = (made: Issuer) => new X509Certificate(made.certificatePem);
+const read = (made: Issuer) => new X509Certificate(made.certificatePem).raw;
 
 const first = make("ca one");
 const second = make("ca two");

@@ -1,0 +1,233 @@
+/**
+ * Verifies certificate chains (RFC 5280 section 6), in addition to the runtime.
+ *
+ * The runtime's check is not enough, for two reasons. It runs only in a full handshake,
+ * while a chain must be checked again for a resumed session, after a change of CAs and
+ * as time passes. And if Deno's `node:tls` cannot parse some certificate that a server
+ * sent, it only compares the names in the chain.
+ *
+ * A chain is trusted if:
+ *
+ * 1. its leaf has an encoding for which the runtime checks possession of the key;
+ * 2. a path of valid signatures leads from a trusted CA to the leaf;
+ * 3. every issuer on the path is a CA, and its path length allows the rest; and
+ * 4. every certificate below the trusted CA is within its validity period.
+ *
+ * server_constraints.ts checks that a trusted path is meant for a given server.
+ */
+import { Buffer } from "node:buffer";
+import {
+  type Certificate,
+  EXTENSION,
+  parseCertificate,
+  readExtension,
+  type Validity,
+} from "./certificate.ts";
+import { decodeUnsigned, TAG } from "./der.ts";
+import { parseBlocks } from "./pem.ts";
+import { checkSignature } from "./signature.ts";
+import { findEncodingProblem } from "./strict_encoding.ts";
+
+/** Maximum number of certificates that are read from a chain, including its leaf. */
+export const CHAIN_LENGTH_MAX = 10;
+/**
+ * Maximum number of cached paths. Checking a signature takes about a millisecond.
+ */
+const CACHED_PATHS_MAX = 1_000;
+/** The reason for rejecting a chain that has no path from a trusted CA. */
+export const NOT_SIGNED_REASON =
+  "the certificate is not signed by the given CA";
+
+/** A verified sequence of certificates, each of which has signed the next. */
+export interface TrustedPath {
+  /** The certificates, starting with a trusted CA. */
+  readonly certificates: readonly Certificate[];
+  /** The period in which the whole path is valid. */
+  readonly validity: Validity;
+  /** The number of intermediate CAs that may follow. */
+  readonly intermediatesLeft: number;
+}
+
+/** The result of verifying a chain. */
+export type Verification =
+  | { readonly ok: true; readonly path: TrustedPath }
+  | { readonly ok: false; readonly reason: string };
+
+/** Verifies chains against a fixed set of CAs. */
+export class ChainVerifier {
+  readonly #trustAnchors: readonly Certificate[];
+  /** The paths of verified chains, by the bytes of their leaf. */
+  readonly #cache = new Map<string, TrustedPath>();
+
+  /** Creates a verifier that trusts the PEM-encoded CA certificates in `pem`. */
+  constructor(pem: string) {
+    this.#trustAnchors = parseBlocks({ path: "tls.ca", text: pem })
+      .filter(({ label }) => label.endsWith("CERTIFICATE"))
+      .map(({ text }) => Buffer.from(text.split("-----")[2] ?? "", "base64"))
+      .flatMap((der) => parseCertificate(der) ?? []);
+  }
+
+  /**
+   * Verifies the DER certificates that the remote end of a connection sent, at the
+   * wall-clock time `nowMs`. The leaf comes first, and the others in any order.
+   */
+  verify(chain: readonly Uint8Array[], nowMs: number): Verification {
+    const [leafDer, ...others] = chain.slice(0, CHAIN_LENGTH_MAX);
+    if (leafDer === undefined) return reject("no certificate was presented");
+    const key = Buffer.from(leafDer).toString("latin1");
+    const cached = this.#cache.get(key);
+    if (cached !== undefined && !checkValidity(cached.validity, nowMs)) {
+      return { ok: true, path: cached };
+    }
+    const problem = findEncodingProblem(leafDer);
+    if (problem !== undefined) return rejectUnchecked(problem);
+    const leaf = parseCertificate(leafDer);
+    if (leaf === undefined) return rejectUnchecked("has a malformed date");
+    const intermediates = others.flatMap((der) => parseCertificate(der) ?? [])
+      .filter((certificate) => !this.#isTrustAnchor(certificate));
+    const result = this.#findPath(leaf, intermediates, nowMs);
+    if (!result.ok) return result;
+    if (this.#cache.size >= CACHED_PATHS_MAX) this.#cache.clear();
+    this.#cache.set(key, result.path);
+    return result;
+  }
+
+  /**
+   * Searches breadth-first from the trusted CAs. In this direction, only keys that are
+   * already trusted verify signatures, which bounds the work that a stranger can cause.
+   */
+  #findPath(
+    leaf: Certificate,
+    intermediates: readonly Certificate[],
+    nowMs: number,
+  ): Verification {
+    if (leaf.issuer === leaf.subject && this.#isTrustAnchor(leaf)) {
+      const path = { ...startPath(leaf), validity: leaf.validity };
+      return requireValidity(path, nowMs);
+    }
+    const paths = this.#trustAnchors.map(startPath);
+    const remaining = new Set([leaf, ...intermediates]);
+    let failure: Verification | undefined;
+    // The loop also visits the paths that it adds.
+    for (const path of paths) {
+      for (const certificate of remaining) {
+        const result = extendPath(path, certificate, nowMs);
+        if (result === undefined) continue;
+        if (!result.ok) {
+          // The leaf's own problem is the most relevant one.
+          if (certificate === leaf || failure === undefined) failure = result;
+          continue;
+        }
+        if (certificate === leaf) return result;
+        remaining.delete(certificate);
+        paths.push(result.path);
+      }
+    }
+    return failure ?? reject(NOT_SIGNED_REASON);
+  }
+
+  #isTrustAnchor({ der }: Certificate): boolean {
+    return this.#trustAnchors.some((anchor) =>
+      Buffer.compare(anchor.der, der) === 0
+    );
+  }
+}
+
+/** Returns the path of a trusted CA alone. Like TLS, it ignores the CA's dates. */
+function startPath(anchor: Certificate): TrustedPath {
+  return {
+    certificates: [anchor],
+    validity: { fromMs: -Infinity, untilMs: Infinity },
+    intermediatesLeft: readBasicConstraints(anchor).pathLength,
+  };
+}
+
+/**
+ * Appends a certificate to a path. Returns undefined if the last certificate of the
+ * path has not signed it.
+ */
+function extendPath(
+  path: TrustedPath,
+  certificate: Certificate,
+  nowMs: number,
+): Verification | undefined {
+  const issuer = path.certificates.at(-1)!;
+  if (issuer.subject !== certificate.issuer) return undefined;
+  const signature = checkSignature(certificate, issuer.publicKey);
+  if (signature.kind === "wrong") return undefined;
+  if (signature.kind === "unsupported") {
+    return rejectUnchecked(
+      `or an intermediate CA is signed with ${signature.what}`,
+    );
+  }
+  // Old root certificates have no basic constraints.
+  const { isCa = path.certificates.length === 1 } = readBasicConstraints(
+    issuer,
+  );
+  if (!isCa) return reject(`${NOT_SIGNED_REASON}: its issuer is not a CA`);
+  if (path.intermediatesLeft < 0) {
+    return reject(
+      `${NOT_SIGNED_REASON}: the chain exceeds the path length of a CA`,
+    );
+  }
+  // A CA's certificate for its own new key does not count (RFC 5280 section 6.1.4).
+  const step = certificate.issuer === certificate.subject ? 0 : 1;
+  return requireValidity({
+    certificates: [...path.certificates, certificate],
+    validity: intersect(path.validity, certificate.validity),
+    intermediatesLeft: Math.min(
+      path.intermediatesLeft - step,
+      readBasicConstraints(certificate).pathLength,
+    ),
+  }, nowMs);
+}
+
+/** The basic constraints of a certificate (RFC 5280 section 4.2.1.9). */
+interface BasicConstraints {
+  /** Whether the holder is a CA, or undefined without the extension. */
+  readonly isCa: boolean | undefined;
+  /** The maximum number of intermediate CAs between this CA and a leaf. */
+  readonly pathLength: number;
+}
+
+function readBasicConstraints({ tbsFields }: Certificate): BasicConstraints {
+  const values = readExtension(EXTENSION.basicConstraints, tbsFields);
+  if (values === "missing") return { isCa: undefined, pathLength: Infinity };
+  if (values === "malformed") return { isCa: false, pathLength: 0 };
+  const flag = values.find(({ tag }) => tag === TAG.boolean);
+  const length = values.find(({ tag }) => tag === TAG.integer);
+  return {
+    isCa: flag !== undefined && decodeUnsigned(flag.content) !== 0n,
+    pathLength: length ? Number(decodeUnsigned(length.content)) : Infinity,
+  };
+}
+
+function requireValidity(path: TrustedPath, nowMs: number): Verification {
+  const reason = checkValidity(path.validity, nowMs);
+  return reason === undefined ? { ok: true, path } : reject(reason);
+}
+
+/** Returns the reason if `nowMs` is outside a validity period. */
+function checkValidity(
+  { fromMs, untilMs }: Validity,
+  nowMs: number,
+): string | undefined {
+  if (nowMs < fromMs) return "the certificate is not valid yet";
+  return nowMs >= untilMs ? "the certificate has expired" : undefined;
+}
+
+function intersect(left: Validity, right: Validity): Validity {
+  return {
+    fromMs: Math.max(left.fromMs, right.fromMs),
+    untilMs: Math.min(left.untilMs, right.untilMs),
+  };
+}
+
+/** Rejects a chain that may be genuine. `problem` continues a sentence after "it". */
+function rejectUnchecked(problem: string): Verification {
+  return reject(`the certificate cannot be checked: it ${problem}`);
+}
+
+function reject(reason: string): Verification {
+  return { ok: false, reason };
+}

@@ -10,6 +10,8 @@ function test(file: string): TestKiller {
 
 const CALL_QUEUE = "net/client/call_queue.ts";
 const COMBINED_CALLS = test("tests/net/client/combined_calls_test.ts");
+const KAFKAJS = "net/gateway/kafka/workarounds/kafkajs.ts";
+const KAFKA_TRANSFER = test("tests/sim/node/kafka_transfer_test.ts");
 const FORWARD = test("tests/net/service/requests/forward_test.ts");
 const LARGE_ENTRY = test("tests/core/log/read/large_entry_test.ts");
 
@@ -68,6 +70,25 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
       replace: "",
     }],
     killers: [COMBINED_CALLS],
+  },
+  {
+    name: "kafkajs_rejoins_in_one_term_only",
+    edits: [{
+      file: KAFKAJS,
+      find: "    this.#rejoined = new WeakSet();\n",
+      replace: "",
+    }],
+    killers: [KAFKA_TRANSFER],
+  },
+  {
+    name: "kafkajs_rejoins_at_its_first_fetch_only",
+    edits: [{
+      file: KAFKAJS,
+      find: "if (this.#rejoined.has(connection)) return false;",
+      replace:
+        "if (this.#rejoined.has(connection)) return false;\nthis.#rejoined.add(connection);",
+    }],
+    killers: [KAFKA_TRANSFER],
   },
   {
     name: "timeout_omits_the_time_in_the_queue",

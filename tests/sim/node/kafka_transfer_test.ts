@@ -23,6 +23,8 @@ import {
   KafkaClient,
 } from "../../support/kafka_client.ts";
 import { batchOf } from "../../net/gateway/kafka/support/partition_world.ts";
+import { scale } from "../../support/scale.ts";
+import { KafkaJsConsumer } from "./kafkajs_consumer.ts";
 import { runFor, runUntilSettled, startCluster } from "./scenario.ts";
 import { KAFKA_PORT } from "./sim_sockets.ts";
 
@@ -79,7 +81,9 @@ function toOffsets(committedOffset: number, metadata = "") {
   return { topics: [{ name: "default", partitions }] };
 }
 
-Deno.test("a producer that never retries commits through 24 transfers", async () => {
+const TRANSFER_COUNT = scale({ small: 6, full: 24 });
+
+Deno.test(`a producer that never retries commits through ${TRANSFER_COUNT} transfers`, async () => {
   const { world, machine, nodes, ...rig } = await start();
   const { brokers } = await rig.settle(
     rig.first.request(METADATA, 9, { topics: [] }),
@@ -121,7 +125,7 @@ Deno.test("a producer that never retries commits through 24 transfers", async ()
     }
   };
   const failure = produce().catch((error) => error);
-  for (let n = 1; n <= 24; n++) await rig.transfer(nodes[n % 3]);
+  for (let n = 1; n <= TRANSFER_COUNT; n++) await rig.transfer(nodes[n % 3]);
   isRunning = false;
   assert.ifError(await runUntilSettled(world, failure));
 });
@@ -230,6 +234,60 @@ Deno.test("a new leader makes KafkaJS consumers rejoin only if a node has stoppe
   assert.deepEqual(await fetchTwice("kgo"), [0, 0]);
   await runFor(world, 30_000);
   assert.deepEqual(await fetchTwice(), [0, 0]);
+});
+
+/** The faults after which a leader cannot tell its consumers to rejoin. */
+const LEADER_FAULTS = {
+  "is killed": (world, { name }) => world.hosts.get(name).crash(),
+  // Its peers notice that only after the consumer has found the new leader.
+  "is cut off": (world, { name }) => {
+    const peers = [...world.nodes.keys()].filter((peer) => peer !== name);
+    world.network.split({ from: [name], to: peers, ways: "both" });
+  },
+};
+
+for (const [event, inject] of Object.entries(LEADER_FAULTS)) {
+  Deno.test(`a KafkaJS consumer returns to a former coordinator when the leader ${event}`, async () => {
+    const { world, machine, nodes: [a, b, c], transfer } = await start();
+    const consumer = new KafkaJsConsumer(machine);
+    const pollUntil = async (isDone: () => boolean) => {
+      do {
+        await consumer.poll();
+        await machine.pause(200);
+      } while (!isDone());
+      await consumer.poll();
+    };
+    const follow = (...nodes) =>
+      runUntilSettled(
+        world,
+        pollUntil(() =>
+          nodes.some(({ name }) => world.resolve(name) === consumer.coordinator)
+        ),
+        20_000,
+      );
+    // Afterwards, the consumer has a connection to each possible successor.
+    for (const node of [b, a, c]) {
+      await transfer(node);
+      await follow(node);
+    }
+    inject(world, c);
+    await follow(a, b);
+  });
+}
+
+Deno.test("a leader makes a KafkaJS consumer rejoin again in each of its terms", async () => {
+  const { world, nodes: [a, b, c], connect, transfer, ...rig } = await start();
+  world.hosts.get(c.name)!.crash();
+  const client = await connect(b);
+  const topics = [{ name: "default", partitions: [{ fetchOffset: 0 }] }];
+  for (let term = 0; term < 2; term++) {
+    await transfer(b);
+    for (const errorCode of [NOT_LEADER_OR_FOLLOWER, 0]) {
+      const response = await rig.settle(client.request(FETCH, 11, { topics }));
+      assert.equal(response.topics[0].partitions[0].errorCode, errorCode);
+    }
+    await transfer(a);
+  }
 });
 
 Deno.test("a new leader serves a consumer that reconnects after each error", async () => {

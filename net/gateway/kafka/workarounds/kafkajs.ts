@@ -36,8 +36,11 @@ export class KafkaJsWorkaround implements Workaround {
   /** The stopped brokers for which a connection's client has refreshed its metadata. */
   readonly #knownStoppedIds = new WeakMap<KafkaConnection, readonly number[]>();
   #electionArrival = 0;
-  /** The connections that have fetched since an election. */
-  readonly #fetching = new WeakSet<KafkaConnection>();
+  /**
+   * The connections on which a fetch was made to fail in this term. KafkaJS keeps its
+   * connection for fetches open while this node does not lead.
+   */
+  #rejoined = new WeakSet<KafkaConnection>();
   /** The last connection of each client ID whose only fetch was made to fail. */
   readonly #failed = new Map<string, KafkaConnection>();
   #rejoinUntilMs = -Infinity;
@@ -91,6 +94,7 @@ export class KafkaJsWorkaround implements Workaround {
     const { service, clock } = this.#context;
     this.#electionArrival = service.transactions.nextArrival();
     this.#rejoinUntilMs = clock.monotonicMs() + REJOIN_PERIOD_MS;
+    this.#rejoined = new WeakSet();
     this.#failed.clear();
     for (const connection of this.#context.listConnections()) {
       const isKafkaJs = this.#recognized.has(connection) ||
@@ -129,9 +133,10 @@ export class KafkaJsWorkaround implements Workaround {
   }
 
   /**
-   * Reports, at a first fetch, whether the former leader may have stopped. A consumer
-   * would send its heartbeats there until it fails, and then wait for its own session
-   * to expire. An error in a fetch makes it look up the coordinator and rejoin.
+   * Reports, once per connection and term, that the former leader may have stopped. A
+   * consumer would send its heartbeats there until it fails, and then wait for its own
+   * session to expire. An error in a fetch makes it look up the coordinator and rejoin.
+   * Every fetch checks, because a node that is cut off counts as stopped only later.
    */
   #needsRejoin({ connection, clientId }: KafkaCall): boolean {
     const { clock, listStoppedIds } = this.#context;
@@ -141,11 +146,11 @@ export class KafkaJsWorkaround implements Workaround {
     }
     const failed = this.#failed.get(clientId);
     if (failed === connection) this.#failed.delete(clientId);
-    if (this.#fetching.has(connection)) return false;
-    this.#fetching.add(connection);
+    if (this.#rejoined.has(connection)) return false;
     // Unlike KafkaJS, this client reconnects after an error, so every fetch would fail.
     if (failed?.isDisconnected) return false;
     if (listStoppedIds(connection).length === 0) return false;
+    this.#rejoined.add(connection);
     if (this.#failed.size < FAILED_CLIENTS_MAX) {
       this.#failed.set(clientId, connection);
     }

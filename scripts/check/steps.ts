@@ -2,9 +2,17 @@
  * Runs the steps of the test tasks, reports their progress and summarizes their
  * results. A step runs once, and its exit status decides whether it passed.
  */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
 import { processTree } from "../../net/os/termination.ts";
+import { HangDetector } from "./hang_detector.ts";
 
 /** One invocation of `deno`. */
 export interface Step {
@@ -12,7 +20,10 @@ export interface Step {
   /** The arguments of `deno`. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** The time after which the step fails as hung. Defaults to 15 minutes. */
+  /**
+   * The time without a finished test after which the step fails as hung, as
+   * `HangDetector` measures it. Defaults to 15 minutes.
+   */
   readonly timeoutMs?: number;
 }
 
@@ -45,6 +56,8 @@ export interface Phase {
 }
 
 const STEP_TIMEOUT_MS = 15 * 60_000;
+/** The interval at which a step is checked for a hang. */
+const HANG_CHECK_MS = 5_000;
 const LOG_DIRECTORY = "dist/test-logs";
 /** The time without a finished step after which the running steps are listed. */
 const SILENCE_MS_MAX = 60_000;
@@ -153,15 +166,13 @@ export async function runStep(
   }).spawn();
   const { timeoutMs = STEP_TIMEOUT_MS } = step;
   let timeoutNote = "";
-  const timer = setTimeout(() => {
-    timeoutNote = `\nThe step was killed, because it did not end within ${
+  const stopWatching = watchForHang(logPath, timeoutMs, () => {
+    timeoutNote = `\nThe step was killed, because it made no progress for ${
       timeoutMs / 1000
     } s\n`;
     processTree(shell.pid).signal("SIGKILL");
-  }, timeoutMs);
-  const { success, stdout } = await shell.output().finally(() =>
-    clearTimeout(timer)
-  );
+  });
+  const { success, stdout } = await shell.output().finally(stopWatching);
   return {
     step,
     ok: success,
@@ -170,6 +181,26 @@ export async function runStep(
     cpuSeconds: sumTimes(new TextDecoder().decode(stdout)),
     ...parseJUnit(isTestRun ? readFileSync(reportPath, "utf8") : ""),
   };
+}
+
+/** Calls `onHang` when the step that writes a log hangs. Returns a function that stops. */
+function watchForHang(
+  logPath: string,
+  timeoutMs: number,
+  onHang: () => void,
+): () => void {
+  const detector = new HangDetector(timeoutMs);
+  const intervalMs = Math.min(HANG_CHECK_MS, timeoutMs);
+  let seenLength = 0;
+  const timer = setInterval(() => {
+    const log = existsSync(logPath) ? readFileSync(logPath, "utf8") : "";
+    const output = log.slice(seenLength);
+    // The last line may be incomplete.
+    seenLength = log.lastIndexOf("\n") + 1;
+    const loadPerProcessor = loadavg()[0]! / availableParallelism();
+    if (detector.observe({ intervalMs, output, loadPerProcessor })) onHang();
+  }, intervalMs);
+  return () => clearInterval(timer);
 }
 
 /** Returns the sum of the durations that `times` printed, in seconds. */

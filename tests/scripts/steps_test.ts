@@ -1,6 +1,7 @@
 /** Tests that the test runner reports every failure, leak and skip. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { HangDetector } from "../../scripts/check/hang_detector.ts";
 import {
   runStep,
   type StepResult,
@@ -157,6 +158,22 @@ Deno.test("a missing event fails only a batch of fixed seeds or a large batch", 
 
 Deno.test("a step that hangs is killed at its deadline, and fails the run", async () => {
   const result = await run("run", "setInterval(() => {}, 1000);", {}, 300);
-  assert.match(result.output, /did not end within 0.3 s/);
+  assert.match(result.output, /made no progress for 0.3 s/);
   assert.equal(summarize([result], ALLOW_SKIPS).ok, false);
+});
+
+Deno.test("HangDetector waits longer on a busy machine, and while tests finish", () => {
+  /** Returns the number of seconds after which a step counts as hung, up to 1,000. */
+  const countSeconds = (output: string, loadPerProcessor: number) => {
+    const detector = new HangDetector(10_000);
+    const second = { intervalMs: 1_000, output, loadPerProcessor };
+    let seconds = 1;
+    while (!detector.observe(second) && seconds < 1_000) seconds += 1;
+    return seconds;
+  };
+  assert.equal(countSeconds("", 0), 10);
+  assert.equal(countSeconds("", 8), 80);
+  assert.equal(countSeconds("a test ... ok (1m2s)\n", 0), 1_000);
+  assert.equal(countSeconds("a test ... ok (5µs)\n", 0), 1_000);
+  assert.equal(countSeconds("'a' has been running for over (1m0s)\n", 0), 10);
 });

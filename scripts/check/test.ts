@@ -9,6 +9,7 @@
  */
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
+import { findChange } from "./changes.ts";
 import { runPhases } from "./steps.ts";
 import {
   getCommitSeed,
@@ -19,6 +20,7 @@ import {
   SEED_LIMIT,
   TASKS,
 } from "./test_plan.ts";
+import { listUnitTests, UNIT_GROUPS } from "./tiers.ts";
 
 const FRESH_SEEDS_DEFAULT = "1000";
 
@@ -40,17 +42,28 @@ if (values.seeds !== undefined && task !== "sim:fresh") {
 // The slices of a run are separate processes, and must agree on the seed.
 const seed = readSeedVariable() ??
   (values.slice === undefined ? randomInt(SEED_LIMIT) : getCommitSeed());
+const change = task === "ok"
+  ? findChange(Deno.cwd(), UNIT_GROUPS.flatMap(listUnitTests))
+  : undefined;
 const phases = planTask(task, {
   seed,
   seedCount: parseCount("--seeds", values.seeds ?? FRESH_SEEDS_DEFAULT),
   slice: parseShard("--slice", values.slice ?? "1/1"),
   jobs: parseCount("--jobs", values.jobs),
   texts,
+  change,
 });
-if (phases.length === 0) {
+if (phases.length === 0 && change === undefined) {
   throw new Error(`No step of the task "${task}" matches the arguments`);
 }
 if (task === "soak" || task === "sim:fresh") console.log(`TEST_SEED=${seed}`);
+if (change !== undefined) {
+  const { paths, tests, omittedTestCount } = change;
+  console.log(
+    `Changed files: ${paths.length}. Nearest test files: ${tests.length}. ` +
+      `Other affected test files, which \`deno task test\` runs: ${omittedTestCount}.`,
+  );
+}
 Deno.exit(await runPhases(phases) ? 0 : 1);
 
 function parseCount(flag: string, text: string): number {

@@ -4,10 +4,16 @@
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
+import type { Change } from "./changes.ts";
 import { type Release, RELEASES } from "./released.ts";
 import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
-import { listProcessTests, type Tier, UNIT_GROUPS } from "./tiers.ts";
+import {
+  listProcessTests,
+  listUnitTests,
+  type Tier,
+  UNIT_GROUPS,
+} from "./tiers.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
@@ -19,18 +25,46 @@ const COVERAGE_SEEDS = 200;
 /** The number of steps into which a soak divides the mutants. */
 const MUTANT_SHARDS = 20;
 
-const STATIC_CHECKS: readonly Step[] = [
-  { name: "types", args: ["task", "--quiet", "check"] },
-  { name: "format", args: ["fmt", "--check", "--quiet"] },
-  { name: "lint", args: ["lint", "--quiet"] },
-  { name: "imports", args: ["run", "-A", "scripts/check/check_imports.ts"] },
+/** A check of the files that runs no test. */
+interface StaticCheck extends Step {
+  /** Matches the paths whose change can make the check fail. */
+  readonly inputs: RegExp;
+  /** Whether the command checks only the files that follow its arguments. */
+  readonly takesFiles?: true;
+}
+
+const STATIC_CHECKS: readonly StaticCheck[] = [
+  {
+    name: "types",
+    args: ["task", "--quiet", "check"],
+    inputs: /^(?!tests\/).*\.c?ts$/,
+  },
+  {
+    name: "format",
+    args: ["fmt", "--check", "--quiet", "--permit-no-files"],
+    inputs: /./,
+    takesFiles: true,
+  },
+  {
+    name: "lint",
+    args: ["lint", "--quiet", "--permit-no-files"],
+    inputs: /\.[cm]?[jt]s$/,
+    takesFiles: true,
+  },
+  {
+    name: "imports",
+    args: ["run", "-A", "scripts/check/check_imports.ts"],
+    inputs: /^(?!tests\/).*\.ts$/,
+  },
   {
     name: "client docs",
     args: ["doc", "--lint", "--quiet", "net/client/mod.ts"],
+    inputs: /^(core|net)\/.*\.ts$/,
   },
   {
     name: "generated code",
     args: ["run", "-A", "scripts/gen/protos.ts", "--check"],
+    inputs: /^(net\/rpc\/(gen|proto)\/|scripts\/(gen\/protos|tools\/))/,
   },
 ];
 
@@ -46,7 +80,7 @@ const COMPILE: Step = {
  */
 export const JOBS: number = Math.min(2 * navigator.hardwareConcurrency, 16);
 
-/** The tasks of deno.json that run tests. "ok" is a part of the tier "test". */
+/** The tasks of deno.json that run tests. "ok" is the part of the tier "test" that concerns a change. */
 export const TASKS = [
   "ok",
   "test",
@@ -70,6 +104,8 @@ export interface RunOptions {
   readonly jobs: number;
   /** If there are any, a step runs only if its name contains one of them. */
   readonly texts: readonly string[];
+  /** The change that "ok" checks. Without one, it checks everything. */
+  readonly change?: Change | undefined;
 }
 
 /** Returns the phases of a task. The list is empty if no step is selected. */
@@ -93,10 +129,17 @@ interface TaskSteps {
   readonly exclusive?: readonly Step[];
 }
 
-function listSteps(task: Task, { seed, seedCount }: RunOptions): TaskSteps {
+function listSteps(
+  task: Task,
+  { seed, seedCount, change }: RunOptions,
+): TaskSteps {
   switch (task) {
     case "ok":
-      return { concurrent: [...STATIC_CHECKS, ...createUnitSteps()] };
+      return {
+        concurrent: change === undefined
+          ? [...STATIC_CHECKS, ...createUnitSteps()]
+          : listChangeSteps(change),
+      };
     case "test": {
       const simulations = SIMULATORS.map(createFixedStep);
       const tests = [...createUnitSteps(), ...createProcessSteps("test")];
@@ -123,6 +166,23 @@ function listSteps(task: Task, { seed, seedCount }: RunOptions): TaskSteps {
     case "soak":
       return listSoakSteps(seed);
   }
+}
+
+/** Returns the static checks and the unit tests of a change. */
+function listChangeSteps({ paths, deleted, tests }: Change): Step[] {
+  const checks = STATIC_CHECKS.flatMap((check) => {
+    const inputs = paths.filter((path) => check.inputs.test(path));
+    if (!check.takesFiles) return inputs.length === 0 ? [] : [check];
+    const files = inputs.filter((path) => !deleted.includes(path));
+    const args = [...check.args, ...files];
+    return files.length === 0 ? [] : [{ ...check, args }];
+  });
+  const groups = createUnitSteps().flatMap((step) => {
+    const files = listUnitTests(step.name).filter((it) => tests.includes(it));
+    const args = [...step.args, ...files];
+    return files.length === 0 ? [] : [{ ...step, args }];
+  });
+  return [...checks, ...groups];
 }
 
 function listSoakSteps(seed: number): TaskSteps {

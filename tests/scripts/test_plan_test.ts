@@ -124,3 +124,42 @@ Deno.test("getCommitSeed() returns a constant outside a git repository", () => {
     Deno.removeSync(directory);
   }
 });
+
+Deno.test("planTask() checks only the files and tests of a change", () => {
+  const plan = (
+    paths: string[],
+    tests: string[] = [],
+    deleted: string[] = [],
+  ) =>
+    planTask("ok", {
+      seed: 1,
+      seedCount: 1,
+      slice: parseShard("--slice", "1/1"),
+      jobs: 1,
+      texts: [],
+      change: { paths, deleted, tests, omittedTestCount: 0 },
+    }).flatMap(({ steps }) => steps)
+      .map(({ name, args }) => `${name}: ${args.at(-1)}`);
+  assert.deepEqual(plan(["README.md"]), ["format: README.md"]);
+  const test = "tests/certs/signature_test.ts";
+  assert.deepEqual(plan(["certs/der.ts", "gone.ts"], [test], ["gone.ts"]), [
+    "types: check",
+    "format: certs/der.ts",
+    "lint: certs/der.ts",
+    "imports: scripts/check/check_imports.ts",
+    `tests/certs: ${test}`,
+  ]);
+  assert.ok(
+    plan(["net/rpc/proto/a.proto"]).includes("generated code: --check"),
+  );
+});
+
+Deno.test("the jobs of the gate's workflow run each step of the first two tiers once", () => {
+  const jobs = read(".github/workflows/gate.yml")
+    .matchAll(/^ +- (test\S*)(?: --slice (\S+))?$/gm);
+  const toNames = (steps) => steps.map(({ name }) => name).sort();
+  assert.deepEqual(
+    toNames([...jobs].flatMap(([, task, slice]) => listSteps(task, slice))),
+    toNames([...listSteps("test"), ...listSteps("test:ci")]),
+  );
+});

@@ -17,7 +17,7 @@ export interface Mutant {
   /** The tests and simulations that must each fail with the mutant. */
   readonly killers: readonly Killer[];
   /**
-   * Whether `deno task ok` runs the mutant too. It is set for one fast mutant,
+   * Whether `deno task test` runs the mutant too. It is set for one fast mutant,
    * to test the runner. A mutant that seeds kill runs only in a soak.
    */
   readonly isInGate?: true;

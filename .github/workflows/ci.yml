@@ -10,7 +10,7 @@ permissions:
 
 jobs:
   linux:
-    uses: ./.github/workflows/run.yml
+    uses: ./.github/workflows/gate.yml
 
   macos:
     name: macOS smoke test

@@ -10,7 +10,7 @@ permissions:
 
 jobs:
   test:
-    uses: ./.github/workflows/run.yml
+    uses: ./.github/workflows/gate.yml
 
   release:
     needs: test

@@ -21,7 +21,7 @@ import {
 
 const [version] = Deno.args;
 assert.ok(version !== undefined, "Missing the version, such as 0.2.0");
-const { sources, program } = getRelease(version);
+const { sources, program, level } = getRelease(version);
 
 await Workspace.use(async (workspace) => {
   for (const file of PROGRAM_FILES) {
@@ -33,7 +33,10 @@ await Workspace.use(async (workspace) => {
     await Deno.writeTextFile(outputFile(version, file), output);
     await agent.stop("SIGTERM");
   }
-  const cluster = await Cluster.start(workspace, { program: () => program });
+  const cluster = await Cluster.start(workspace, {
+    program: () => program,
+    hasKafka: level >= 5,
+  });
   const text = formatSurface(await collectSurface(cluster, sources));
   await Deno.writeTextFile(surfaceFile(version), text);
 });

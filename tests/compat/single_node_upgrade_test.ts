@@ -51,7 +51,15 @@ testWithEachRelease(
         ...cluster.addresses,
       ]);
       assert.equal(packing.code, hasPacks ? 0 : 1, packing.stderr);
-      await assert.rejects(client.raiseFeatureLevel(), /pinned at level/);
+      if (released.level < SUPPORTED_LEVEL) {
+        await assert.rejects(client.raiseFeatureLevel(), /pinned at level/);
+      } else {
+        // There is no higher level that the pin could refuse.
+        await client.raiseFeatureLevel();
+      }
+      const pinned = (await client.status()).featureLevel!;
+      assert.equal(pinned.pinnedLevel, released.level);
+      assert.ok(pinned.level <= released.level);
 
       await upgrade.install(NODE, "released");
       await client.produce("rolled back");

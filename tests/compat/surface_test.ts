@@ -20,7 +20,7 @@ import {
 
 Deno.test("commands, flags, JSON keys, settings, metrics and exports of every release are unchanged", () =>
   Workspace.use(async (workspace) => {
-    const cluster = await Cluster.start(workspace);
+    const cluster = await Cluster.start(workspace, { hasKafka: true });
     const current = await collectSurface(cluster, CURRENT_SOURCES);
     for (const { version } of RELEASES) {
       const breaks = findBreakingChanges(readSurface(version), current);

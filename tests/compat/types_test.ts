@@ -81,6 +81,7 @@ interface Documented {
 interface Documentation extends Documented {
   readonly declarations: readonly {
     readonly def?: {
+      readonly typeParams?: readonly { readonly default?: unknown }[];
       readonly constructors?: readonly Documented[];
       readonly methods?: readonly Documented[];
       readonly properties?: readonly Documented[];
@@ -106,7 +107,8 @@ async function generateChecks(sources: string): Promise<string> {
         const members = findInternalMembers(symbol);
         for (const member of members) internal.add(member);
         if (!values.includes(name)) {
-          return `export type ${name}${n} = now${n}.${name};`;
+          const typeArguments = formatTypeArguments(symbol);
+          return `export type ${name}${n} = now${n}.${name}${typeArguments};`;
         }
         const target = members.includes("constructor")
           ? `${name}.prototype`
@@ -119,6 +121,13 @@ export const its${name}${n}: Open<typeof then${n}.${target}> = ${name}${n};`;
   const names = [...internal].map((name) => `"${name}"`);
   return [`type Internal = ${names.join(" | ")};`, OPEN, ...lines.flat()]
     .join("\n");
+}
+
+/** Returns the type arguments that a released type requires, such as "<any>". */
+function formatTypeArguments({ declarations }: Documentation): string {
+  const { typeParams = [] } = declarations[0]?.def ?? {};
+  const required = typeParams.filter((param) => param.default === undefined);
+  return required.length === 0 ? "" : `<${required.map(() => "any")}>`;
 }
 
 function findInternalMembers({ declarations }: Documentation): string[] {

@@ -1,6 +1,6 @@
 /**
  * Runs `proglog backup` and `proglog restore` of each release against current
- * agents at every feature level. The agents run in the test process, and a
+ * agents at each feature level. The agents run in the test process, and a
  * release runs many commands in one process.
  */
 import assert from "node:assert/strict";
@@ -20,6 +20,7 @@ import {
   checkLedgerSample,
   writeLedgerSample,
 } from "../support/ledger_sample.ts";
+import { scale } from "../support/scale.ts";
 import {
   type Released,
   testWithEachRelease,
@@ -137,27 +138,37 @@ function listSamples(level: number): LevelSample[] {
   return [...SAMPLES.slice(0, level), ...later];
 }
 
-const LEVELS = Array.from({ length: SUPPORTED_LEVEL }, (_, n) => n + 1);
+/**
+ * Returns the levels at which a release takes a backup. Unless the run has its full
+ * size, they are the lowest, the highest, and that of the release.
+ */
+function listLevels(released: Released): number[] {
+  return scale({
+    small: [...new Set([1, released.level, SUPPORTED_LEVEL])],
+    full: Array.from({ length: SUPPORTED_LEVEL }, (_, n) => n + 1),
+  });
+}
 
 testWithEachRelease(
-  "a release backs up a cluster at every feature level, and its file restores",
+  "a release backs up a cluster at each feature level, and its file restores",
   (released, test) =>
     Workspace.use(async (workspace) => {
       await using nodes = new InProcessNodes(workspace);
+      const levels = listLevels(released);
       const file = (level: number) => workspace.path(`${level}.backup`);
       const sources = await Promise.all(
-        LEVELS.map((level) => nodes.startAt(level)),
+        levels.map((level) => nodes.startAt(level)),
       );
-      const targets = await Promise.all(LEVELS.map(() => nodes.start()));
+      const targets = await Promise.all(levels.map(() => nodes.start()));
       await runReleased(
         released,
-        LEVELS.flatMap((level, n) => [
+        levels.flatMap((level, n) => [
           ["backup", "take", file(level), ...sources[n]!.flags],
           ["backup", "verify", file(level)],
           ["restore", file(level), ...targets[n]!.flags],
         ]),
       );
-      for (const [n, level] of LEVELS.entries()) {
+      for (const [n, level] of levels.entries()) {
         await test.step(`level ${level}, restored by the release`, () =>
           check(targets[n]!, level));
         await test.step(`level ${level}, restored by the current CLI`, async () => {

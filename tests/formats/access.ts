@@ -47,8 +47,13 @@ export async function logIn(client: KafkaClient, login: Login) {
     ? await authenticate(client, `\0${user}\0${password}`)
     : await exchangeScram(client, login);
   if (errorCode !== 0) return { errorCode };
+  return { errorCode, topics: await listVisibleTopics(client) };
+}
+
+/** Returns the sorted names of the topics that a connection's subject can see. */
+export async function listVisibleTopics(client: KafkaClient) {
   const { topics } = await client.request(METADATA, 4, { topics: null });
-  return { errorCode, topics: topics.map(({ name }) => name).sort() };
+  return topics.map(({ name }) => name).sort();
 }
 
 /** Runs the client's side of RFC 5802, and verifies the server's signature. */

@@ -61,6 +61,8 @@ export interface ArchiveCase extends ClusterContents {
   readonly invitation?: NodeInvitation;
   /** Additional flags of the agents. */
   readonly options?: readonly string[];
+  /** Whether the agents also need a plaintext Kafka listener. */
+  readonly hasPlaintext?: boolean;
   /**
    * Calls that follow all other checks, and the logs afterwards. An archive with open
    * transactions ends them here, and only then packs its records.
@@ -111,7 +113,10 @@ export class Archive {
   readonly #workspace: Workspace;
   /** The temporary directory, which is removed with the workspace. */
   readonly directory: string;
+  /** Whether `start` adds a plaintext Kafka listener. */
+  hasPlaintext = false;
   readonly #kafkaPorts = new Map<AgentProcess, number>();
+  readonly #plaintextPorts = new Map<AgentProcess, number>();
 
   constructor(workspace: Workspace, version: string) {
     this.#workspace = workspace;
@@ -173,6 +178,11 @@ export class Archive {
       : ["--join", ports.map((port) => `127.0.0.1:${port}`).join()];
     return await Promise.all(nodes.map(async (name, n) => {
       const kafkaPort = await freePort();
+      const listeners = [`127.0.0.1:${kafkaPort}`];
+      const plaintextPort = await freePort();
+      if (this.hasPlaintext) {
+        listeners.push(`plaintext://127.0.0.1:${plaintextPort}`);
+      }
       const agent = await this.#workspace.agent({
         name,
         env,
@@ -183,12 +193,13 @@ export class Archive {
           ...["--acl-model-file", this.path("policy/model.conf")],
           ...["--acl-policy-file", this.path("policy/policy.csv")],
           ...["--segment-bytes-max", "64KiB"],
-          ...["--kafka-addr", `127.0.0.1:${kafkaPort}`],
+          ...["--kafka-addr", listeners.join()],
           ...joinArgs,
           ...extraArgs,
         ],
       });
       this.#kafkaPorts.set(agent, kafkaPort);
+      this.#plaintextPorts.set(agent, plaintextPort);
       return agent;
     }));
   }
@@ -249,6 +260,11 @@ export class Archive {
   connectAnonymously(agent: AgentProcess): Promise<KafkaClient> {
     const { ca } = this.#workspace.readCredentials();
     return KafkaClient.connect(this.#kafkaPorts.get(agent), { tls: { ca } });
+  }
+
+  /** Connects to an agent's plaintext Kafka listener, as the subject `*anonymous`. */
+  connectInPlaintext(agent: AgentProcess): Promise<KafkaClient> {
+    return KafkaClient.connect(this.#plaintextPorts.get(agent));
   }
 
   /** Returns a client of the agents, once one of them responds. */

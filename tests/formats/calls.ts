@@ -17,11 +17,12 @@ import {
   until,
   type Workspace,
 } from "../e2e/support/process.ts";
-import { type Login, logIn } from "./access.ts";
+import { listVisibleTopics, type Login, logIn } from "./access.ts";
 import type { Archive } from "./archive.ts";
 import { pickExpected } from "./contents.ts";
 import { HttpApi } from "./http_api.ts";
 import type { KafkaApi, KafkaBatch } from "./kafka_api.ts";
+import { consumeShared } from "./share_groups.ts";
 
 /** The Kafka requests, by the names that `expected.json` uses. Producer IDs are decimal. */
 const KAFKA_REQUESTS = {
@@ -34,6 +35,7 @@ const KAFKA_REQUESTS = {
   FetchCodecs: (kafka: KafkaApi, { offsets, ...source }) =>
     kafka.fetchCodecs(source, offsets),
   ConsumerGroupHeartbeat: sendHeartbeat,
+  ShareFetch: consumeShared,
   AddPartitionsToTxn: ({ connection }: KafkaApi, request) =>
     connection.request(ADD_PARTITIONS_TO_TXN, 1, {
       ...request,
@@ -69,6 +71,7 @@ export type ExpectedCall =
     | { readonly stream: string; readonly request: RequestInit }
     | { readonly kafka: keyof typeof KAFKA_REQUESTS; readonly request: object }
     | { readonly login: Login }
+    | { readonly plaintext: "Metadata" }
     | Command
   )
   & {
@@ -139,6 +142,10 @@ async function send(
   if ("login" in call) {
     await using client = await archive.connectAnonymously(agent);
     return await logIn(client, call.login);
+  }
+  if ("plaintext" in call) {
+    await using client = await archive.connectInPlaintext(agent);
+    return await listVisibleTopics(client);
   }
   if ("kafka" in call) {
     await using kafka = await archive.connectKafka(agent, call.subject);

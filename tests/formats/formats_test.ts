@@ -5,6 +5,10 @@
  * packs. Each archive is named after the version or commit that wrote it, and
  * make.ts writes one for the next release.
  *
+ *   754a8c8  version 0.8.0: what level 14 added, in a node, a cluster, their backups
+ *            and restores: ledgers with keys, job IDs, results and schedules, share
+ *            groups, settings of groups, imported partitions and `grants-only`
+ *   0.8.0    version 0.8.0: a killed node with all of sample_data.ts
  *   2dbed8e  version 0.7.0: what levels 10 to 13 added, in a node, a cluster, their
  *            backups and restores: access, Kafka batches in packs, idempotency keys,
  *            paused queues and retention, groups of the consumer protocol, 10,610
@@ -30,7 +34,8 @@
  */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
-import { RELEASES } from "../../scripts/check/released.ts";
+import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
+import { type Release, RELEASES } from "../../scripts/check/released.ts";
 import { getTestReleases } from "../../scripts/check/test_plan.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
@@ -72,6 +77,7 @@ for (const version of ARCHIVES) {
       for (const [name, expected] of Object.entries(cases)) {
         const run = async () => {
           const archive = Archive.open(workspace, version);
+          archive.hasPlaintext = expected.hasPlaintext ?? false;
           const agents = expected.nodes.length > 0
             ? await startAgents(workspace, archive, expected)
             : await restore(archive, expected);
@@ -89,16 +95,25 @@ for (const version of ARCHIVES) {
 }
 
 /**
- * Reports whether this run includes the release that wrote an archive. The first
- * format counts as part of the first release.
+ * Reports whether this run includes the release that wrote an archive. An archive of
+ * a level that is not released yet is always included.
  */
 function isSampled(name: string): boolean {
-  const release = name === "6fc65b7"
-    ? RELEASES[0]
-    : RELEASES.find(({ version, commit }) =>
-      version === name || commit.startsWith(name)
-    );
+  const release = findRelease(name);
   return release === undefined || getTestReleases().includes(release.version);
+}
+
+/**
+ * Returns the release of an archive. The first format counts as part of the first
+ * release, and a feature level as part of the release that introduced it.
+ */
+function findRelease(name: string): Release | undefined {
+  if (name === "6fc65b7") return RELEASES[0];
+  const feature = Object.values(FEATURES)
+    .find(({ level }) => name === `level-${level}`);
+  return RELEASES.find(({ version, commit }) =>
+    version === (feature?.version ?? name) || commit.startsWith(name)
+  );
 }
 
 /**
@@ -165,6 +180,7 @@ async function checkCase(
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
   using api = new HttpApi(workspace, agent);
+  await api.untilAvailable();
   await checkCalls({ workspace, archive, agent }, expected.firstCalls);
   if (expected.access !== undefined) await checkAccess(api, expected.access);
   await checkContents(client, expected);

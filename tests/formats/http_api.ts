@@ -1,6 +1,12 @@
 /** A client of an agent's HTTP API. */
 import assert from "node:assert/strict";
-import type { AgentProcess, Workspace } from "../e2e/support/process.ts";
+import {
+  type AgentProcess,
+  until,
+  type Workspace,
+} from "../e2e/support/process.ts";
+
+const SERVICE_UNAVAILABLE = 503;
 
 /** Sends requests to one agent over TLS. */
 export class HttpApi implements Disposable {
@@ -38,13 +44,25 @@ export class HttpApi implements Disposable {
 
   /** Calls a unary method, such as "proglog.v1.Queues/TakeJobs", with JSON. */
   async call(method: string, request: object) {
-    const { status, text } = await this.request(method, {
+    const { status, text } = await this.#post(method, request);
+    assert.equal(status, 200, `${method}: ${text}`);
+    return JSON.parse(text);
+  }
+
+  /** Waits until the agent has a leader, without which it cannot check stored rules. */
+  untilAvailable(): Promise<unknown> {
+    return until("the agent serves requests", async () => {
+      const { status } = await this.#post("proglog.v1.Access/List", {});
+      return status !== SERVICE_UNAVAILABLE;
+    });
+  }
+
+  #post(method: string, request: object) {
+    return this.request(method, {
       method: "POST",
       headers: { "content-type": "application/json" },
       body: JSON.stringify(request),
     });
-    assert.equal(status, 200, `${method}: ${text}`);
-    return JSON.parse(text);
   }
 
   [Symbol.dispose](): void {

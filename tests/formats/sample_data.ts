@@ -10,6 +10,7 @@ import { GroupClient } from "../net/gateway/kafka/support/group_client.ts";
 import { type ArchiveCase, produce, type ProducerRequest } from "./archive.ts";
 import type { HttpApi } from "./http_api.ts";
 import type { KafkaApi } from "./kafka_api.ts";
+import { LEDGER_CALLS, LEDGER_CONTENTS, writeLedger } from "./ledgers.ts";
 import { type DataSource, LogModel, type SampleRecord } from "./model.ts";
 import { QUEUE_CONTENTS, writeQueues } from "./queues.ts";
 import { STREAM_LOGS, writeDeltaStream, writeStreams } from "./streams.ts";
@@ -115,6 +116,7 @@ export class SampleData {
     }
     await logs.produce("users", [keyed("user-0", null), keyed("user-7", "")]);
     await this.#writeTopics();
+    await writeLedger(this.#clients.api, this.#clients.client);
     this.#transactionalProducer = await writePackedTransactions(this.#clients);
     await pack();
     logs.compact();
@@ -186,12 +188,15 @@ export class SampleData {
       logs: {
         ...this.#logs.toExpected(source),
         ...TRANSACTION_LOGS,
+        ...LEDGER_CONTENTS.logs,
         ...hasQueuesAndStreams && { ...QUEUE_CONTENTS.logs, ...STREAM_LOGS },
       },
       cursors: {
         ...this.#cursors,
+        ...LEDGER_CONTENTS.cursors,
         ...hasQueuesAndStreams && QUEUE_CONTENTS.cursors,
       },
+      calls: LEDGER_CALLS,
       repeated: this.#repeated,
       hasQueuesAndStreams,
       ...this.#hasOpenTransaction && {

@@ -239,7 +239,6 @@ Deno.test("a new leader makes KafkaJS consumers rejoin only if a node has stoppe
 /** The faults after which a leader cannot tell its consumers to rejoin. */
 const LEADER_FAULTS = {
   "is killed": (world, { name }) => world.hosts.get(name).crash(),
-  // Its peers notice that only after the consumer has found the new leader.
   "is cut off": (world, { name }) => {
     const peers = [...world.nodes.keys()].filter((peer) => peer !== name);
     world.network.split({ from: [name], to: peers, ways: "both" });
@@ -275,19 +274,21 @@ for (const [event, inject] of Object.entries(LEADER_FAULTS)) {
   });
 }
 
-Deno.test("a leader makes a KafkaJS consumer rejoin again in each of its terms", async () => {
-  const { world, nodes: [a, b, c], connect, transfer, ...rig } = await start();
-  world.hosts.get(c.name)!.crash();
+Deno.test("a leader makes a KafkaJS consumer rejoin once per term, also if a node stops later", async () => {
+  const { world, nodes: [a, b, c], connect, transfer, settle } = await start();
   const client = await connect(b);
   const topics = [{ name: "default", partitions: [{ fetchOffset: 0 }] }];
-  for (let term = 0; term < 2; term++) {
-    await transfer(b);
-    for (const errorCode of [NOT_LEADER_OR_FOLLOWER, 0]) {
-      const response = await rig.settle(client.request(FETCH, 11, { topics }));
-      assert.equal(response.topics[0].partitions[0].errorCode, errorCode);
-    }
-    await transfer(a);
-  }
+  const fetch = async () =>
+    (await settle(client.request(FETCH, 11, { topics }))).topics[0]
+      .partitions[0].errorCode;
+  await transfer(b);
+  assert.equal(await fetch(), 0);
+  world.hosts.get(c.name)!.crash();
+  await runFor(world, 500);
+  assert.deepEqual([await fetch(), await fetch()], [NOT_LEADER_OR_FOLLOWER, 0]);
+  await transfer(a);
+  await transfer(b);
+  assert.deepEqual([await fetch(), await fetch()], [NOT_LEADER_OR_FOLLOWER, 0]);
 });
 
 Deno.test("a new leader serves a consumer that reconnects after each error", async () => {

@@ -9,7 +9,7 @@ import { Load, SHORT_PAUSE_MS } from "./support/load.ts";
 import { Workspace } from "./support/process.ts";
 
 const VICTIMS = scale({
-  small: ["leader", "follower", "leader"],
+  small: ["leader", "follower"],
   full: ["leader", "follower", "leader", "leader", "follower", "leader"],
 });
 

@@ -137,7 +137,7 @@ async function parse(args: string[], env: Record<string, string>) {
   let logged: string[] | undefined;
   let parsed: Command | undefined;
   const build = async () => {
-    const program = await buildProgram(args[0]);
+    const program = await buildProgram(args[0], args.slice(1));
     for (const command of listCommands(program)) {
       if (!hasAction(command)) continue;
       command.action(() =>

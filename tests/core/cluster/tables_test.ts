@@ -16,6 +16,7 @@ import {
   CURSORS,
   QUEUES,
 } from "../../../core/cluster/section_tags.ts";
+import { scale } from "../../support/scale.ts";
 
 const POSITION = { logId: DEFAULT_LOG_ID, offset: 0 };
 
@@ -65,6 +66,7 @@ const ROWS: readonly (readonly [
 ];
 
 for (const [table, limit, create] of ROWS) {
+  if (limit > scale({ small: 1_000, full: Infinity })) continue;
   Deno.test(`Sections holds a quarter more ${table} from feature level 7 on`, () => {
     const sections = new Sections({});
     const state = table === "groups"

@@ -11,13 +11,14 @@ import { logIndex, term } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { scale } from "../../support/scale.ts";
 import {
   createNextEntry,
   describeEntries,
   openLog,
 } from "./support/log_fixture.ts";
 
-const HISTORIES = 400;
+const HISTORIES = scale({ small: 80, full: 400 });
 const STEPS_MAX = 60;
 
 /**
@@ -56,10 +57,13 @@ Deno.test("Log keeps every synced entry through random histories of crashes", as
       throw new Error(`History of seed ${seed} failed`, { cause });
     }
   }
-  assert.ok(coverage.tornTails > 50, `only ${coverage.tornTails} torn tails`);
-  assert.ok(coverage.rolls > 200, `only ${coverage.rolls} rolls`);
   assert.ok(
-    coverage.diskErrors > 20,
+    coverage.tornTails > HISTORIES / 8,
+    `only ${coverage.tornTails} torn tails`,
+  );
+  assert.ok(coverage.rolls > HISTORIES / 2, `only ${coverage.rolls} rolls`);
+  assert.ok(
+    coverage.diskErrors > HISTORIES / 20,
     `only ${coverage.diskErrors} disk errors`,
   );
 });

@@ -10,6 +10,7 @@ import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import type { RecordSpan } from "../../../core/log/read/size_search.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fc } from "../../support/property.ts";
+import { scale } from "../../support/scale.ts";
 import {
   createNextEntry,
   newLog,
@@ -197,7 +198,7 @@ Deno.test("read() returns each log's own records in order", async () => {
         await reopened.close();
       },
     ),
-    { numRuns: 150 },
+    { numRuns: scale({ small: 50, full: 150 }) },
   );
 });
 

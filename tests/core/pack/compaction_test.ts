@@ -12,6 +12,7 @@ import {
 } from "../../../core/replica/packs/compaction_planner.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { fc } from "../../support/property.ts";
+import { scale } from "../../support/scale.ts";
 import {
   CompactedLogs,
   findCollidingKeys,
@@ -411,6 +412,6 @@ Deno.test("compaction removes exactly the superseded records and expired tombsto
         }
       },
     ),
-    { numRuns: 60 },
+    { numRuns: scale({ small: 20, full: 60 }) },
   );
 });

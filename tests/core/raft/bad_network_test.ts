@@ -5,10 +5,11 @@
  */
 import assert from "node:assert/strict";
 import type { LogIndex } from "../../../core/ids.ts";
+import { scale } from "../../support/scale.ts";
 import { tcpNetwork } from "./support/tcp_network.ts";
 import { TimedCluster } from "./support/timed_cluster.ts";
 
-const RUNS = 4;
+const RUNS = scale({ small: 1, full: 4 });
 const STARTED_MS = 3_000;
 const MINUTE_MS = 60_000;
 const WRITE_EVERY_MS = 20;

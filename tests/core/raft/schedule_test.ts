@@ -11,10 +11,11 @@ import type { Message } from "../../../core/raft/messages.ts";
 import { Checker } from "../../sim/raft/checker.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { fc } from "../../support/property.ts";
+import { scale } from "../../support/scale.ts";
 import { MemoryNode } from "./support/memory_node.ts";
 
 const STEPS_MAX = 1_500;
-const RUNS = 400;
+const RUNS = scale({ small: 100, full: 400 });
 /** The size of the window within which messages may be reordered. */
 const REORDER_MAX = 6;
 

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { isProglogError } from "../../../core/errors.ts";
+import { scale } from "../../support/scale.ts";
 import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
 
 const PRODUCER = 7n;
@@ -96,7 +97,7 @@ Deno.test("open() finds the log after a power loss that drops unsynced directory
 });
 
 Deno.test("open() recovers from a power loss during a trim and a write", async () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= scale({ small: 20, full: 60 }); seed++) {
     const world = await ReplicaWorld.create(["a"], {
       segmentBytesMax: 364,
       seed,

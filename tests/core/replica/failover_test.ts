@@ -1,6 +1,7 @@
 /** Tests the outcome of proposals across leader changes. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
+import { scale } from "../../support/scale.ts";
 import {
   encodeValues,
   readValues,
@@ -139,7 +140,7 @@ Deno.test("propose() without a quorum fails with an unknown outcome", async () =
 });
 
 Deno.test("propose() with a producer ID never duplicates a record when the leader crashes", async () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= scale({ small: 4, full: 12 }); seed++) {
     const world = await ReplicaWorld.create(IDS, { seed });
     for (let sequence = 1; sequence <= 6; sequence++) {
       const producer = { id: PRODUCER, sequence };

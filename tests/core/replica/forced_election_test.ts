@@ -11,6 +11,7 @@ import {
   readDiscardedFile,
 } from "../../../core/replica/stored/discarded_file.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { scale } from "../../support/scale.ts";
 import { SEED } from "../../support/seed.ts";
 import { flipEntry, locateEntries } from "./support/damage.ts";
 import {
@@ -333,8 +334,9 @@ Deno.test("a node that was only behind during a forced election saves nothing be
 });
 
 Deno.test("every acknowledged record is in the log or saved after random forced elections", async () => {
+  const seedCount = scale({ small: 6, full: 30 });
   let savedCount = 0;
-  for (let seed = SEED; seed < SEED + 30; seed++) {
+  for (let seed = SEED; seed < SEED + seedCount; seed++) {
     const random = new SeededRandom(seed);
     const ids = random.pick([IDS, [...IDS, "d", "e"]]);
     const world = await ReplicaWorld.create(ids, { ...OPTIONS, seed });
@@ -357,7 +359,10 @@ Deno.test("every acknowledged record is in the log or saved after random forced 
     savedCount += saved.length;
     await world.stopAll();
   }
-  assert(savedCount > 20, `only ${savedCount} records were saved`);
+  assert(
+    savedCount > seedCount * 2 / 3,
+    `only ${savedCount} records were saved`,
+  );
 });
 
 /**

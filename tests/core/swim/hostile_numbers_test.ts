@@ -25,6 +25,7 @@ import {
 } from "../../../core/swim/wire/serf_messages.ts";
 import { encodeTags } from "../../../core/swim/wire/tags.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { scale } from "../../support/scale.ts";
 import { SEED } from "../../support/seed.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
 import { nodeAddress, SCRIPT_WALL_MS, ScriptedNode } from "./scripted_node.ts";
@@ -174,10 +175,12 @@ Deno.test("a member with invisible or control characters in its name is not adde
   assert.deepEqual(node.serf.members().map(({ name }) => name), ["a", "b"]);
 });
 
-Deno.test("30,000 messages with extreme numbers cause no crash and leave every claim refutable", () => {
+const MESSAGE_COUNT = scale({ small: 5_000, full: 30_000 });
+
+Deno.test(`${MESSAGE_COUNT} messages with extreme numbers cause no crash and leave every claim refutable`, () => {
   const random = new SeededRandom(SEED);
   const node = nodeWith("b", "c");
-  for (let n = 0; n < 30_000; n++) {
+  for (let n = 0; n < MESSAGE_COUNT; n++) {
     node.receive("b", extremeMessage(random));
     if (n % 16 === 0) node.advance(20);
     node.serf.takeWork();

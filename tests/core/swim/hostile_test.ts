@@ -30,13 +30,14 @@ import {
 import { encodeTags } from "../../../core/swim/wire/tags.ts";
 import { MEMBERS_MAX } from "../../../core/swim/swim_limits.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { scale } from "../../support/scale.ts";
 import { SEED } from "../../support/seed.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
 import { nodeAddress, ScriptedNode } from "./scripted_node.ts";
 import { encodeUserStream } from "./wire/user_stream.ts";
 
 const isFull = Deno.env.get("SWIM_FUZZ") === "full";
-const PACKETS = isFull ? 1_000_000 : 20_000;
+const PACKETS = isFull ? 1_000_000 : scale({ small: 4_000, full: 20_000 });
 const STREAMS = isFull ? 200_000 : 4000;
 const INPUT_MS_MAX = 500;
 const HEAP_GROWTH_BYTES_MAX = 256 * 1024 * 1024;

@@ -1,5 +1,6 @@
 /** Scripted scenarios in which one node responds to clients, but never recovers from a fault. */
 import assert from "node:assert/strict";
+import { scale } from "../../support/scale.ts";
 import { injectPermanentFault } from "./minority_nemesis.ts";
 import {
   runFor,
@@ -17,15 +18,14 @@ for (const fault of ["hung_disk", "full_disk"] as const) {
   });
 }
 
-for (
-  const fault of [
-    "hung_disk",
-    "full_disk",
-    "muteness",
-    "deafness",
-    "pause",
-  ] as const
-) {
+const AGENT_FAULTS = scale(
+  {
+    small: ["hung_disk", "full_disk", "muteness"],
+    full: ["hung_disk", "full_disk", "muteness", "deafness", "pause"],
+  } as const,
+);
+
+for (const fault of AGENT_FAULTS) {
   Deno.test(`trim() succeeds if the client's first agent has the fault ${fault}`, async () => {
     const { world, machine: { client } } = await startCluster();
     const trim = (before: number) =>

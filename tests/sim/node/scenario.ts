@@ -33,7 +33,7 @@ export async function startCluster(machineCount = 3) {
   world.clients.push("client");
   const machine = new ClientMachine(world, "client", new SeededRandom(1));
   for (const host of world.hosts.values()) host.start();
-  await runFor(world, 30_000);
+  await runFor(world, 2 * SETTLE_MS);
   const nodes = [...world.nodes.values()];
   const leader = nodes.find(({ replica }) => replica?.isLeader);
   assert.ok(leader);

@@ -22,7 +22,13 @@ const LIMIT = 8;
 const QUOTA = 2;
 const FINISH_MAX_MS = 100_000;
 
-for (const [index, table] of COMMAND_TABLES.entries()) {
+const TABLES = scale<readonly CommandTable[]>({
+  small: ["logs", "groups"],
+  full: COMMAND_TABLES,
+});
+
+for (const table of TABLES) {
+  const index = COMMAND_TABLES.indexOf(table);
   Deno.test(`the limit, the headroom and a quota of ${table} hold during faults`, async () => {
     for (let round = 0; round < scale({ small: 1, full: 10 }); round++) {
       await simulate(1 + index + round * COMMAND_TABLES.length, table);

@@ -1,10 +1,13 @@
 // Runs the simulator of queue limits. `QUEUE_SIM_SEEDS` sets the number of seeds.
 
 import assert from "node:assert/strict";
+import { scale } from "../../support/scale.ts";
 import { SEED } from "../../support/seed.ts";
 import { runLimitsSeed } from "./limits_sim.ts";
 
-const SEEDS = Number(Deno.env.get("QUEUE_SIM_SEEDS") ?? 15);
+const SEEDS = Number(
+  Deno.env.get("QUEUE_SIM_SEEDS") ?? scale({ small: 5, full: 15 }),
+);
 
 Deno.test("a queue keeps its limits across partitions and finishes every job, despite worker and leader failures", async () => {
   const total = {};

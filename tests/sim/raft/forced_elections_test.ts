@@ -14,7 +14,8 @@ Deno.test("simulateForcedElections() loses only the entries that the operator ha
     { length: scale({ small: 10, full: 500 }) },
     (_, n) => SEED + n,
   );
-  for (const seed of [...fixedSeeds, LATE_WINNER_SEED, ...freshSeeds]) {
+  const seeds = new Set([...fixedSeeds, LATE_WINNER_SEED, ...freshSeeds]);
+  for (const seed of seeds) {
     try {
       for (const name of simulateForcedElections(seed).keys()) events.add(name);
     } catch (cause) {

@@ -3,6 +3,7 @@
  * covers every required event without violating an invariant.
  */
 import assert from "node:assert/strict";
+import { scale } from "../../support/scale.ts";
 import { REQUIRED_EVENTS } from "./coverage.ts";
 import { simulate } from "./simulation.ts";
 import { NO_LOSS, PRODUCTION } from "../world/options.ts";
@@ -10,6 +11,8 @@ import { Trace } from "../world/trace.ts";
 
 /** Seeds that quickly cover all required events. `deno task test` runs more. */
 const SEEDS = [...countTo(20), 24, 32, 59];
+/** The number of seeds that run with each preset. */
+const PRESET_SEED_COUNT = scale({ small: 5, full: 20 });
 
 Deno.test("simulate() produces the same trace for the same seed", () => {
   for (const seed of [9, 1001]) {
@@ -34,7 +37,7 @@ Deno.test(`simulate() covers all required events in ${SEEDS.length} seeds withou
 });
 
 Deno.test("simulate() shows that a connected majority elects a leader in bounded time", () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= PRESET_SEED_COUNT; seed++) {
     for (const overrides of [NO_LOSS, { ...PRODUCTION, ...NO_LOSS }]) {
       const { violation } = simulate(seed, { overrides });
       assert.equal(violation?.message, undefined, `seed ${seed}`);
@@ -43,7 +46,7 @@ Deno.test("simulate() shows that a connected majority elects a leader in bounded
 });
 
 Deno.test("simulate() finds no violation with production timeouts and TCP links", () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= PRESET_SEED_COUNT; seed++) {
     const { violation } = simulate(seed, { overrides: PRODUCTION });
     assert.equal(violation?.message, undefined, `seed ${seed}`);
   }

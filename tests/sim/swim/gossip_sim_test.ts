@@ -7,13 +7,14 @@ import assert from "node:assert/strict";
 import { TIMINGS_LAN } from "../../../core/swim/swim_timings.ts";
 import { suspicionMinMs } from "../../../core/swim/suspicion.ts";
 import { transmissionsMax } from "../../../core/swim/broadcast_queue.ts";
+import { scale } from "../../support/scale.ts";
 import { REPLAY_HINT, SEED } from "../../support/seed.ts";
 import { GossipSim, type SimNode, type SimOptions } from "./gossip_sim.ts";
 
 const isFull = Deno.env.get("SWIM_SIM") === "full";
-const LOSSY_MINUTES = isFull ? 60 : 4;
-const LARGE_COUNT = isFull ? 1000 : 120;
-const LOSSY_COUNT = isFull ? 100 : 50;
+const LOSSY_MINUTES = isFull ? 60 : scale({ small: 2, full: 4 });
+const LARGE_COUNT = isFull ? 1000 : scale({ small: 60, full: 120 });
+const LOSSY_COUNT = isFull ? 100 : scale({ small: 25, full: 50 });
 
 /**
  * Declares a test that runs `body` on a new simulator and prints the

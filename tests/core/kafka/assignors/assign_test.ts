@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { assign } from "../../../../core/kafka/assignors/assign.ts";
 import type { AssignorMember } from "../../../../core/kafka/assignors/types.ts";
 import { fc } from "../../../support/property.ts";
+import { scale } from "../../../support/scale.ts";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
 
 type Counts = Map<string, number>;
@@ -185,7 +186,13 @@ const LARGE_GROUPS: Record<
   ],
 };
 
-for (const [name, [topicCount, subscribe]] of Object.entries(LARGE_GROUPS)) {
+const LARGE_GROUP_NAMES = scale({
+  small: ["two subscriptions"],
+  full: Object.keys(LARGE_GROUPS),
+});
+
+for (const name of LARGE_GROUP_NAMES) {
+  const [topicCount, subscribe] = LARGE_GROUPS[name];
   Deno.test(`assign() balances 1,000 members on 100,000 partitions with ${name}`, () => {
     const all = range(topicCount).map((i) => `t${i}`);
     const counts = new Map(all.map((topic) => [topic, 100_000 / topicCount]));

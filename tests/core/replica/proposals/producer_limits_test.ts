@@ -7,6 +7,7 @@ import { Producers } from "../../../../core/replica/stored/producers.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { fc } from "../../../support/property.ts";
+import { scale } from "../../../support/scale.ts";
 
 const LIMITS = { ageMaxMs: 3 * HOUR_MS, countMax: 4, requestsMax: 50 };
 
@@ -143,6 +144,6 @@ Deno.test("a table that is decoded from snapshots evicts like one that is not", 
         }
       },
     ),
-    { numRuns: 40 },
+    { numRuns: scale({ small: 10, full: 40 }) },
   );
 });

@@ -21,6 +21,7 @@ import { TransactionalProducer } from "../../../net/gateway/kafka/support/transa
 import { flipEntry } from "../support/damage.ts";
 import { encodeValues, ReplicaWorld } from "../support/replica_world.ts";
 import { CURSORS, QUEUES } from "../../../../core/cluster/section_tags.ts";
+import { scale } from "../../../support/scale.ts";
 
 const NODE = "only";
 const LOGS = ["a", "b"];
@@ -41,6 +42,8 @@ const LOSSES: Record<string, Loss> = {
   "three entries": { count: 3, margin: 0, exit: "kill" },
   "an entry before a checkpoint": { count: 1, margin: 4, exit: "stop" },
 };
+/** The step between the positions of the losses other than `ONE_ENTRY`. */
+const POSITION_STEP = scale({ small: 5, full: 1 });
 
 /** A single node with one entry per segment, and the records that its clients sent. */
 class History {
@@ -341,9 +344,11 @@ const SCENARIOS: Record<string, Scenario> = {
 };
 
 for (const [subject, write] of Object.entries(SCENARIOS)) {
-  for (const [name, { count, margin, exit }] of Object.entries(LOSSES)) {
+  for (const [name, loss] of Object.entries(LOSSES)) {
+    const { count, margin, exit } = loss;
+    const step = loss === ONE_ENTRY ? 1 : POSITION_STEP;
     Deno.test(`LossCorrector keeps later ${subject} after the loss of ${name}`, async () => {
-      for (let position = 1, isLast = false; !isLast; position++) {
+      for (let position = 1, isLast = false; !isLast; position += step) {
         const history = await History.create();
         const nextIndex = history.lastIndex + 1;
         const { firstIndex = nextIndex, lastIndex, check } = await write(
@@ -353,7 +358,7 @@ for (const [subject, write] of Object.entries(SCENARIOS)) {
           { length: count },
           (_, n) => firstIndex + position - 1 + n,
         );
-        isLast = lost.includes(lastIndex);
+        isLast = lost.at(-1)! + step > lastIndex;
         const trimmedIndex = lost.at(-1)! + margin;
         try {
           await history.restart(exit, lost);

@@ -20,6 +20,7 @@ import {
 import { CLIENT, MemoryCluster } from "../../../support/memory_cluster.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 import { fc } from "../../../support/property.ts";
+import { scale } from "../../../support/scale.ts";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
 
 const UNARY = [
@@ -73,7 +74,7 @@ Deno.test("arbitrary bytes never cause an internal error", async () => {
         await assertNoInternalError(client, path, message);
       },
     ),
-    { numRuns: 1_000 },
+    { numRuns: scale({ small: 200, full: 1_000 }) },
   );
 });
 

@@ -8,6 +8,7 @@ import { checkAuthority } from "../../../../net/service/access_admin/authority.t
 import { planChanges } from "../../../../net/service/access_admin/plan.ts";
 import { resolveChanges } from "../../../../net/service/access_admin/resolve.ts";
 import { fc } from "../../../support/property.ts";
+import { scale } from "../../../support/scale.ts";
 import {
   create,
   grant,
@@ -87,6 +88,8 @@ function modelAccess(
       (isInFile || effects.includes("allow"));
   }));
 }
+
+const RUN_COUNT = scale({ small: 70, full: 200 });
 
 Deno.test("checkAuthority() accepts no sequence of changes that gives access that its caller lacked", () =>
   withChanges(async (_, cluster) => {
@@ -169,7 +172,10 @@ Deno.test("checkAuthority() accepts no sequence of changes that gives access tha
           }
         },
       ),
-      { numRuns: 200 },
+      { numRuns: RUN_COUNT },
     );
-    assert.ok(gainCount > 100, `Only ${gainCount} permissions were given`);
+    assert.ok(
+      gainCount > RUN_COUNT / 2,
+      `Only ${gainCount} permissions were given`,
+    );
   }));

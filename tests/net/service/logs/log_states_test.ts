@@ -29,6 +29,7 @@ import {
   type Request,
   rpc,
 } from "../access/requests.ts";
+import { scale } from "../../../support/scale.ts";
 
 /** A log, and its name in the protocols that address topics. */
 interface Target {
@@ -370,6 +371,9 @@ async function sendToNewLog(
   return isUnlisted ? "unlisted" : status;
 }
 
+/** The number of forms to send. The first three are gRPC, gRPC to a follower, and JSON. */
+const FORM_COUNT = scale({ small: 1, full: 3 });
+
 for (const state of Object.keys(STATES) as State[]) {
   Deno.test(`every protocol treats a log in the state "${state}" as documented`, async () => {
     const cluster = state === "restoring"
@@ -381,8 +385,7 @@ for (const state of Object.keys(STATES) as State[]) {
     for (const [title, row] of Object.entries(ROWS)) {
       const expected = getExpectedResult(row, state);
       if (expected === UNSPECIFIED) continue;
-      // The first three forms of a method are gRPC, gRPC to a follower, and JSON.
-      const forms = row.request(toTarget("")).forms.slice(0, 3);
+      const forms = row.request(toTarget("")).forms.slice(0, FORM_COUNT);
       for (const [formIndex, form] of forms.entries()) {
         const send = () =>
           sendToNewLog(cluster, {

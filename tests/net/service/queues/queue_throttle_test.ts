@@ -1,5 +1,6 @@
 /** Tests the rate limit and the limit on running jobs, in virtual time. */
 import assert from "node:assert/strict";
+import { scale } from "../../../support/scale.ts";
 import { TopicFixture } from "./topic_fixture.ts";
 
 const LEASE_MS = 1_000;
@@ -46,7 +47,7 @@ const countByPartition = (starts) =>
   Object.values(Object.groupBy(starts, ({ partition }) => partition))
     .map(({ length }) => length);
 
-for (const rateMax of [6, 300, 3_000]) {
+for (const rateMax of scale({ small: [6, 300], full: [6, 300, 3_000] })) {
   Deno.test(`QueueThrottle starts ${rateMax} jobs a second, evenly and fairly`, async () => {
     await using topic = await TopicFixture.create(3);
     await topic.setLimits({ rateMax });

@@ -13,6 +13,7 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { fc } from "../../../../support/property.ts";
 import { FollowFixture } from "../../../support/follow_fixture.ts";
+import { scale } from "../../../../support/scale.ts";
 
 /**
  * Rotation naming schemes. Each returns the name of the n-th rotated file when
@@ -302,5 +303,5 @@ Deno.test("followFile() appends every line once and in order, or warns about its
       }
       await model.verify();
     }),
-    { numRuns: 40 },
+    { numRuns: scale({ small: 10, full: 40 }) },
   ));

@@ -26,28 +26,28 @@ export const FIRST_FIXED_SEED = 1_001;
 export const SIMULATORS: readonly SimulatorPlan[] = [
   {
     name: "node",
-    testSeeds: 40,
+    testSeeds: 5,
     regressionSeeds: [539748532, 33328933, 33329381, 33330090, 33330442],
     soakSeeds: 3_000,
     batchSeeds: 100,
   },
   {
     name: "replica",
-    testSeeds: 20,
+    testSeeds: 4,
     regressionSeeds: [33329692],
     soakSeeds: 2_000,
     batchSeeds: 200,
   },
   {
     name: "raft",
-    testSeeds: 100,
+    testSeeds: 40,
     regressionSeeds: [],
     soakSeeds: 5_000,
     batchSeeds: 1_000,
   },
   {
     name: "groups",
-    testSeeds: 300,
+    testSeeds: 40,
     regressionSeeds: [
       7778228,
       33329926,

@@ -41,16 +41,48 @@ export const UNIT_GROUPS: readonly string[] = [
 ];
 
 /**
+ * The unit tests that take several seconds at their smallest size. They are in
+ * the tier "ci", and the tier "test" has shorter tests of the same code.
+ */
+const SLOW_UNIT_TESTS: readonly string[] = [
+  // Tests that fill a limit at its real size.
+  "tests/{core,net,sim}/**/*_at_limit_test.ts",
+  // Tables of every command, operation or fault.
+  "tests/cli/commands/{access/commands,topics/all_commands}_test.ts",
+  "tests/cli/commands/records/follow/follow_rotation_test.ts",
+  "tests/cli/options/all_inputs_test.ts",
+  "tests/core/replica/{full_disk_recovery,repair/lost_effects}_test.ts",
+  "tests/net/agent/shared_tables_test.ts",
+  "tests/net/gateway/kafka/topic_settings_test.ts",
+  "tests/net/service/{access/{expired_rules,operations},special_values}_test.ts",
+  // Bounds on work, reads and memory under a large load.
+  "tests/core/log/read/{cold_read,read_amplification}_test.ts",
+  "tests/core/pack/manifest_parts_test.ts",
+  "tests/core/replica/{retention/bytes_read,stored/state_turns}_test.ts",
+  "tests/net/agent/{lag_metrics,turn_work}_test.ts",
+  "tests/net/gateway/grpc/many_streams_test.ts",
+  "tests/net/{protocol/grpc/stalled_streams,transport/pooled_buffers}_test.ts",
+  // Long scenarios.
+  "tests/cli/commands/backup/{imported_records,transactions}_test.ts",
+  "tests/cli/commands/storage/storage_test.ts",
+  "tests/core/archive/{inspection,ownership_evidence}_test.ts",
+  "tests/core/replica/packs/{failed_job,intake_controller,replacement}_test.ts",
+  "tests/sim/node/{abandoned_request,broken_node,membership,stale_access}_test.ts",
+  // Further seeds of the simulators.
+  "tests/sim/{groups,groups/consumer_protocol,raft}/simulation_test.ts",
+  "tests/sim/node/kafka_retries_test.ts",
+];
+
+/**
  * The test files that each run in a process of their own, by tier. A file
  * belongs to the first entry that matches it, and the files of a tier start in
  * the order of the entries.
  */
 const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
-  // The main guarantees: kill -9, a full disk, the archive, Kafka and TLS.
+  // The main guarantees: kill -9, the archive, Kafka and TLS.
   {
     tier: "test",
-    pattern:
-      "tests/e2e/{cluster_kill,low_disk,archive,archive_kafka,security}_test.ts",
+    pattern: "tests/e2e/{cluster_kill,archive_kafka,security}_test.ts",
   },
   // Endurance runs, which look for leaks over thousands of connections.
   {
@@ -59,6 +91,8 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   },
   // A real client's timeouts. Unit tests and the simulator cover follower fetches.
   { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
+  // The tier "ci" runs the same scenario with an S3 store.
+  { tier: "soak", pattern: "tests/e2e/archive_test.ts" },
   // Less common networks. The tier "ci" follows the invitations of the manual.
   { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
   // Three installations of the chart. The tier "ci" tests its other operations.
@@ -86,9 +120,10 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern:
       "tests/{combinations,compat,e2e,formats,host,interop,loops}/**/*_test.ts",
   },
-  // Fixed seeds that reach every common event. The first tier runs the same
-  // simulators with fewer seeds.
+  // Fixed seeds that reach every common event, or that clone disks. The first tier
+  // runs the same simulators with fewer seeds.
   { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
+  ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),
   // Builds the bundle and the npm packages.
   { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
   // Checks that a hostile client cannot bypass security.

@@ -6,8 +6,6 @@ import assert from "node:assert/strict";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
-import { simulateNodes } from "./node_simulation.ts";
-import { drawCloneOptions } from "./options.ts";
 import type { SimNode } from "./sim_node.ts";
 import { findConvergenceProblem } from "./convergence.ts";
 import { NO_FAULTS } from "./scenario.ts";
@@ -25,7 +23,7 @@ async function startCluster(machineCount = 3): Promise<NodeWorld> {
   const options = { ...OPTIONS, machineCount };
   const world = new NodeWorld(options, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
-  await runUntil(world, 30_000);
+  await runUntil(world, 10_000);
   assert.equal(findProblem(world, [...world.nodes.keys()]), undefined);
   return world;
 }
@@ -165,23 +163,5 @@ Deno.test("a single node and its clone detect each other through gossip and reje
     assert.notEqual(await write(world, name), "acknowledged");
     const { appendBlocked } = getNode(world, name).replica?.stats ?? {};
     assert.match(appendBlocked ?? "", /was copied/);
-  }
-});
-
-/** The number of seeds to run. Set `NODE_SIM_SEEDS=100` to run more. */
-const CLONE_SEEDS = Number(Deno.env.get("NODE_SIM_SEEDS") ?? 1);
-
-Deno.test(`simulateNodes() fences cloned nodes without a violation in ${CLONE_SEEDS} seeds`, async () => {
-  for (let seed = 4; seed < 4 + CLONE_SEEDS; seed++) {
-    const run = await simulateNodes(seed, undefined, drawCloneOptions(seed));
-    const { violation, coverage } = run;
-    assert.equal(
-      violation?.message,
-      undefined,
-      `seed ${seed} of drawCloneOptions()`,
-    );
-    const count = (eventName: string) => coverage.get(eventName) ?? 0;
-    assert.ok(count("copy_fenced") > 0);
-    assert.ok(count("clone") + count("clone_of_name") >= count("copy_fenced"));
   }
 });

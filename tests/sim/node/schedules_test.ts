@@ -1,64 +1,14 @@
 /** Scripted scenarios of schedules on simulated agents. */
 import assert from "node:assert/strict";
-import { finishSteps } from "../../../core/timing/steps.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../core/timing/time.ts";
-import { createScheduleMetric } from "../../../net/agent/metrics/queue_metrics.ts";
 import { WALL_START_MS } from "../world/host.ts";
+import { scale } from "../../support/scale.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { drawTableOptions } from "./options.ts";
-import { runFor, runUntilSettled, startCluster } from "./scenario.ts";
+import { start, TOPIC } from "./schedule_fixture.ts";
 
-const TOPIC = "jobs";
 const YEAR_MS = 365 * DAY_MS;
 const text = new TextDecoder();
-
-/** Starts a cluster with the topic, whose wall clock is at noon of a day. */
-async function start(machineCount = 1) {
-  const { world, machine: { client }, leader } = await startCluster(
-    machineCount,
-  );
-  const run = (promise) => runUntilSettled(world, promise, 30_000);
-  const f = {
-    world,
-    client,
-    leader,
-    run,
-    wait: (durationMs) => runFor(world, durationMs),
-    put: (id, schedule, topic = TOPIC) =>
-      run(client.queues.putSchedule(topic, id, schedule)),
-    list: (topic = TOPIC) => run(client.queues.schedules(topic)),
-    stepClocks(byMs) {
-      for (const host of world.hosts.values()) host.wallOffsetMs += byMs;
-    },
-    /** Returns the times of a schedule's jobs, in the order of the log. */
-    async times(id, log = TOPIC) {
-      const records = await run(
-        Array.fromAsync(client.records({ log, consistency: "linearizable" })),
-      );
-      return records.map(({ headers }) => text.decode(headers.at(-1)?.value))
-        .filter((jobId) => jobId.startsWith(`${id}@`))
-        .map((jobId) => Date.parse(jobId.slice(id.length + 1)));
-    },
-    /** Returns the samples of `proglog_schedule_late_seconds`. */
-    async readLateness() {
-      const { groups, rpc } = leader.agent.node;
-      const { wallOffsetMs } = world.hosts.get(leader.name);
-      const wallMs = () => WALL_START_MS + world.events.nowMs + wallOffsetMs;
-      const schedules = () => rpc.schedules;
-      const metric = createScheduleMetric({
-        clock: { wallMs },
-        groups,
-        schedules,
-      });
-      await metric.prepare({ run: finishSteps });
-      return metric.read();
-    },
-  };
-  f.stepClocks(1.5 * DAY_MS - (WALL_START_MS + world.events.nowMs) % DAY_MS);
-  const configs = { "retention.ms": "-1" };
-  await run(client.topics.create(TOPIC, { configs }));
-  return f;
-}
 
 function assertSpacing(timesMs, periodMs) {
   assert.deepEqual(timesMs, timesMs.map((_, n) => timesMs[0] + n * periodMs));
@@ -135,18 +85,6 @@ Deno.test("PutSchedule rejects an invalid schedule, and names the cause", async 
   }
   await assert.rejects(f.put("é".repeat(101), { cron: "@daily" }), /200 bytes/);
   assert.deepEqual(await f.list(), []);
-});
-
-Deno.test("PutSchedule rejects the 1,001st schedule of a topic until one is deleted", async () => {
-  const f = await start();
-  for (let n = 0; n < 1_000; n++) await f.put(`${n}`, { everyMs: HOUR_MS });
-  await assert.rejects(f.put("a", { everyMs: HOUR_MS }), /has 1000 schedules/);
-  await f.put("0", { everyMs: 2 * HOUR_MS });
-  assert.equal(await f.run(f.client.queues.deleteSchedule(TOPIC, "1")), true);
-  await f.put("a", { everyMs: HOUR_MS });
-  f.stepClocks(2 * HOUR_MS);
-  await f.wait(10_000);
-  assert.equal((await f.list()).filter(({ lastMs }) => lastMs).length, 1_000);
 });
 
 Deno.test("a schedule treats the occurrences of an outage as its policy says", async () => {
@@ -268,7 +206,7 @@ Deno.test("a schedule whose job the topic refuses reports that, and delays no ot
 });
 
 Deno.test("simulateNodes() keeps the invariants of schedules while the leader flaps", async () => {
-  for (const seed of [2, 3]) {
+  for (const seed of scale({ small: [2], full: [2, 3] })) {
     const options = { ...drawTableOptions(seed), workloads: ["schedules"] };
     const { violation, coverage } = await simulateNodes(
       seed,

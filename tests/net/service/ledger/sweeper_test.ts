@@ -2,68 +2,12 @@
 import assert from "node:assert/strict";
 import { createPauseCommand } from "../../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { LedgerSweeper } from "../../../../net/service/ledger/sweeper.ts";
+import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { resolveIdEntry } from "../../../../net/service/queues/job_entries.ts";
-import { withClient } from "../atomic_writes/fixture.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
+import { PASS_MS, withSweepers } from "./sweeper_fixture.ts";
 
 const { signal } = new AbortController();
-const HOUR_MS = 3_600_000;
-/** The time in which the sweeper makes one pass. */
-const PASS_MS = 16_000;
-
-/** Runs a test on a topic that has a ledger, with a sweeper on each node. */
-function withSweepers(test) {
-  return withClient(async (client, fixture) => {
-    const leader = () => fixture.cluster.leader.group;
-    const ownerId = leader().replica.logs.findId(TOPIC);
-    await leader().ledgers.create(ownerId);
-    const id = leader().ledgers.findId(ownerId);
-    const groups = ["a", "b", "c"].map((id) => fixture.cluster.node(id).group);
-    const world = {
-      client,
-      fixture,
-      leader,
-      ownerId,
-      id,
-      isInUse: ({ key }) => Promise.resolve(key === "open"),
-      write: (...entries) =>
-        leader().ledgers.write(
-          {},
-          entries.map(([key, value, ttlMs = Infinity]) => (
-            { ownerId, key, value: Uint8Array.of(value), ttlMs }
-          )),
-        ),
-      /** Makes the entries so far old enough to be swept. */
-      async age() {
-        await fixture.sleep(100);
-        const cutoffMs = leader().clock.wallMs();
-        for (const { replica } of groups) {
-          replica.expiryClock.nowMs = () => cutoffMs + 25 * HOUR_MS;
-        }
-      },
-      list: () =>
-        Array.fromAsync(
-          leader().ledgers.scan(ownerId, { from: 0, end: 2 ** 40 }, signal),
-          ({ key, value }) => `${key}=${value}`,
-        ),
-    };
-    const failures = [];
-    const sweepers = groups.map((raftGroup) =>
-      new LedgerSweeper({
-        raftGroup,
-        isInUse: (entry) => world.isInUse(entry),
-        fail: (cause) => failures.push(cause),
-      })
-    );
-    try {
-      await test(world);
-    } finally {
-      for (const sweeper of sweepers) sweeper.stop();
-    }
-    assert.deepEqual(failures, []);
-  });
-}
 
 Deno.test("LedgerSweeper keeps the newest entries that are unexpired or in use", () =>
   withSweepers(async ({ fixture, write, age, list }) => {
@@ -139,21 +83,6 @@ Deno.test("a backup fails if the sweeper has trimmed a ledger since it began", (
       code: "conflict",
       message: /take the backup again/,
     });
-  }));
-
-Deno.test("LedgerSweeper catches up with more entries than one pass takes", () =>
-  withSweepers(async ({ fixture, write, age, list }) => {
-    for (let from = 0; from < 110_000; from += 1_000) {
-      await write(
-        ...Array.from(
-          { length: 1_000 },
-          (_, n) => [`k${from + n}`, 1, n % 100 === 0 ? Infinity : 1],
-        ),
-      );
-    }
-    await age();
-    await fixture.sleep(PASS_MS);
-    assert.equal((await list()).length, 1_100);
   }));
 
 Deno.test("a ledger is deleted with its owner, and is not created without it", () =>

@@ -64,7 +64,8 @@ Deno.test("open() rejects a segment that has grown after a durable roll", async 
 });
 
 Deno.test("open() keeps the last synced entry if the segment before it has grown", async () => {
-  for (const isSyncedAtRoll of [true, false]) {
+  for (let seed = 1; seed <= 16; seed++) {
+    const isSyncedAtRoll = seed <= 8;
     const { disk, log } = await createSyncedLog();
     appendEntries(log, [["before"]]);
     if (isSyncedAtRoll) await log.sync();
@@ -75,7 +76,7 @@ Deno.test("open() keeps the last synced entry if the segment before it has grown
     disk.put(FIRST_SEGMENT, concatBytes([original, Uint8Array.of(1)]));
     const { log: reopened } = await openLog(disk, CONFIG);
     assert.deepEqual(readValues(reopened, 10_000), ["synced", "before", LARGE]);
-    disk.crash(new SeededRandom(1));
+    disk.crash(new SeededRandom(seed));
     assert.deepEqual(disk.contentOf(FIRST_SEGMENT), original);
   }
 });

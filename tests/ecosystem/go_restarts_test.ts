@@ -2,7 +2,7 @@
 import { isolatedNetwork, Network } from "../e2e/support/network.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { goLibrary } from "../interop/restarts/libraries.ts";
-import { assertNoErrors, runRestarts } from "../interop/restarts/scenario.ts";
+import { assertRecovered, runRestarts } from "../interop/restarts/scenario.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 
 const libraries = [goLibrary("franz-go"), goLibrary("sarama")];
@@ -20,7 +20,7 @@ testWith(
             network,
             transferCount: 3,
             intervalMs: 50,
-            onResult: assertNoErrors,
+            onResult: assertRecovered,
           })
         ),
     ),

@@ -7,7 +7,7 @@ import {
   kafkaJsLibrary,
   librdkafkaLibrary,
 } from "./restarts/libraries.ts";
-import { assertNoErrors, runRestarts } from "./restarts/scenario.ts";
+import { assertRecovered, runRestarts } from "./restarts/scenario.ts";
 
 const libraries = [
   javaLibrary(),
@@ -29,7 +29,7 @@ testWith(
             network,
             transferCount: 2,
             intervalMs: 150,
-            onResult: assertNoErrors,
+            onResult: assertRecovered,
           })
         ),
     ),

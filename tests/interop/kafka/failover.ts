@@ -10,6 +10,7 @@ import { clusterClient } from "../../e2e/support/cluster_client.ts";
 import { until, type Workspace } from "../../e2e/support/process.ts";
 import { KafkaCluster } from "./cluster.ts";
 import { keyOf, LoadProcess, readLines, runLoad, valueOf } from "./load.ts";
+import { assertRecordAge } from "./record_age.ts";
 
 const TOPIC = "orders";
 const GROUP = "billing";
@@ -36,7 +37,7 @@ export interface FailoverResult {
   readonly rereadCount: number;
 }
 
-/** Runs the scenario. Throws if a record is lost, duplicated or reordered. */
+/** Runs the scenario. Throws if a record is lost, duplicated, reordered or late. */
 export async function runFailover(
   workspace: Workspace,
   { recordCount, rate, kills }: FailoverOptions,
@@ -81,7 +82,7 @@ async function killLeader(
   count: number,
 ): Promise<number> {
   const leader = await nodes.leader();
-  clients.pauseMs = 0;
+  clients.pauseMs = clients.recordAgeMs = 0;
   await Promise.all([
     nodes.agent(leader).stop("SIGKILL"),
     clients.allow(count),
@@ -89,6 +90,7 @@ async function killLeader(
   await clients.untilAcknowledged(count);
   const { pauseMs } = clients;
   await clients.untilRead(count);
+  assertRecordAge(clients.recordAgeMs, `the kill of ${leader}`);
   await nodes.launch(leader);
   await nodes.untilFollows(leader, nodes.others(leader));
   return pauseMs;
@@ -151,17 +153,24 @@ class Checker {
     return `${offset} ${keyOf(number)} ${valueOf(number)}`;
   }
 
-  /** Checks a record that a member has read. A repetition is allowed, a gap is not. */
-  read([partitionText, ...fields]: readonly string[]): void {
+  /**
+   * Checks a record that a member has read, and reports whether it is new. A repetition
+   * is allowed, a gap is not.
+   */
+  read([partitionText, ...fields]: readonly string[]): boolean {
     const [partition, offset] = [Number(partitionText), Number(fields[0])];
     assert.equal(fields.join(" "), this.lineAt(partition, offset));
     const unread = this.#unreadOffsets[partition]!;
     if (offset > unread) {
       assert.fail(`The group skipped ${unread} in partition ${partition}`);
     }
-    if (offset < unread) return void this.rereadCount++;
+    if (offset < unread) {
+      this.rereadCount++;
+      return false;
+    }
     this.#unreadOffsets[partition]!++;
     this.readCount++;
+    return true;
   }
 }
 
@@ -171,12 +180,15 @@ class Clients implements AsyncDisposable {
   assignmentCount = 0;
   /** The producer's longest wait for an acknowledgement since this was reset. */
   pauseMs = 0;
+  /** The longest time from an acknowledgement to a first delivery since this was reset. */
+  recordAgeMs = 0;
+  /** The time at which the count of acknowledgements passed each sequence number. */
+  readonly #acknowledgedTimesMs: number[] = [];
   readonly #cluster: KafkaCluster;
   readonly #checker: Checker;
   readonly #producer: LoadProcess;
   readonly #members: LoadProcess[];
   readonly #assignedCounts: number[] = new Array(MEMBER_COUNT).fill(0);
-  #acknowledgedCount = 0;
 
   constructor(cluster: KafkaCluster, checker: Checker, rate: number) {
     this.#cluster = cluster;
@@ -184,7 +196,9 @@ class Clients implements AsyncDisposable {
     const settings = cluster.withCertificate();
     const args = { settings, topic: TOPIC };
     this.#producer = new LoadProcess("produce", { ...args, rate }, (words) => {
-      this.#acknowledgedCount = Number(words[1]);
+      const timesMs = this.#acknowledgedTimesMs;
+      const nowMs = performance.now();
+      while (timesMs.length < Number(words[1])) timesMs.push(nowMs);
       this.pauseMs = Math.max(this.pauseMs, Number(words[2]));
     });
     this.#members = this.#assignedCounts.map((_, index) =>
@@ -192,7 +206,7 @@ class Clients implements AsyncDisposable {
         "member",
         { ...args, group: GROUP },
         ([kind, ...rest]) => {
-          if (kind === "record") return checker.read(rest);
+          if (kind === "record") return this.#receiveRecord(rest);
           this.#assignedCounts[index] = rest.length;
           if (rest.length > 0) this.assignmentCount++;
         },
@@ -221,7 +235,7 @@ class Clients implements AsyncDisposable {
   untilAcknowledged(count: number): Promise<void> {
     return this.#until(
       `${count} records are acknowledged`,
-      () => this.#acknowledgedCount >= count,
+      () => this.#acknowledgedTimesMs.length >= count,
     );
   }
 
@@ -253,6 +267,15 @@ class Clients implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#processes.map((process) => process.kill()));
+  }
+
+  #receiveRecord(words: readonly string[]): void {
+    if (!this.#checker.read(words)) return;
+    const [partition, offset] = words.map(Number);
+    const number = this.#checker.partitions[partition]![offset]!;
+    const nowMs = performance.now();
+    const ageMs = nowMs - (this.#acknowledgedTimesMs[number] ?? nowMs);
+    this.recordAgeMs = Math.max(this.recordAgeMs, ageMs);
   }
 
   get #processes(): LoadProcess[] {

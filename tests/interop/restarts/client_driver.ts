@@ -27,6 +27,8 @@ export interface Observation {
   producerPauseMs: number;
   /** The longest time from the start of a transaction to the delivery of its record. */
   consumerPauseMs: number;
+  /** The longest time from the commit of a record to its delivery. */
+  recordAgeMs: number;
   readonly errors: string[];
 }
 
@@ -36,6 +38,8 @@ export class ClientDriver implements AsyncDisposable {
   readonly #process: LineProcess;
   /** The start time of each transaction, by number. Undefined if it failed. */
   readonly #startTimesMs: (number | undefined)[] = [];
+  /** The time at which each successful transaction was reported, by number. */
+  readonly #commitTimesMs = new Map<number, number>();
   readonly #readNumbers = new Set<number>();
   /** The acknowledged numbers of each mode that has been started. */
   readonly #acknowledged = new Map<string, number[]>();
@@ -152,6 +156,9 @@ export class ClientDriver implements AsyncDisposable {
     if (kind === "read") {
       if (this.#readNumbers.has(number)) return;
       this.#readNumbers.add(number);
+      // A record can arrive before the report of its commit.
+      const commitMs = this.#commitTimesMs.get(number);
+      if (commitMs !== undefined) this.#recordPause("recordAgeMs", commitMs);
       const startMs = this.#startTimesMs[number] ?? this.#startMs;
       return this.#recordPause("consumerPauseMs", startMs);
     }
@@ -161,6 +168,9 @@ export class ClientDriver implements AsyncDisposable {
     const isCommitted = kind === "committed";
     if (!isCommitted) this.#observation.errors.push(words.join(" "));
     if (!isCommitted && kind !== "failed") return;
+    if (isCommitted) {
+      this.#commitTimesMs.set(this.#startTimesMs.length, performance.now());
+    }
     this.#startTimesMs.push(isCommitted ? this.#startMs : undefined);
     this.#response.resolve(isCommitted);
   }
@@ -187,5 +197,5 @@ export class ClientDriver implements AsyncDisposable {
 }
 
 function createObservation(): Observation {
-  return { producerPauseMs: 0, consumerPauseMs: 0, errors: [] };
+  return { producerPauseMs: 0, consumerPauseMs: 0, recordAgeMs: 0, errors: [] };
 }

@@ -1,6 +1,6 @@
 /**
  * The restart scenario: on three nodes with TLS, clients with default settings commit
- * and read transactions through transfers, a rolling restart and a kill of the leader.
+ * and read transactions through transfers, a kill of the leader and a rolling restart.
  * In a virtual network, they also run their other producers, and the former leader also
  * leads again at once, is paused, and is cut off from its peers.
  */
@@ -23,6 +23,7 @@ import {
   pauseLeader,
   restartAll,
 } from "../kafka/disruptions.ts";
+import { assertRecordAge } from "../kafka/record_age.ts";
 import { ClientDriver, MODES, type Observation } from "./client_driver.ts";
 import type { Library } from "./libraries.ts";
 
@@ -109,7 +110,10 @@ export async function runRestarts(
   start("busy");
   await untilProgress();
   for (let n = 0; n < transferCount; n++) {
-    await nodes.run("transfer-leader");
+    // The nodes lead in turn.
+    const next = nodes.names.indexOf(await nodes.leader()) + 1;
+    const name = nodes.names[next % nodes.names.length]!;
+    await nodes.run("transfer-leader", "--to", name);
     await untilProgress();
   }
   await stopAndReport("transfer", "graceful");
@@ -118,11 +122,8 @@ export async function runRestarts(
     await flapLeader(nodes, untilProgress);
     await stopAndReport(RETURN_EVENT, "graceful");
   }
-  start("busy");
-  await restartAll(nodes, untilProgress);
-  await stopAndReport("rolling restart", "graceful");
-  start("idle");
-  await stopAndReport("rolling restart while idle", "graceful");
+  // The kill precedes all restarts, so the clients still have their connections to the
+  // former leaders. The node stays down until they have caught up.
   start("busy");
   await untilProgress();
   await killLeader(nodes, async () => {
@@ -132,6 +133,11 @@ export async function runRestarts(
     start("idle");
     await stopAndReport("kill while idle", "crash");
   });
+  start("busy");
+  await restartAll(nodes, untilProgress);
+  await stopAndReport("rolling restart", "graceful");
+  start("idle");
+  await stopAndReport("rolling restart while idle", "graceful");
   if (network) {
     start("busy");
     await untilProgress();
@@ -150,9 +156,10 @@ export async function runRestarts(
   }
 }
 
-/** Throws if a client has reported an error that the event does not justify. */
-export function assertNoErrors(result: EventResult): void {
-  const { library, event, isGraceful, errors } = result;
+/** Throws if a consumer fell behind, or a client has reported an unjustified error. */
+export function assertRecovered(result: EventResult): void {
+  const { library, event, isGraceful, errors, recordAgeMs } = result;
+  assertRecordAge(recordAgeMs, `${library.name}, ${event}`);
   if (!isGraceful && library.mayFailOnCrash) return;
   // KafkaJS never repeats a commit, and a former leader relays it across one term only.
   const mayFailCommit = library.name === "kafkajs" && event === RETURN_EVENT;

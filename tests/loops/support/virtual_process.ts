@@ -71,7 +71,12 @@ export class VirtualProcess implements Disposable {
         throw new Deno.errors.NotFound("A virtual child receives no signals");
       }],
       [Deno, "Command", createCommandClass(child)],
-      [Socket.prototype, "connect", ([address]) => this.#connect(address)],
+      [
+        Socket.prototype,
+        "connect",
+        ([address, onConnect]) =>
+          this.#connect(address).once("connect", () => onConnect?.()),
+      ],
     ] as const).map(([target, name, value]) => replace(target, name, value));
     // The addresses of simulated nodes must never reach a real network.
     assert.ok(

@@ -93,10 +93,17 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
   // The tier "ci" runs the same scenario with an S3 store.
   { tier: "soak", pattern: "tests/e2e/archive_test.ts" },
+  // Further faults of real agents. The simulators inject the same faults, and the
+  // earlier tiers kill, pause and partition real agents.
+  {
+    tier: "soak",
+    pattern:
+      "tests/e2e/{cluster_identity,cluster_moves,five_node_kill,full_cluster,many_logs}_test.ts",
+  },
   // Less common networks. The tier "ci" follows the invitations of the manual.
   { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
-  // Three installations of the chart. The tier "ci" tests its other operations.
-  { tier: "soak", pattern: "tests/e2e/kubernetes_restore_test.ts" },
+  // The chart on Kubernetes controllers. The tier "ci" tests its templates.
+  { tier: "soak", pattern: "tests/e2e/kubernetes{,_restore}_test.ts" },
   // Repeated builds. The tier "ci" installs and runs the executable and the npm
   // packages once.
   { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },
@@ -105,15 +112,23 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     tier: "ecosystem",
     pattern: "tests/interop/{durable_streams,kafka_frameworks}_test.ts",
   },
+  // Long scenarios of third-party programs. The tier "ci" has shorter tests with
+  // the same libraries, and compares the protocols with Apache Kafka and Serf.
+  {
+    tier: "ecosystem",
+    pattern:
+      "tests/interop/{kafka_consumer_protocol,kafka_pressure,mirror_maker,serf_partition,transfers}_test.ts",
+  },
   // The slowest files start first, so that no core is idle at the end.
+  ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),
   {
     tier: "ci",
-    pattern: "tests/interop/{kafka_migration,mirror_maker}_test.ts",
+    pattern: "tests/{interop/kafka_migration,loops/table}_test.ts",
   },
   {
     tier: "ci",
     pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_restarts,kubernetes,invite,join,upgrade,formats,three_machines,console,runbook}_test.ts",
+      "tests/{compat,e2e,formats,interop}/{kafka_restarts,invite,join,upgrade,formats,three_machines,console,runbook}_test.ts",
   },
   {
     tier: "ci",
@@ -123,7 +138,6 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // Fixed seeds that reach every common event, or that clone disks. The first tier
   // runs the same simulators with fewer seeds.
   { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
-  ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),
   // Builds the bundle and the npm packages.
   { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
   // Checks that a hostile client cannot bypass security.
@@ -162,14 +176,19 @@ export function listProcessTests(tier: Tier): string[] {
   return [...tiers.keys()].filter((file) => tiers.get(file) === tier);
 }
 
+/** The result of `assignProcessTests`, whose globs read many directories. */
+let cachedTiers: ReadonlyMap<string, Tier> | undefined;
+
 /** Returns the tier of each file of `PROCESS_TESTS`, in the order of the entries. */
-function assignProcessTests(): Map<string, Tier> {
+function assignProcessTests(): ReadonlyMap<string, Tier> {
+  if (cachedTiers !== undefined) return cachedTiers;
   const tiers = new Map<string, Tier>();
   for (const entry of PROCESS_TESTS) {
     for (const file of glob(entry.pattern)) {
       if (!tiers.has(file)) tiers.set(file, entry.tier);
     }
   }
+  cachedTiers = tiers;
   return tiers;
 }
 

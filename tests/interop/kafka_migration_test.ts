@@ -4,6 +4,7 @@
  */
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { IS_FULL_SIZE, scale } from "../support/scale.ts";
 import { startKafkaBroker } from "./jvm/kafka_broker.ts";
 import { flinkJars, kafkaJars } from "./jvm/maven.ts";
 import { KafkaCluster } from "./kafka/cluster.ts";
@@ -39,15 +40,21 @@ const LIVE_STEPS = {
   "conflicts are reported, and stop no other topic": reportConflicts,
 };
 
-/** The steps that each copy the topics of one application. */
-const APPLICATION_STEPS = {
-  "a Connect sink continues without loss or repetition": moveConnect,
-  "Kafka Streams continues with its state": moveStreams,
-  "Flink continues from a savepoint": moveFlink,
-};
+/**
+ * The steps that each copy the topics of one application. They repeat the copy, and
+ * start several JVMs each.
+ */
+const APPLICATION_STEPS = scale({
+  small: {},
+  full: {
+    "a Connect sink continues without loss or repetition": moveConnect,
+    "Kafka Streams continues with its state": moveStreams,
+    "Flink continues from a savepoint": moveFlink,
+  },
+});
 
 testWith(
-  allOf(confluentKafka(), kafkaJars(), flinkJars()),
+  allOf(confluentKafka(), kafkaJars(), ...IS_FULL_SIZE ? [flinkJars()] : []),
   "proglog copy migrates data and applications from Apache Kafka",
   (t) =>
     Workspace.use(async (workspace) => {

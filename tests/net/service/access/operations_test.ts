@@ -5,14 +5,10 @@
  * The first form of a request runs under all policies. The other forms share its
  * handler, so they run only at the boundary: under the largest policies that deny
  * the operation, and under the smallest that permits it.
- *
- * At the small size, the first form runs only at the boundary, and the others under
- * one policy on each side of it.
  */
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { SUPPORTED_CONTENT_TYPES } from "../../../../net/gateway/connect/formats.ts";
-import { IS_FULL_SIZE, scale } from "../../../support/scale.ts";
 import { ACCESS_OPERATIONS } from "./access_operations.ts";
 import type { AccessCluster, AccessNode, Subject } from "./cluster.ts";
 import { HTTP_OPERATIONS } from "./http_operations.ts";
@@ -123,14 +119,10 @@ async function checkDenied(
   const policies = POLICIES.filter(({ grants }) =>
     !needs(grants) && !mayAllow(grants)
   );
-  const largest = policies.filter((policy) =>
-    !policies.some((other) => permitsMore(other, policy))
-  );
-  const forAllForms = scale({ small: largest.slice(-1), full: largest });
-  for (const policy of scale({ small: largest, full: policies })) {
+  for (const policy of policies) {
     cluster.setPolicy(policy);
-    const hasAllForms = forAllForms.includes(policy);
-    for (const form of hasAllForms ? forms : forms.slice(0, 1)) {
+    const isLargest = !policies.some((other) => permitsMore(other, policy));
+    for (const form of isLargest ? forms : forms.slice(0, 1)) {
       const result = await send(cluster, form, "alice");
       const context = `${form.name}, ${policy.name}: ${describe(result)}`;
       assert.ok(isDenied(operation, result), context);
@@ -159,8 +151,7 @@ async function checkDenials(
       `deny alice ${denial}`,
     );
     const before = await cluster.observe();
-    const hasAllForms = IS_FULL_SIZE && denial === denials[0];
-    for (const form of hasAllForms ? forms : forms.slice(0, 1)) {
+    for (const form of denial === denials[0] ? forms : forms.slice(0, 1)) {
       const result = await send(cluster, form, "alice");
       const context = `${form.name}, deny ${denial}: ${describe(result)}`;
       // The listings of a readable log omit the denied cursors and queues.
@@ -186,10 +177,7 @@ async function checkPermitted(
   const { request: { forms }, needs, status = "OK" } = operation;
   const policies = POLICIES.filter(({ grants }) => needs(grants));
   assert.ok(policies.length > 0, "no policy permits the operation");
-  const smallest = policies.filter((policy) =>
-    !policies.some((other) => permitsMore(policy, other))
-  );
-  for (const policy of scale({ small: smallest, full: policies })) {
+  for (const policy of policies) {
     cluster.setPolicy(policy);
     const isFirst = policy === policies[0];
     for (const form of isFirst ? forms : forms.slice(0, 1)) {

@@ -157,12 +157,7 @@ export function listDenials(
 /** Reports whether `a` permits all that `b` does, and more. */
 export function permitsMore(a: Policy, b: Policy): boolean {
   const includes = (outer: Policy, inner: Policy) =>
-    inner.grants.every(([action, name]) => {
-      const isMet = name.includes(":")
-        ? isGranted(name, action)
-        : has(action, name);
-      return isMet(outer.grants);
-    });
+    inner.grants.every((grant) => has(...grant)(outer.grants));
   return includes(a, b) && !includes(b, a);
 }
 

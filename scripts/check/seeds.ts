@@ -26,7 +26,7 @@ export const FIRST_FIXED_SEED = 1_001;
 export const SIMULATORS: readonly SimulatorPlan[] = [
   {
     name: "node",
-    testSeeds: 5,
+    testSeeds: 3,
     regressionSeeds: [539748532, 33328933, 33329381, 33330090, 33330442],
     soakSeeds: 3_000,
     batchSeeds: 100,

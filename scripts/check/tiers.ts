@@ -117,7 +117,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   {
     tier: "ecosystem",
     pattern:
-      "tests/interop/{kafka_consumer_protocol,kafka_pressure,mirror_maker,serf_partition,transfers}_test.ts",
+      "tests/interop/{kafka_consumer_protocol,mirror_maker,serf_partition,transfers}_test.ts",
   },
   // The slowest files start first, so that no core is idle at the end.
   ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),

@@ -113,11 +113,11 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern: "tests/interop/{durable_streams,kafka_frameworks}_test.ts",
   },
   // Long scenarios of third-party programs. The tier "ci" has shorter tests with
-  // the same libraries, and compares the protocols with Apache Kafka and Serf.
+  // the same libraries, and compares the protocol with Apache Kafka.
   {
     tier: "ecosystem",
     pattern:
-      "tests/interop/{kafka_consumer_protocol,mirror_maker,serf_partition,transfers}_test.ts",
+      "tests/interop/{kafka_consumer_protocol,mirror_maker,transfers}_test.ts",
   },
   // The slowest files start first, so that no core is idle at the end.
   ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),

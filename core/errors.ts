@@ -113,13 +113,24 @@ export function outcomeOf(error: ProglogError): Outcome {
   }
 }
 
-/** Returns `error`, or a copy of it, with the given outcome. */
+/** The start of the message of an {@link unknownOutcomeError}. */
+const UNKNOWN_OUTCOME_PREFIX = "Outcome unknown: ";
+
+/**
+ * Returns `error`, or a copy of it, with the given outcome. With "not_done", the code
+ * and the message of the copy no longer state that the outcome is unknown.
+ */
 export function withOutcome(
   error: ProglogError,
   outcome: Outcome,
 ): ProglogError {
   if (error.outcome === outcome) return error;
-  const { code, message, details } = error;
+  let { code, message } = error;
+  if (outcome === "not_done") {
+    if (code === "outcome_unknown") code = "unavailable";
+    message = message.replaceAll(UNKNOWN_OUTCOME_PREFIX, "");
+  }
+  const { details } = error;
   return new ProglogError(code, message, { details, outcome, cause: error });
 }
 
@@ -156,7 +167,7 @@ export function unknownOutcomeError(
 ): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Outcome unknown: ${reason}`,
+    `${UNKNOWN_OUTCOME_PREFIX}${reason}`,
     { ...options, outcome: "unknown" },
   );
 }

@@ -3,7 +3,6 @@
  * request, which costs the client and the agent far less than a request for each.
  */
 import type { Accepted } from "../../core/cluster/proposal.ts";
-import type { Clock } from "../../core/env.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   decodeProduceResponse,
@@ -11,11 +10,19 @@ import {
   joinRecords,
 } from "../rpc/log_messages.ts";
 import type { ProduceRequest } from "../rpc/types.ts";
-import { type CallInput, CallQueue, type CallSize } from "./call_queue.ts";
+import {
+  type CallInput,
+  CallQueue,
+  type CallSize,
+  type CallTiming,
+} from "./call_queue.ts";
 import type { KeptRecords } from "./records.ts";
 
 /** The limits of a combined request. */
-const REQUEST_SIZE_MAX: CallSize = { count: 20_000, sizeBytes: 1024 * 1024 };
+export const REQUEST_SIZE_MAX: CallSize = {
+  count: 20_000,
+  sizeBytes: 1024 * 1024,
+};
 
 /** The fields of a request that make an append conditional. */
 type Conditions = Pick<ProduceRequest, "expectNextOffset" | "offsetDeltas">;
@@ -26,9 +33,7 @@ interface Append extends CallInput, Conditions {
 }
 
 /** The dependencies and settings of an {@link AppendCombiner}. */
-export interface AppendCombinerOptions {
-  readonly clock: Clock;
-  readonly timeoutMs: number;
+export interface AppendCombinerOptions extends CallTiming {
   /** Sends an encoded Produce request, and retries it only if it was not applied. */
   readonly call: (
     request: Uint8Array,
@@ -57,8 +62,7 @@ export class AppendCombiner {
   ): Promise<Accepted> {
     const isConditional = expectNextOffset !== undefined ||
       offsetDeltas !== undefined;
-    const queue = this.#queues.get(toQueueKey(log)) ?? this.#openQueue(log);
-    return queue.add({
+    return this.#getQueue(log).add({
       records,
       count,
       isCombinable: isCombinable && !isConditional,
@@ -68,9 +72,16 @@ export class AppendCombiner {
     });
   }
 
-  /** Resolves when the unfinished appends to a log have ended; undefined if it has none. */
-  whenSettled(log: string): Promise<void> | undefined {
-    return this.#queues.get(toQueueKey(log))?.whenSettled();
+  /** Runs a write that needs its own request, in order with the other appends. */
+  appendAlone<Result>(
+    log: string,
+    send: (startedMs: number) => Promise<Result>,
+  ): Promise<Result> {
+    return this.#getQueue(log).addAlone(send);
+  }
+
+  #getQueue(log: string): CallQueue<Append, Accepted> {
+    return this.#queues.get(toQueueKey(log)) ?? this.#openQueue(log);
   }
 
   #openQueue(log: string): CallQueue<Append, Accepted> {

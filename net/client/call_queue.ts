@@ -7,7 +7,8 @@
  *    again therefore never passes a later call.
  * 2. A call stays at its place in `#calls` until it is settled.
  * 3. A call fails as invalid only if it was alone in its request.
- * 4. A call's timeout includes its time in the queue.
+ * 4. A call's timeout counts from the later of the call and the queue's last progress.
+ *    A long queue therefore fails no call, and an outage ends each within its timeout.
  */
 import type { Clock } from "../../core/env.ts";
 import {
@@ -19,6 +20,7 @@ import {
 import {
   isInvalidRequest,
   isOutage,
+  isRetriable,
   type Repeatable,
 } from "../../core/outcomes.ts";
 import { deferred } from "../../core/timing/deferred.ts";
@@ -26,7 +28,7 @@ import { timeoutError } from "./retry.ts";
 
 /**
  * The fraction of the timeout by which a call may fail early. A request has the deadline
- * of its first call, so it takes only calls that were made this soon after that one.
+ * of its first call, so it takes only calls whose timeouts start this soon after.
  */
 const TIMEOUT_TOLERANCE = 0.1;
 /**
@@ -48,16 +50,22 @@ export interface CallInput extends CallSize {
   readonly isCombinable: boolean;
 }
 
-/** The dependencies and settings of a {@link CallQueue}. */
-export interface CallQueueOptions<Input, Result> {
+/** The clock and the time limit of the calls in a {@link CallQueue}. */
+export interface CallTiming {
   readonly clock: Clock;
   /** Time limit of each call. */
   readonly timeoutMs: number;
+}
+
+/** The dependencies and settings of a {@link CallQueue}. */
+export interface CallQueueOptions<Input, Result> extends CallTiming {
   readonly requestSizeMax: CallSize;
   /** Whether a call may be sent again after an unknown outcome. */
   readonly isRepeatable: Repeatable;
+  /** Reports whether a call may be the last of a request of this size. Defaults to yes. */
+  readonly canJoin?: (input: Input, request: CallSize) => boolean;
   /**
-   * Sends calls as one atomic request, with retries, and returns the result of each.
+   * Sends calls as one request, with retries, and returns the result of each.
    * The timeout counts from `startedMs` on the monotonic clock.
    */
   readonly send: (
@@ -68,11 +76,16 @@ export interface CallQueueOptions<Input, Result> {
   readonly onIdle?: () => void;
 }
 
+/** A call that sends a request of its own. */
+interface SingleCall {
+  readonly sendAlone: (startedMs: number) => Promise<unknown>;
+}
+
 /** A call that has not been settled. */
-interface PendingCall<Input, Result> {
-  readonly input: Input;
-  readonly startedMs: number;
-  readonly result: PromiseWithResolvers<Result>;
+interface PendingCall<Input> {
+  readonly input: Input | SingleCall;
+  readonly calledMs: number;
+  readonly result: PromiseWithResolvers<unknown>;
   /** Whether an earlier request with this call had an unknown outcome. */
   mayBeApplied: boolean;
 }
@@ -80,10 +93,14 @@ interface PendingCall<Input, Result> {
 /** Sends calls in the order in which they are added. */
 export class CallQueue<Input extends CallInput, Result> {
   readonly #options: CallQueueOptions<Input, Result>;
-  readonly #calls: PendingCall<Input, Result>[] = [];
+  readonly #calls: PendingCall<Input>[] = [];
   /** Maximum number of calls in a request. It shrinks to isolate an invalid call. */
   #callsMax = Infinity;
   #isRunning = false;
+  /** The monotonic time at which the cluster last accepted or rejected a request. */
+  #progressMs = -Infinity;
+  /** Whether a request has failed in an outage, and none has succeeded since. */
+  #isInOutage = false;
 
   constructor(options: CallQueueOptions<Input, Result>) {
     this.#options = options;
@@ -91,16 +108,23 @@ export class CallQueue<Input extends CallInput, Result> {
 
   /** Adds a call, and returns its result. */
   add(input: Input): Promise<Result> {
-    const startedMs = this.#options.clock.monotonicMs();
-    const result = deferred<Result>();
-    this.#calls.push({ input, startedMs, result, mayBeApplied: false });
-    if (!this.#isRunning) void this.#run();
-    return result.promise;
+    return this.#enqueue(input) as Promise<Result>;
   }
 
-  /** Resolves when the calls that were added so far have succeeded or failed. */
-  async whenSettled(): Promise<void> {
-    await Promise.allSettled([this.#calls.at(-1)?.result.promise]);
+  /**
+   * Adds a call that sends its own request when its turn comes, and returns its result.
+   * The timeout counts from `startedMs` on the monotonic clock.
+   */
+  addAlone<T>(sendAlone: (startedMs: number) => Promise<T>): Promise<T> {
+    return this.#enqueue({ sendAlone }) as Promise<T>;
+  }
+
+  #enqueue(input: Input | SingleCall): Promise<unknown> {
+    const calledMs = this.#options.clock.monotonicMs();
+    const result = deferred<unknown>();
+    this.#calls.push({ input, calledMs, result, mayBeApplied: false });
+    if (!this.#isRunning) void this.#run();
+    return result.promise;
   }
 
   /** Sends requests until the queue is empty. It never rejects: errors go to the calls. */
@@ -117,22 +141,29 @@ export class CallQueue<Input extends CallInput, Result> {
   }
 
   /** Returns the first calls that can share a request, and at least one. */
-  #selectCalls(): PendingCall<Input, Result>[] {
-    const { requestSizeMax, timeoutMs } = this.#options;
+  #selectCalls(): PendingCall<Input>[] {
+    const { requestSizeMax, timeoutMs, canJoin } = this.#options;
     const first = this.#calls[0]!;
-    if (!first.input.isCombinable) return [first];
-    const startedMaxMs = first.startedMs + TIMEOUT_TOLERANCE * timeoutMs;
+    if (!isCombinable(first.input)) return [first];
+    const calledMaxMs = this.#getStartedMs(first) +
+      TIMEOUT_TOLERANCE * timeoutMs;
     let { count, sizeBytes } = first.input;
     let end = 1;
     for (; end < Math.min(this.#calls.length, this.#callsMax); end++) {
-      const { input, startedMs } = this.#calls[end]!;
+      const { input, calledMs } = this.#calls[end]!;
+      if (!isCombinable(input) || calledMs > calledMaxMs) break;
       count += input.count;
       sizeBytes += input.sizeBytes;
       const fits = count <= requestSizeMax.count &&
         sizeBytes <= requestSizeMax.sizeBytes;
-      if (!fits || !input.isCombinable || startedMs > startedMaxMs) break;
+      if (!fits || canJoin?.(input, { count, sizeBytes }) === false) break;
     }
     return this.#calls.slice(0, end);
+  }
+
+  /** Returns the monotonic time from which the timeout of a call counts. */
+  #getStartedMs({ calledMs }: PendingCall<Input>): number {
+    return Math.max(calledMs, this.#progressMs);
   }
 
   /**
@@ -140,16 +171,18 @@ export class CallQueue<Input extends CallInput, Result> {
    * in smaller requests. Returns the error if it is an outage.
    */
   async #sendRequest(
-    calls: readonly PendingCall<Input, Result>[],
+    calls: readonly PendingCall<Input>[],
   ): Promise<ProglogError | undefined> {
     try {
-      const inputs = calls.map(({ input }) => input);
-      const results = await this.#options.send(inputs, calls[0]!.startedMs);
+      const results = await this.#send(calls);
+      this.#isInOutage = false;
+      this.#progressMs = this.#options.clock.monotonicMs();
       this.#calls.splice(0, calls.length);
       this.#callsMax *= 2;
-      calls.forEach(({ result }, index) => result.resolve(results[index]!));
+      calls.forEach(({ result }, index) => result.resolve(results[index]));
       return undefined;
     } catch (error) {
+      this.#recordFailure(error);
       if (calls.length > 1 && this.#canSplitAfter(error)) {
         this.#callsMax = Math.ceil(calls.length / 2);
         const mayBeApplied = outcomeOf(error) === "unknown";
@@ -159,6 +192,24 @@ export class CallQueue<Input extends CallInput, Result> {
       this.#reject(calls.length, error);
       return isProglogError(error) && isOutage(error) ? error : undefined;
     }
+  }
+
+  #send(calls: readonly PendingCall<Input>[]): Promise<readonly unknown[]> {
+    const { input } = calls[0]!;
+    const startedMs = this.#getStartedMs(calls[0]!);
+    if ("sendAlone" in input) return Promise.all([input.sendAlone(startedMs)]);
+    const inputs = calls.map(({ input }) => input as Input);
+    return this.#options.send(inputs, startedMs);
+  }
+
+  /**
+   * Counts a rejection as progress, except during an outage: the client rejects some
+   * calls itself, which does not show that the cluster is back.
+   */
+  #recordFailure(error: unknown): void {
+    this.#isInOutage ||= isProglogError(error) &&
+      (isOutage(error) || isRetriable(error, "client"));
+    if (!this.#isInOutage) this.#progressMs = this.#options.clock.monotonicMs();
   }
 
   /** Reports whether an error may concern only some calls, which are safe to send again. */
@@ -174,7 +225,9 @@ export class CallQueue<Input extends CallInput, Result> {
   #rejectExpired(outage: ProglogError | undefined): void {
     const { clock, timeoutMs } = this.#options;
     const cutoffMs = clock.monotonicMs() - (1 - TIMEOUT_TOLERANCE) * timeoutMs;
-    const index = this.#calls.findIndex((call) => call.startedMs > cutoffMs);
+    const index = this.#calls.findIndex((call) =>
+      this.#getStartedMs(call) > cutoffMs
+    );
     const count = index === -1 ? this.#calls.length : index;
     if (count === 0) return;
     const error = outage ?? timeoutError(timeoutMs);
@@ -188,4 +241,10 @@ export class CallQueue<Input extends CallInput, Result> {
       result.reject(isUnknown ? withOutcome(error, "unknown") : error);
     }
   }
+}
+
+function isCombinable<Input extends CallInput>(
+  input: Input | SingleCall,
+): input is Input {
+  return !("sendAlone" in input) && input.isCombinable;
 }

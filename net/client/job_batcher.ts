@@ -1,12 +1,24 @@
-/** Sends the jobs of a `JobQueue` in order, and combines concurrent calls into one request. */
-import { isProglogError, withOutcome } from "../../core/errors.ts";
+/**
+ * Orders the jobs that a client adds to each topic, and combines concurrent calls into
+ * one request. All `JobQueue` objects of a client share it.
+ */
+import {
+  isProglogError,
+  throwNotDone,
+  withOutcome,
+} from "../../core/errors.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
-import { type CallInput, CallQueue, type CallSize } from "./call_queue.ts";
+import {
+  type CallInput,
+  CallQueue,
+  type CallSize,
+  type CallTiming,
+} from "./call_queue.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
 const PATH = methodPath(Transactions.method.transactJobs);
@@ -23,34 +35,63 @@ interface Batch extends CallInput {
   sizeBytes: number;
 }
 
+/** The last call that waits for its `JobQueue`, or that of an earlier call, to open. */
+interface Waiter {
+  readonly opening: Promise<void> | undefined;
+  /** Resolves when `opening` and the openings of all earlier calls have ended. */
+  readonly turn: Promise<void>;
+}
+
+type BatcherDependencies =
+  & CallTiming
+  & Pick<WriterDependencies, "sendRepeatable">;
+
 /**
- * Adds jobs to a topic. Their IDs make a request safe to repeat, so it needs no producer
+ * Adds jobs to topics. Their IDs make a request safe to repeat, so it needs no producer
  * sequence.
+ * @internal
  */
 export class JobBatcher {
-  readonly #deps: WriterDependencies;
-  readonly #queue: CallQueue<Batch, void>;
+  readonly #deps: BatcherDependencies;
+  /** The queue of each topic that has unfinished calls. */
+  readonly #queues = new Map<string, CallQueue<Batch, void>>();
+  readonly #lastWaiters = new Map<string, Waiter>();
 
-  constructor(deps: WriterDependencies & { readonly timeoutMs: number }) {
+  constructor(deps: BatcherDependencies) {
     this.#deps = deps;
-    this.#queue = new CallQueue({
-      clock: deps.clock,
-      timeoutMs: deps.timeoutMs,
-      requestSizeMax: REQUEST_SIZE_MAX,
-      isRepeatable: "yes",
-      send: (batches, startedMs) => this.#send(batches, startedMs),
-    });
   }
 
   /**
    * Adds jobs in order, and stops at the first failure. If they need several requests,
    * the jobs of later calls may be stored between those.
+   *
+   * @param opening The opening of the caller's queue, unless it is already open. This
+   *   call and later ones wait for it, but only this call fails with it.
    */
-  async add(jobs: readonly TransactNewJob[]): Promise<void> {
+  async add(
+    topic: string,
+    jobs: readonly TransactNewJob[],
+    opening: Promise<void> | undefined,
+  ): Promise<void> {
+    const previous = this.#lastWaiters.get(topic);
+    if (opening !== undefined || previous !== undefined) {
+      const waiter = createWaiter(opening, previous);
+      this.#lastWaiters.set(topic, waiter);
+      await waiter.turn;
+      // Every waiter takes the same number of microtasks, which keeps their order.
+      try {
+        await opening;
+      } catch (error) {
+        throwNotDone(error);
+      } finally {
+        const isLast = this.#lastWaiters.get(topic) === waiter;
+        if (isLast) this.#lastWaiters.delete(topic);
+      }
+    }
     let isPartial = false;
     try {
       for (const batch of splitIntoBatches(jobs)) {
-        await this.#queue.add(batch);
+        await this.#getQueue(topic).add(batch);
         isPartial = true;
       }
     } catch (error) {
@@ -60,10 +101,27 @@ export class JobBatcher {
     }
   }
 
-  async #send(batches: readonly Batch[], startedMs: number): Promise<void[]> {
+  #getQueue(topic: string): CallQueue<Batch, void> {
+    const queue = this.#queues.get(topic) ?? new CallQueue<Batch, void>({
+      clock: this.#deps.clock,
+      timeoutMs: this.#deps.timeoutMs,
+      requestSizeMax: REQUEST_SIZE_MAX,
+      isRepeatable: "yes",
+      send: (batches, startedMs) => this.#send(topic, batches, startedMs),
+      onIdle: () => this.#queues.delete(topic),
+    });
+    this.#queues.set(topic, queue);
+    return queue;
+  }
+
+  async #send(
+    topic: string,
+    batches: readonly Batch[],
+    startedMs: number,
+  ): Promise<void[]> {
     const request = TRANSACT_CODEC.encodeRequest({
       appends: [{
-        topic: this.#deps.topic,
+        topic,
         newJobs: batches.flatMap(({ jobs }) => jobs),
         log: "",
         records: EMPTY_BYTES,
@@ -78,6 +136,18 @@ export class JobBatcher {
     await sendIdempotent(this.#deps, PATH, request, startedMs);
     return batches.map(() => undefined);
   }
+}
+
+/** Returns the waiter after `previous`. Calls with one opening resume together. */
+function createWaiter(
+  opening: Promise<void> | undefined,
+  previous: Waiter | undefined,
+): Waiter {
+  if (previous !== undefined && previous.opening === opening) {
+    return { ...previous };
+  }
+  const ended = Promise.allSettled([opening, previous?.turn]);
+  return { opening, turn: ended.then(() => undefined) };
 }
 
 /** Splits jobs into the fewest consecutive batches that each fit into a request. */

@@ -12,8 +12,8 @@ import {
   optional,
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
+import type { TransactNewJob } from "../rpc/types.ts";
 import type { Job, JobDoneOptions } from "./job.ts";
-import { JobBatcher } from "./job_batcher.ts";
 import type { JobInfo, UnfinishedJobState } from "./jobs.ts";
 import {
   ADD_CHECKS,
@@ -102,10 +102,11 @@ export class JobQueue<Data = unknown, Result = unknown> {
   readonly #queues: Queues;
   readonly #topic: string;
   readonly #queue: string;
-  readonly #batcher: JobBatcher;
   /** The running workers of the client. */
   readonly #workers: Set<QueueWorker>;
   #opened: Promise<void> | undefined;
+  /** Whether `#opened` has resolved. */
+  #isOpen = false;
 
   /**
    * Use `ProglogClient.queue` instead.
@@ -126,7 +127,6 @@ export class JobQueue<Data = unknown, Result = unknown> {
     this.#queues = deps.client.queues;
     this.#topic = deps.topic;
     this.#queue = queue;
-    this.#batcher = new JobBatcher(deps);
     this.#workers = workers;
   }
 
@@ -138,16 +138,18 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return this.#opened ??= this.#queues.open({
       ...this.#options,
       topic: this.#topic,
-    }).then(() => undefined, (error) => {
-      this.#opened = undefined;
+    }).then(() => {
+      this.#isOpen = true;
+    }, (error) => {
+      this.#forgetOpening();
       throw error;
     });
   }
 
   /**
    * Adds a job unless its ID is known, and resolves to the ID once the job is committed.
-   * With an `id`, a failed call is safe to repeat. Concurrent calls share requests, and
-   * add their jobs in the order of the calls.
+   * With an `id`, a failed call is safe to repeat. Concurrent calls of one client for one
+   * topic share requests, and add their jobs in the order of the calls.
    */
   async add(data: Data, options: AddOptions = {}): Promise<string> {
     const job = encodeNewJob({
@@ -158,7 +160,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
         headers: undefined,
       },
     }, this.#deps.random);
-    await this.#whenOpen(() => this.#batcher.add([job]));
+    await this.#addJobs([job]);
     return job.id;
   }
 
@@ -174,7 +176,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
         this.#deps.random,
       );
     })(jobs, "jobs");
-    await this.#whenOpen(() => this.#batcher.add(encoded));
+    await this.#addJobs(encoded);
     return encoded.map(({ id }) => id);
   }
 
@@ -321,16 +323,35 @@ export class JobQueue<Data = unknown, Result = unknown> {
     );
   }
 
+  /** Passes jobs to the batcher at once, so that the opening cannot reorder calls. */
+  #addJobs(jobs: readonly TransactNewJob[]): Promise<void> {
+    const opened = this.open();
+    const opening = this.#isOpen ? undefined : opened;
+    return this.#detectDeletion(() =>
+      this.#deps.jobBatcher.add(this.#topic, jobs, opening)
+    );
+  }
+
   async #whenOpen<T>(call: () => Promise<T>): Promise<T> {
     await this.open();
+    return await this.#detectDeletion(call);
+  }
+
+  /** Runs a call. If it finds the queue deleted, the next call opens the queue again. */
+  async #detectDeletion<T>(call: () => Promise<T>): Promise<T> {
     try {
       return await call();
     } catch (error) {
       if (isProglogError(error, "not_found") && !isUnknownJob(error)) {
-        this.#opened = undefined;
+        this.#forgetOpening();
       }
       throw error;
     }
+  }
+
+  #forgetOpening(): void {
+    this.#opened = undefined;
+    this.#isOpen = false;
   }
 
   #select(id: JobId): { log: string; queue: string; ids: string[] } {

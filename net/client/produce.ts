@@ -145,12 +145,11 @@ export async function produce(
       ...(expectNextOffset !== undefined && { expectNextOffset }),
       records: encoded,
     };
-    const earlierAppends = combiner.whenSettled(log);
-    if (earlierAppends !== undefined) await earlierAppends;
-    const result = await appendOnce(transact, append, {
-      ...options,
-      idempotencyKey,
-    });
+    const result = await combiner.appendAlone(
+      log,
+      (startedMs) =>
+        appendOnce(transact, append, { ...options, idempotencyKey, startedMs }),
+    );
     return { ...result, count: encoded.count };
   }
   return await combiner.append(log, encoded, options);
@@ -163,16 +162,23 @@ export async function produce(
 export async function appendOnce(
   transact: Transact,
   append: TransactionAppend,
-  { idempotencyKey, idempotencyTtlMs }: {
+  { idempotencyKey, idempotencyTtlMs, startedMs }: {
     readonly idempotencyKey: string;
     readonly idempotencyTtlMs: number | undefined;
+    /** The monotonic time from which the timeout counts. */
+    readonly startedMs: number;
   },
 ): Promise<{ readonly offset: number; readonly duplicate: boolean }> {
-  const { offsets, duplicate = false } = await transact({
+  const transaction = {
     appends: [append],
     idempotencyKey,
     ...(idempotencyTtlMs !== undefined && { idempotencyTtlMs }),
-  });
+  };
+  const { offsets, duplicate = false } = await transact(
+    transaction,
+    undefined,
+    startedMs,
+  );
   return { offset: offsets[0]!, duplicate };
 }
 

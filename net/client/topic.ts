@@ -23,6 +23,7 @@ import {
   keyConflictError,
 } from "./produce.ts";
 import { type FoundRecord, GET_CHECKS, type GetOptions } from "./get.ts";
+import type { JobBatcher } from "./job_batcher.ts";
 import {
   checkMode,
   checkOffsetOrDate,
@@ -38,7 +39,8 @@ import {
   type RecordOptions,
 } from "./record_options.ts";
 import type { Queues } from "./queues.ts";
-import { type BatchInput, encodeBatch } from "./records.ts";
+import { type BatchInput, encodeBatchToKeep } from "./records.ts";
+import type { TopicCombiner } from "./topic_combiner.ts";
 import { TopicProducer } from "./topic_producer.ts";
 import {
   checkPartition,
@@ -140,6 +142,8 @@ export interface TopicDependencies
   };
   readonly callLeader: LeaderCall;
   readonly transact: Transact;
+  readonly topicCombiner: TopicCombiner;
+  readonly jobBatcher: JobBatcher;
 }
 
 /**
@@ -168,6 +172,9 @@ export class TopicClient {
    * Java client does by default, and resolves once all are committed. A tombstone
    * erases its key in every partition. Retries append nothing twice.
    *
+   * Concurrent calls of one client with the same topic and `partition` option share
+   * requests, and take effect in the order of the calls.
+   *
    * Without `idempotencyKey`, the batch is not atomic. After a failure,
    * `outcomeOf(error)` reports whether any of its records may be in the topic.
    */
@@ -182,16 +189,19 @@ export class TopicClient {
       critical: ["partition"],
     });
     const transform = createRecordTransform(options, this.#deps.clock);
-    const encoded = encodeBatch(batch, transform);
+    const encoded = encodeBatchToKeep(batch, transform);
+    const { topicCombiner, transact } = this.#deps;
+    const destination = { topic: this.name, partition };
     const { idempotencyKey } = options;
     if (idempotencyKey === undefined) {
-      return await this.#writer.write(encoded.records, partition);
+      return await topicCombiner.append(destination, encoded, this.#writer);
     }
     if (partition !== undefined) throw keyConflictError("partition");
-    const { offset, duplicate } = await appendOnce(
-      this.#deps.transact,
-      { topic: this.name, records: encoded },
-      { ...options, idempotencyKey },
+    const append = { topic: this.name, records: encoded };
+    const { offset, duplicate } = await topicCombiner.appendAlone(
+      destination,
+      (startedMs) =>
+        appendOnce(transact, append, { ...options, idempotencyKey, startedMs }),
     );
     return { offsets: [], firstOffset: offset, duplicate };
   }

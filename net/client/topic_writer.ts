@@ -111,29 +111,41 @@ export class TopicWriter {
     this.#binding = binding;
   }
 
-  /** Appends records once. The outcome of an error covers all attempts. */
+  /** The number of partitions according to the last response, if there was one. */
+  get partitionCount(): number | undefined {
+    return this.#metadata?.partitionCount;
+  }
+
+  /**
+   * Appends records once. The outcome of an error covers all attempts. The timeout of
+   * the first request counts from `startedMs`, by default from now.
+   */
   async write(
     records: Uint8Array,
     partition: number | undefined,
+    startedMs?: number,
   ): Promise<TopicAccepted> {
     const cached = this.#metadata;
     const nowMs = this.#deps.clock.monotonicMs();
     if (cached && nowMs - cached.receivedMs <= METADATA_AGE_MAX_MS) {
       try {
-        return await this.#append({ records, partition }, cached);
+        return await this.#append({ records, partition }, cached, startedMs);
       } catch (error) {
         const isReplaced = isProglogError(error, "not_found") &&
           error.details["reason"] === "deleted" &&
           outcomeOf(error) === "not_done";
         if (!isReplaced || this.#binding === "by_id") throw error;
+        startedMs = undefined;
       }
     }
-    return await this.#append({ records, partition }, await this.#refresh());
+    const metadata = await this.#refresh(startedMs);
+    return await this.#append({ records, partition }, metadata);
   }
 
   async #append(
     { records, partition }: Pick<TopicProduceRequest, "records" | "partition">,
     { id: expectId, partitionCount }: Omit<Metadata, "receivedMs">,
+    startedMs?: number,
   ): Promise<TopicAccepted> {
     const parts = partition === undefined && partitionCount > 1
       ? splitByTombstones(records, Math.floor(KEY_LOOKUPS_MAX / partitionCount))
@@ -144,9 +156,10 @@ export class TopicWriter {
       for (const records of parts) {
         responses.push(
           await this.#deps.producerIds.use((sequencer) =>
-            this.#send({ ...fields, ...sequencer, records })
+            this.#send({ ...fields, ...sequencer, records }, startedMs)
           ),
         );
+        startedMs = undefined;
       }
     } catch (error) {
       const isPartial = responses.length > 0 && isProglogError(error);
@@ -156,7 +169,7 @@ export class TopicWriter {
   }
 
   /** Requests the ID of the topic and its number of partitions. */
-  async #refresh(): Promise<TopicProduceResponse> {
+  async #refresh(startedMs?: number): Promise<TopicProduceResponse> {
     try {
       return await this.#send({
         records: EMPTY_BYTES,
@@ -165,7 +178,7 @@ export class TopicWriter {
         sequence: 0,
         partitionCount: 0,
         expectId: this.#binding === "by_id" ? this.#metadata?.id : undefined,
-      });
+      }, startedMs);
     } catch (error) {
       throw isProglogError(error) ? withOutcome(error, "not_done") : error;
     }
@@ -173,10 +186,16 @@ export class TopicWriter {
 
   async #send(
     fields: Omit<TopicProduceRequest, "topic">,
+    startedMs: number | undefined,
   ): Promise<TopicProduceResponse> {
     const { topic, clock } = this.#deps;
     const request = TOPIC_PRODUCE_CODEC.encodeRequest({ ...fields, topic });
-    const encoded = await sendIdempotent(this.#deps, PRODUCE_PATH, request);
+    const encoded = await sendIdempotent(
+      this.#deps,
+      PRODUCE_PATH,
+      request,
+      startedMs,
+    );
     const response = TOPIC_PRODUCE_CODEC.decodeResponse(encoded);
     const { id, partitionCount } = response;
     this.#metadata = { id, partitionCount, receivedMs: clock.monotonicMs() };

@@ -171,6 +171,8 @@ export interface TransactionResult {
 export type Transact = (
   transaction: Transaction,
   retry?: Retry,
+  /** The monotonic time from which the timeout counts. Defaults to now. */
+  startedMs?: number,
 ) => Promise<TransactionResult>;
 
 /**
@@ -263,6 +265,7 @@ export async function transact(
   incompleteReads: IncompleteReads,
   transaction: Transaction,
   retry: Retry = (send) => send(),
+  startedMs?: number,
 ): Promise<TransactionResult> {
   const checked = checkTransaction(transaction, "transaction");
   const appends = (checked.appends ?? []).map((append, position) => {
@@ -298,6 +301,7 @@ export async function transact(
       },
       methodPath(Transactions.method[selectTransactMethod(request)]),
       TRANSACT_CODEC.encodeRequest({ ...request, ...sequencer }),
+      startedMs,
     )
   );
   const { offsets, duplicate = false, existingIds = [] } = TRANSACT_CODEC

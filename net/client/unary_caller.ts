@@ -1,5 +1,5 @@
 /** Routes and retries the client's unary calls. */
-import { isProglogError } from "../../core/errors.ts";
+import { isProglogError, outcomeOf, throwNotDone } from "../../core/errors.ts";
 import { isSafeToRepeat } from "../../core/outcomes.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { isUnresponsiveError, type Route } from "./connections.ts";
@@ -96,8 +96,16 @@ export class UnaryCaller {
     const retry = new RetryState(this.#env, this.#env.timeoutMs);
     if (policy.startedMs !== undefined) retry.startAt(policy.startedMs);
     const { deadlineMs } = retry;
+    let mayBeApplied = false;
     for (;;) {
-      const route = await this.#routeWithRetries(policy, retry);
+      let route: Route;
+      try {
+        route = await this.#routeWithRetries(policy, retry);
+      } catch (error) {
+        // Routing sends no request, so only an earlier attempt can have had an effect.
+        if (mayBeApplied) throw error;
+        throwNotDone(error);
+      }
       policy.onAttempt?.(route.address);
       try {
         return await this.#attemptUnary(route, policy, {
@@ -109,6 +117,7 @@ export class UnaryCaller {
         const failure = retry.errorToReport(asProglogError(error));
         this.#pool.reportFailure(route, failure);
         policy.onFailure?.(failure);
+        mayBeApplied ||= outcomeOf(failure) === "unknown";
         if (!isSafeToRepeat(failure, policy.isRepeatable)) throw failure;
         await retry.backOff(failure);
         if (policy.failsOverToLeader) policy = { ...policy, kind: "write" };

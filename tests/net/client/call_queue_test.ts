@@ -81,3 +81,27 @@ Deno.test("CallQueue fails an expired call unsent, and keeps the deadlines of ot
   ]);
   assert.deepEqual(requests, [[0], [500, 550], [900]]);
 });
+
+Deno.test("CallQueue does not count the wait against the timeout while the server responds", async () => {
+  const isInvalid = (value: number) => value % 4 === 1;
+  const { add, clock } = createQueue((values) => {
+    clock.nowMs += 400;
+    if (values.some(isInvalid)) throw new ProglogError("too_large", "Large");
+  });
+  assert.deepEqual(
+    await Promise.all(range(100).map(add)),
+    range(100).map((value) => isInvalid(value) ? "too_large not_done" : value),
+  );
+});
+
+Deno.test("CallQueue does not report an unknown outcome for a call that it never sent", async () => {
+  const { add, clock } = createQueue(() => {
+    clock.nowMs += 1_000;
+    throw new ProglogError("outcome_unknown", "Outcome unknown: no leader");
+  });
+  const results = await Promise.all(range(1_001).map(add));
+  assert.deepEqual(results.slice(-2), [
+    "outcome_unknown unknown",
+    "unavailable not_done",
+  ]);
+});

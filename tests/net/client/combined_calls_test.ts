@@ -45,6 +45,27 @@ function drawProducerCalls(random: SeededRandom) {
   return (n: number) => drawBatch(random, n, n === invalid);
 }
 
+/** Returns the settings of call `n`. A third of the calls have a key, which may repeat. */
+function drawIdempotency(random: SeededRandom, n: number) {
+  return n % 3 === 1 ? { idempotencyKey: `key${random.below(8)}` } : {};
+}
+
+/** Returns the jobs of call `n`. The first job with an ID wins. */
+function drawJobs(random: SeededRandom, n: number) {
+  return Array.from({ length: 1 + random.below(2) }, (_, index) => ({
+    id: n === 7 || random.below(12) === 0
+      ? TOO_LONG_ID
+      : `job${random.below(2 * CALL_COUNT)}`,
+    key: `k${random.below(4)}`,
+    data: random.below(48) === 0 ? TOO_LARGE : `${n}.${index}`,
+  }));
+}
+
+function addJobs(queue, jobs) {
+  const [{ data, ...options }] = jobs;
+  return jobs.length > 1 ? queue.addBulk(jobs) : queue.add(data, options);
+}
+
 /**
  * The batchers. `draw` returns a function that makes the input of call `n`, and `open`
  * returns the function under test. With `mayEndUnknown`, a crash may fail a valid call
@@ -80,23 +101,48 @@ const BATCHERS = {
       return (batch) => producer.send(batch);
     },
   },
+  "produce() with idempotency keys": {
+    topic: { configs: COMPACTED },
+    mayEndUnknown: true,
+    draw: (random) => (n) => ({
+      batch: drawBatch(random, n, n === 8),
+      settings: drawIdempotency(random, n),
+    }),
+    open: (client, log) => ({ batch, settings }) =>
+      client.produce(batch, { ...settings, log }),
+  },
+  "TopicClient.produce() on several objects": {
+    topic: { configs: COMPACTED, partitionCount: 3 },
+    mayEndUnknown: true,
+    draw: (random) => (n) => ({
+      batch: drawBatch(random, n, n === 8 || random.below(8) === 0),
+      settings: drawIdempotency(random, n),
+      isInline: random.below(2) === 0,
+    }),
+    open(client, name) {
+      const topic = client.topic(name);
+      return ({ batch, settings, isInline }) =>
+        (isInline ? client.topic(name) : topic).produce(batch, settings);
+    },
+  },
   "JobQueue.add() and addBulk()": {
     topic: { partitionCount: 3 },
-    draw: (random) => (n) =>
-      Array.from({ length: 1 + random.below(2) }, (_, index) => ({
-        // The first job with an ID wins.
-        id: n === 7 || random.below(12) === 0
-          ? TOO_LONG_ID
-          : `job${random.below(2 * CALL_COUNT)}`,
-        key: `k${random.below(4)}`,
-        data: random.below(48) === 0 ? TOO_LARGE : `${n}.${index}`,
-      })),
+    draw: (random) => (n) => drawJobs(random, n),
     open(client, name) {
       const queue = client.queue(name);
-      return (jobs) => {
-        const [{ data, ...options }] = jobs;
-        return jobs.length > 1 ? queue.addBulk(jobs) : queue.add(data, options);
-      };
+      return (jobs) => addJobs(queue, jobs);
+    },
+  },
+  "JobQueue.add() on several objects": {
+    topic: { partitionCount: 3 },
+    draw: (random) => (n) => ({
+      jobs: drawJobs(random, n),
+      isInline: random.below(2) === 0,
+    }),
+    open(client, name) {
+      const queue = client.queue(name);
+      return ({ jobs, isInline }) =>
+        addJobs(isInline ? client.queue(name) : queue, jobs);
     },
   },
 };
@@ -127,6 +173,9 @@ async function start() {
 function toOutcome(call: Promise<unknown>) {
   return call.then((result) => ({ result }), (error) => {
     if (!isProglogError(error)) throw error;
+    if (outcomeOf(error) === "not_done") {
+      assert.doesNotMatch(`${error.code} ${error.message}`, /outcome.unknown/i);
+    }
     return { code: error.code, outcome: outcomeOf(error) };
   });
 }
@@ -245,18 +294,39 @@ Deno.test("JobQueue.work() stores the same results in batches as one at a time",
   }
 });
 
-Deno.test("produce() with an idempotency key follows the earlier calls", async () => {
+Deno.test("TopicClient.produce() keeps a small batch without keys in one partition", async () => {
   const { machine: { client }, settle } = await start();
-  const results = await settle(Promise.all([
-    client.produce("a", { expectNextOffset: 0 }),
-    client.produce("b", { expectNextOffset: 1 }),
-    client.produce("c"),
-    client.produce("d", { idempotencyKey: "d" }),
-  ]));
-  assert.deepEqual(results.map(({ offset }) => offset), [0, 1, 2, 3]);
+  await settle(client.topics.create("keyless", { partitionCount: 3 }));
+  const batch = Array(7).fill("x".repeat(300));
+  const results = await settle(Promise.all(
+    Array.from({ length: 100 }, () => client.topic("keyless").produce(batch)),
+  ));
+  for (const { offsets } of results) {
+    assert.equal(new Set(offsets.map(({ partition }) => partition)).size, 1);
+  }
 });
 
-Deno.test("produce() and JobQueue.add() count the wait for earlier calls against the timeout", async () => {
+Deno.test("close() fails the calls that were never sent as not done", async () => {
+  const { machine, settle } = await start();
+  for (const isConnected of [false, true]) {
+    const client = machine.createClient("root");
+    if (isConnected) await settle(client.servers());
+    const outcomes = [
+      client.produce("a"),
+      client.produce("b", { idempotencyKey: "b" }),
+      client.produce("c"),
+      client.topic("default").produce("d"),
+      client.queue("jobs").add("e"),
+    ].map(toOutcome);
+    await client.close();
+    assert.deepEqual(
+      await settle(Promise.all(outcomes)),
+      Array(5).fill({ code: "unavailable", outcome: "not_done" }),
+    );
+  }
+});
+
+Deno.test("An outage ends each queued call within its timeout", async () => {
   const { world, machine, settle } = await start();
   const queue = machine.client.queue("jobs");
   await settle(queue.open());
@@ -267,12 +337,18 @@ Deno.test("produce() and JobQueue.add() count the wait for earlier calls against
     await assert.rejects(call());
     return Math.round((machine.nowMs - startMs) / 1_000);
   };
-  const calls = [() => machine.client.produce("x"), () => queue.add("x")];
+  const calls = [
+    () => machine.client.produce("x"),
+    () => machine.client.produce("x", { idempotencyKey: "x" }),
+    () => machine.client.topic("jobs").produce("x"),
+    () => machine.client.topic("jobs").produce("x", { idempotencyKey: "x" }),
+    () => queue.add("x"),
+  ];
   const seconds = calls.flatMap((call) =>
     [0, 100, 3_000, 6_000].map((delayMs) => measure(call, delayMs))
   );
   // The timeout of the machine's client is 10 s of virtual time.
-  assert.deepEqual(await settle(Promise.all(seconds)), Array(8).fill(10));
+  assert.deepEqual(await settle(Promise.all(seconds)), Array(20).fill(10));
 });
 
 Deno.test("Producer.send() acknowledges the batches before a request that is too large", async () => {

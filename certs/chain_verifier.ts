@@ -11,7 +11,7 @@
  * 1. its leaf has an encoding for which the runtime checks possession of the key;
  * 2. a path of valid signatures leads from a trusted CA to the leaf;
  * 3. every issuer on the path is a CA, and its path length allows the rest; and
- * 4. every certificate below the trusted CA is within its validity period.
+ * 4. every certificate on the path, including the trusted CA, is within its validity period.
  *
  * server_constraints.ts checks that a trusted path is meant for a given server.
  */
@@ -23,8 +23,9 @@ import {
   readExtension,
   type Validity,
 } from "./certificate.ts";
+import { readNames } from "./certificate_identity.ts";
 import { decodeUnsigned, TAG } from "./der.ts";
-import { parseBlocks } from "./pem.ts";
+import { decodeCertificates } from "./pem.ts";
 import { checkSignature } from "./signature.ts";
 import { findEncodingProblem } from "./strict_encoding.ts";
 
@@ -37,6 +38,8 @@ const CACHED_PATHS_MAX = 1_000;
 /** The reason for rejecting a chain that has no path from a trusted CA. */
 export const NOT_SIGNED_REASON =
   "the certificate is not signed by the given CA";
+/** The start of the reason for rejecting a chain that may be genuine. */
+export const UNCHECKED_REASON = "the certificate cannot be checked";
 
 /** A verified sequence of certificates, each of which has signed the next. */
 export interface TrustedPath {
@@ -61,9 +64,7 @@ export class ChainVerifier {
 
   /** Creates a verifier that trusts the PEM-encoded CA certificates in `pem`. */
   constructor(pem: string) {
-    this.#trustAnchors = parseBlocks({ path: "tls.ca", text: pem })
-      .filter(({ label }) => label.endsWith("CERTIFICATE"))
-      .map(({ text }) => Buffer.from(text.split("-----")[2] ?? "", "base64"))
+    this.#trustAnchors = decodeCertificates(pem)
       .flatMap((der) => parseCertificate(der) ?? []);
   }
 
@@ -102,8 +103,7 @@ export class ChainVerifier {
     nowMs: number,
   ): Verification {
     if (leaf.issuer === leaf.subject && this.#isTrustAnchor(leaf)) {
-      const path = { ...startPath(leaf), validity: leaf.validity };
-      return requireValidity(path, nowMs);
+      return requireValidity(startPath(leaf), nowMs);
     }
     const paths = this.#trustAnchors.map(startPath);
     const remaining = new Set([leaf, ...intermediates]);
@@ -123,7 +123,20 @@ export class ChainVerifier {
         paths.push(result.path);
       }
     }
-    return failure ?? reject(NOT_SIGNED_REASON);
+    return failure ?? this.#explainMissingPath(leaf, intermediates);
+  }
+
+  /** Returns the failure of a chain in which no signature of a trusted CA is valid. */
+  #explainMissingPath(
+    leaf: Certificate,
+    intermediates: readonly Certificate[],
+  ): Verification {
+    const isIssuerKnown = [leaf, ...intermediates, ...this.#trustAnchors]
+      .some(({ subject }) => subject === leaf.issuer);
+    if (isIssuerKnown) return reject(NOT_SIGNED_REASON);
+    return reject(
+      `${NOT_SIGNED_REASON}, or its holder must also send the intermediate CA`,
+    );
   }
 
   #isTrustAnchor({ der }: Certificate): boolean {
@@ -133,11 +146,11 @@ export class ChainVerifier {
   }
 }
 
-/** Returns the path of a trusted CA alone. Like TLS, it ignores the CA's dates. */
+/** Returns the path of a trusted CA alone. */
 function startPath(anchor: Certificate): TrustedPath {
   return {
     certificates: [anchor],
-    validity: { fromMs: -Infinity, untilMs: Infinity },
+    validity: anchor.validity,
     intermediatesLeft: readBasicConstraints(anchor).pathLength,
   };
 }
@@ -164,10 +177,12 @@ function extendPath(
   const { isCa = path.certificates.length === 1 } = readBasicConstraints(
     issuer,
   );
-  if (!isCa) return reject(`${NOT_SIGNED_REASON}: its issuer is not a CA`);
+  if (!isCa) {
+    return reject("the certificate is invalid: its issuer is not a CA");
+  }
   if (path.intermediatesLeft < 0) {
     return reject(
-      `${NOT_SIGNED_REASON}: the chain exceeds the path length of a CA`,
+      "the certificate is invalid: its chain exceeds the path length of a CA",
     );
   }
   // A CA's certificate for its own new key does not count (RFC 5280 section 6.1.4).
@@ -202,18 +217,29 @@ function readBasicConstraints({ tbsFields }: Certificate): BasicConstraints {
   };
 }
 
+/** Accepts a path if it is valid now. Otherwise the reason names a CA that is not. */
 function requireValidity(path: TrustedPath, nowMs: number): Verification {
-  const reason = checkValidity(path.validity, nowMs);
-  return reason === undefined ? { ok: true, path } : reject(reason);
+  for (const certificate of path.certificates.toReversed()) {
+    const problem = checkValidity(certificate.validity, nowMs);
+    if (problem === undefined) continue;
+    const isLast = certificate === path.certificates.at(-1);
+    if (isLast && !readBasicConstraints(certificate).isCa) {
+      return reject(`the certificate ${problem}`);
+    }
+    const [name] = readNames(certificate.der)?.commonNames ?? [];
+    const ca = name === undefined ? "a CA" : `the CA ${JSON.stringify(name)}`;
+    return reject(`the certificate of ${ca} ${problem}`);
+  }
+  return { ok: true, path };
 }
 
-/** Returns the reason if `nowMs` is outside a validity period. */
+/** Returns a phrase such as "has expired" if `nowMs` is outside a validity period. */
 function checkValidity(
   { fromMs, untilMs }: Validity,
   nowMs: number,
 ): string | undefined {
-  if (nowMs < fromMs) return "the certificate is not valid yet";
-  return nowMs >= untilMs ? "the certificate has expired" : undefined;
+  if (nowMs < fromMs) return "is not valid yet";
+  return nowMs >= untilMs ? "has expired" : undefined;
 }
 
 function intersect(left: Validity, right: Validity): Validity {
@@ -225,7 +251,7 @@ function intersect(left: Validity, right: Validity): Validity {
 
 /** Rejects a chain that may be genuine. `problem` continues a sentence after "it". */
 function rejectUnchecked(problem: string): Verification {
-  return reject(`the certificate cannot be checked: it ${problem}`);
+  return reject(`${UNCHECKED_REASON}: it ${problem}`);
 }
 
 function reject(reason: string): Verification {

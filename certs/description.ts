@@ -1,7 +1,7 @@
 /** Summarizes a certificate for display: its subject, issuer, role and expiry. */
 import type { X509Certificate } from "node:crypto";
 import { DAY_MS } from "../core/timing/time.ts";
-import { findFirstToExpire, formatName } from "./material.ts";
+import { findFirstToExpire, findIssuers, formatName } from "./material.ts";
 import {
   hasOnlyNonCertificateBlocks,
   parseCertificates,
@@ -40,16 +40,22 @@ export interface CertificateDescription {
 }
 
 /**
- * Describes the leaf certificate in a PEM file, or its first CA if it has no
+ * Describes the leaf certificate in a PEM file, or one of its CAs if it has no
  * leaf. Returns undefined if the file holds only other blocks, such as a key.
+ * `neighbors` are the certificates of the files beside it.
  */
 export function describeCertificate(
   pem: PemText,
-  { file, nowMs }: { readonly file: string; readonly nowMs: number },
+  { file, nowMs, neighbors = [] }: {
+    readonly file: string;
+    readonly nowMs: number;
+    readonly neighbors?: readonly X509Certificate[];
+  },
 ): CertificateDescription | undefined {
   if (hasOnlyNonCertificateBlocks(pem)) return undefined;
   const certificates = parseCertificates(pem);
-  const certificate = certificates.find(({ ca }) => !ca) ?? certificates[0]!;
+  const certificate = certificates.find(({ ca }) => !ca) ??
+    selectCa(certificates, neighbors);
   // The CAs in one file are independent: each is trusted until its own expiry.
   const chain = certificate.ca ? [certificate] : [certificate, ...certificates];
   const { subject, atMs } = findFirstToExpire(chain);
@@ -66,6 +72,22 @@ export function describeCertificate(
     serial: certificate.serialNumber.toLowerCase(),
     ...(subject === certificateSubject ? {} : { endsFirst: subject }),
   };
+}
+
+/**
+ * Selects the CA of a bundle whose expiry matters: the first to expire among the roots
+ * of the neighboring leaves. If it has none of them, it is the last to expire.
+ */
+function selectCa(
+  bundle: readonly X509Certificate[],
+  neighbors: readonly X509Certificate[],
+): X509Certificate {
+  const inUse = neighbors.filter(({ ca }) => !ca)
+    .map((leaf) => findIssuers(leaf, [...bundle, ...neighbors]).at(-1));
+  const sorted = bundle.toSorted((a, b) =>
+    Date.parse(a.validTo) - Date.parse(b.validTo)
+  );
+  return sorted.find((ca) => inUse.includes(ca)) ?? sorted.at(-1)!;
 }
 
 function inferRole(

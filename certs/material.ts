@@ -4,14 +4,17 @@
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { parseCertificate } from "./certificate.ts";
+import { ChainVerifier } from "./chain_verifier.ts";
 import {
+  decodeCertificates,
   formatCertificates,
   parseCertificates,
   parsePrivateKeys,
   pemError,
   type PemText,
 } from "./pem.ts";
-import { checkSignature } from "./signature.ts";
+import { checkSignature, describeUnsupportedKey } from "./signature.ts";
+import { findEncodingProblem } from "./strict_encoding.ts";
 import { PEER_URI, readIdentity } from "./subject.ts";
 
 /**
@@ -72,7 +75,7 @@ export function parseMaterial(
  * Returns the issuers of a certificate up to its root. Of several certificates of one
  * CA, it selects the one that expires last.
  */
-function findIssuers(
+export function findIssuers(
   leaf: X509Certificate,
   candidates: readonly X509Certificate[],
 ): X509Certificate[] {
@@ -197,11 +200,28 @@ export function findRejectionReason(
     return `is not valid before ${formatIsoTime(validFromMs)}`;
   }
   if (use === "server") return undefined;
+  const problem = findEncodingProblem(certificate.raw);
+  if (problem !== undefined) return `cannot be checked: it ${problem}`;
+  const { publicKey } = parseCertificate(certificate.raw) ?? {};
+  const unsupportedKey = publicKey && describeUnsupportedKey(publicKey);
+  if (unsupportedKey) return `cannot be checked: it has ${unsupportedKey}`;
   const identity = readIdentity(certificate);
   if (!identity.ok) return `has no valid identity: ${identity.message}`;
   return use === "peer" && identity.role !== "peer"
     ? `is not a peer certificate: it has no URI ${PEER_URI}, so other agents reject it`
     : undefined;
+}
+
+/**
+ * Returns the reason why a client that trusts the CAs of `material` would reject its
+ * chain, or undefined if it would not.
+ */
+export function findChainProblem(
+  { cert, ca }: Pick<CertificateMaterial, "cert" | "ca">,
+  nowMs: number,
+): string | undefined {
+  const result = new ChainVerifier(ca).verify(decodeCertificates(cert), nowMs);
+  return result.ok ? undefined : result.reason;
 }
 
 function formatIsoTime(atMs: number): string {

@@ -3,10 +3,12 @@
  * blocks, text around them, a key next to its certificate, and lines of any
  * length.
  */
+import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { toBase64 } from "../core/bytes/base64.ts";
 import { ProglogError } from "../core/errors.ts";
 import { normalizeLines, readUtf8 } from "../core/text/text_format.ts";
+import { readDer } from "./der.ts";
 
 /** PEM text and its origin. */
 export interface PemText {
@@ -60,9 +62,9 @@ function binaryFileError(path: string): ProglogError {
 export function parseCertificates(pem: PemText): X509Certificate[] {
   const blocks = parseBlocks(pem).filter(({ label }) => isCertificate(label));
   if (blocks.length === 0) throw missingBlockError(pem, "certificate");
-  return blocks.map(({ text }, index) => {
+  return blocks.map((block, index) => {
     try {
-      return new X509Certificate(text);
+      return new X509Certificate(decodeCertificateBlock(block));
     } catch (cause) {
       const position = `${index + 1} of ${blocks.length}`;
       throw pemError(
@@ -72,6 +74,21 @@ export function parseCertificates(pem: PemText): X509Certificate[] {
       );
     }
   });
+}
+
+/**
+ * Returns the DER of the certificate in a block, without the trust settings that follow
+ * it in a TRUSTED CERTIFICATE of OpenSSL.
+ */
+function decodeCertificateBlock({ text }: PemBlock): Uint8Array {
+  const bytes = Buffer.from(text.split("-----")[2] ?? "", "base64");
+  return readDer(bytes)?.[0]?.encoded ?? bytes;
+}
+
+/** Returns the DER of each certificate in a PEM text, without checking it. */
+export function decodeCertificates(text: string): Uint8Array[] {
+  return parseBlocks({ path: "", text })
+    .filter(({ label }) => isCertificate(label)).map(decodeCertificateBlock);
 }
 
 /**

@@ -110,6 +110,12 @@ export function checkSignature(
   return { kind: isValid ? "valid" : "wrong" };
 }
 
+/** Returns a description of a SubjectPublicKeyInfo if its key is not supported. */
+export function describeUnsupportedKey(key: DerValue): string | undefined {
+  const parsed = readPublicKey(key);
+  return typeof parsed === "string" ? parsed : undefined;
+}
+
 function verifyInRuntime(
   { signedBytes, signature }: Certificate,
   issuerKey: DerValue,
@@ -168,7 +174,7 @@ function readAlgorithm(identifier: DerValue): Algorithm | string {
   const saltBytes = Number(salt && decodeUnsigned(salt.content));
   return digest !== undefined && saltBytes === getDigestBytes(digest)
     ? { scheme: "pss", digest }
-    : "RSA-PSS with SHA-1, or with a salt that is not as long as the digest";
+    : "RSA-PSS with SHA-1, or with a salt that is not as long as the digest (for OpenSSL, set -sigopt rsa_pss_saltlen:digest)";
 }
 
 /** Returns the elements of a sequence as object identifiers. Other elements are "". */

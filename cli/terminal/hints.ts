@@ -16,6 +16,10 @@ import { ARCHIVE_REMEDIES } from "./archive_remedies.ts";
 
 const MISSING_TOPIC_HINT =
   "List the topics with `proglog topics`, or create it with `proglog topics create NAME`";
+const MISSING_ACL_HINT =
+  "With your own CA, run `proglog certs init` with an empty CONFIG_DIR, and copy its model.conf and policy.csv";
+const RESEND_HINT =
+  "Before resending, check with `proglog consume --offset -10` whether the records were appended";
 const TRIM_RANGE_HINT =
   "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
 
@@ -25,11 +29,14 @@ const TRIM_RANGE_HINT =
  * the taught path of the failed command, such as "topics list".
  */
 export function findHint(error: ProglogError, commandName = ""): string {
-  if (
-    ["produce", "transact"].includes(commandName) && error.outcome === "unknown"
-  ) {
-    return HINTS_BY_CODE.outcome_unknown;
+  const isOutcomeUnknown = error.outcome === "unknown" ||
+    error.code === "outcome_unknown";
+  if (["produce", "transact"].includes(commandName) && isOutcomeUnknown) {
+    return RESEND_HINT;
   }
+  const isAclMissing = error.code === "not_found" &&
+    error.details.kind === "acl";
+  if (commandName === "agent" && isAclMissing) return MISSING_ACL_HINT;
   if (error.code === "corrupt" && "pack" in error.details) {
     return "`proglog backup status` shows the damaged packs, and what to do";
   }
@@ -42,7 +49,7 @@ export function findHint(error: ProglogError, commandName = ""): string {
   const hasQuotas = TABLE_NAMES.some((name) => name === error.details["table"]);
   if (kind === "table_limit" && !hasQuotas) return "";
   const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
-    findCommandHint(commandName, error.code) ??
+    findArchiveHint(error) ?? findCommandHint(commandName, error.code) ??
     HINTS_BY_CODE[error.code];
   // A node whose access rules have expired rejects a read with another kind of error.
   if (
@@ -52,6 +59,13 @@ export function findHint(error: ProglogError, commandName = ""): string {
     return `${hint}; --consistency local reads from one node, unless its access rules have expired`;
   }
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
+}
+
+/** Returns the hint for an archive that this command has failed to reach by itself. */
+function findArchiveHint({ code, details }: ProglogError): string | undefined {
+  return code === "unavailable" && "archive" in details
+    ? "Check the archive's address and server, and the AWS_* and proxy variables"
+    : undefined;
 }
 
 /** Returns the hint of a command, or else of the nearest group that has one. */
@@ -225,6 +239,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
   no_leader: "`proglog status` shows the missing nodes",
+  handshake_closed:
+    "The agent logs why it rejects a connection. If it is not restarting, check --tls-cert-file and --tls-key-file, or the token",
   no_tls:
     "Check that this is the client port (8400 by default), not the gossip port; if the agent runs with --insecure, add that flag here too",
   no_quorum: "Start them or repair their network",
@@ -246,6 +262,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Start a new cluster with empty data directories, and point --addr at one of its agents",
   rotation:
     "Run this command again when the agents have loaded the files: it continues where it stopped",
+  server_certificate:
+    "This concerns the server's certificate: replace it or its CA, or check this machine's clock",
   silent:
     "Check that the agent is running and that no firewall blocks its port, or raise --timeout",
   spawn: "Check that sh is in PATH, and the limits on processes and open files",
@@ -315,8 +333,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   offset_out_of_range:
     "Use `earliest` or `latest`, or see the range with `proglog status`",
   out_of_order: "Use a new producer ID: this one skipped a sequence number",
-  outcome_unknown:
-    "Before resending, check with `proglog consume --offset -10` whether the records were appended",
+  outcome_unknown: "Check whether the command took effect before you repeat it",
   overloaded: "Try again with smaller requests",
   permission_denied:
     "Ask an administrator for the permission (`proglog access grant`), or use another certificate with --tls-cert-file",

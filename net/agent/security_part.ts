@@ -7,9 +7,11 @@ import { CertificateExpiries } from "./certificate_expiries.ts";
 import { digestSet } from "../auth/digest.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
-import type {
-  CertificateMaterial,
-  CertificateUse,
+import { UNCHECKED_REASON } from "../../certs/chain_verifier.ts";
+import {
+  type CertificateMaterial,
+  type CertificateUse,
+  findChainProblem,
 } from "../../certs/material.ts";
 import {
   type CertificateFiles,
@@ -244,6 +246,13 @@ export class SecurityPart implements Part {
   ): void {
     this.#caFingerprints.set(use, material.caFingerprints);
     this.#expiries.record(use, { files, material });
+    // The agent still uses it, because its clients may trust other CAs.
+    const problem = findChainProblem(material, this.#host.clock.wallMs());
+    if (problem === undefined) return;
+    this.#host.logger.warn(
+      "agents and commands that use the same CA file will reject this certificate",
+      { file: files.certFile, ca_file: files.caFile, problem },
+    );
   }
 
   #watchCertificate(
@@ -258,6 +267,7 @@ export class SecurityPart implements Part {
       clock,
       scheduler: createSecondAlignedScheduler(this.#host),
       onChange: (material) => {
+        rejectUncheckedChain(files, findChainProblem(material, clock.wallMs()));
         listener(material);
         this.#recordMaterial(files, { use, material });
         logger.info("reloaded the certificates", {
@@ -319,6 +329,17 @@ export class SecurityPart implements Part {
       { patterns: literalPatterns.join(", ") },
     );
   }
+}
+
+/** Throws `invalid_argument` if the problem of a chain is that no agent can check it. */
+function rejectUncheckedChain(
+  { certFile: path }: CertificateFiles,
+  problem: string | undefined,
+): void {
+  if (!problem?.startsWith(UNCHECKED_REASON)) return;
+  throw new ProglogError("invalid_argument", `Cannot use ${path}: ${problem}`, {
+    details: { path, kind: "own_certificate" },
+  });
 }
 
 /** Matches the name of the CA that `proglog certs init` creates. */

@@ -7,6 +7,10 @@ import {
   type CertificateDescription,
   describeCertificate,
 } from "../../certs/description.ts";
+import {
+  hasOnlyNonCertificateBlocks,
+  parseCertificates,
+} from "../../certs/pem.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isSystemName } from "../../core/disk/system_files.ts";
 import { listNames } from "../os/files.ts";
@@ -23,17 +27,23 @@ export function describeCertificates(
   directory: string,
   nowMs: number,
 ): CertificateDescription[] {
-  const descriptions = (listNames(directory) ?? [])
+  const files = (listNames(directory) ?? [])
     .filter((name) =>
       name.endsWith(".pem") && !name.endsWith("-key.pem") && !isSystemName(name)
     )
-    .flatMap((file) => {
+    .map((file) => {
       const pem = readPem(join(directory, file), {
         noun: "certificate file",
         kind: "certificate",
       });
-      return describeCertificate(pem, { file, nowMs }) ?? [];
+      return { file, pem };
     });
+  const neighbors = files.flatMap(({ pem }) =>
+    hasOnlyNonCertificateBlocks(pem) ? [] : parseCertificates(pem)
+  );
+  const descriptions = files.flatMap(({ file, pem }) =>
+    describeCertificate(pem, { file, nowMs, neighbors }) ?? []
+  );
   if (descriptions.length > 0) return descriptions;
   throw noCertificatesError(directory);
 }

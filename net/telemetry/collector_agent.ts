@@ -3,7 +3,13 @@
  * verified like all others. It reads the variables that the SDK's own pool would.
  */
 import { Agent } from "node:http";
-import { readBytes } from "../os/files.ts";
+import {
+  formatCertificates,
+  parseCertificates,
+  parsePrivateKeys,
+  type PemText,
+} from "../../certs/pem.ts";
+import { readPem } from "../auth/pem_file.ts";
 import { getEnv } from "../os/process.ts";
 import { HttpsAgent } from "../transport/https_agent.ts";
 import { isProxied, parseProxy, type Proxy } from "../transport/proxy.ts";
@@ -14,10 +20,11 @@ export function createCollectorAgent(
   connectTimeoutMs: number,
 ): Agent {
   if (url.protocol !== "https:") return createPlainAgent(url, connectTimeoutMs);
+  const key = readPemSetting("CLIENT_KEY");
   const tls = {
-    ca: readPemSetting("CERTIFICATE"),
-    cert: readPemSetting("CLIENT_CERTIFICATE"),
-    key: readPemSetting("CLIENT_KEY"),
+    ca: readCertificates("CERTIFICATE"),
+    cert: readCertificates("CLIENT_CERTIFICATE"),
+    key: key && parsePrivateKeys(key)[0],
   };
   const proxy = readProxy("HTTPS_PROXY") ?? readProxy("HTTP_PROXY");
   const settings = { tls, proxy, connectTimeoutMs, getEnv };
@@ -53,12 +60,16 @@ function readVariable(name: string): string | undefined {
   return getEnv(name.toLowerCase()) || getEnv(name) || undefined;
 }
 
+function readCertificates(suffix: string): string | undefined {
+  const pem = readPemSetting(suffix);
+  return pem && formatCertificates(parseCertificates(pem));
+}
+
 /** Returns the text of the file that `OTEL_EXPORTER_OTLP_[TRACES_]SUFFIX` names. */
-function readPemSetting(suffix: string): string | undefined {
+function readPemSetting(suffix: string): PemText | undefined {
   const path = getEnv(`OTEL_EXPORTER_OTLP_TRACES_${suffix}`)?.trim() ||
     getEnv(`OTEL_EXPORTER_OTLP_${suffix}`)?.trim();
   if (!path) return undefined;
   const noun = "certificate file of the collector";
-  const bytes = readBytes(path, { noun, kind: "certificate" });
-  return new TextDecoder().decode(bytes);
+  return readPem(path, { noun, kind: "certificate" });
 }

@@ -8,6 +8,7 @@ import type { TLSSocket } from "node:tls";
 import type { Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { ErrorKind } from "../../core/error_kinds.ts";
+import { NOT_SIGNED_REASON } from "../../certs/chain_verifier.ts";
 import { HOST_MISMATCH_CODE } from "./certificate_hosts.ts";
 import { TlsClient } from "./tls_client.ts";
 import {
@@ -148,15 +149,21 @@ export function toConnectError(
   const isTrustError = !isHangUp(error) &&
     /certificate|authority/.test(reason);
   const code = isTrustError ? "unauthenticated" : "unavailable";
-  const kind = getFailureKind(error);
+  const kind = getFailureKind(error, reason);
   return connectError(options, code, reason, { cause: error, kind });
 }
 
 /** Returns the kind of a failed connection attempt, if it has a specific remedy. */
-function getFailureKind(error: Error): ErrorKind | undefined {
+function getFailureKind(error: Error, reason: string): ErrorKind | undefined {
   const code = "code" in error ? error.code : undefined;
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "no_tls";
   if (code === HOST_MISMATCH_CODE) return "certificate_host";
+  if (isHangUp(error)) return "handshake_closed";
+  // The general remedy for `unauthenticated` covers a wrong CA.
+  const isWrongCa = reason.startsWith(NOT_SIGNED_REASON);
+  if (reason.startsWith("the certificate") && !isWrongCa) {
+    return "server_certificate";
+  }
   return isConnectionRefused(error) ? "refused" : undefined;
 }
 
@@ -182,6 +189,7 @@ export function handshakeClosedError(
           ? "it requires a client certificate unless it runs with --tokens-file"
           : "it may not trust our certificate"
       }`,
+      { kind: "handshake_closed" },
     );
 }
 

@@ -18,6 +18,7 @@ import {
   type TlsClientOptions,
   type TlsTarget,
 } from "./tls_client.ts";
+import { explainServerFailure } from "./tls_errors.ts";
 
 /** The settings of the connections of an `HttpsAgent`. */
 export interface HttpsSettings {
@@ -82,7 +83,13 @@ export class HttpsAgent extends Agent {
         proxy.isSecure
           ? this.#proxyClient.connect(proxy, onOpen)
           : connectTcp(proxy.port, proxy.host, onOpen)
-      );
+      ).catch((cause) => {
+        const name = formatEndpoint(proxy);
+        const reason = explainServerFailure(cause);
+        throw new Error(`cannot connect to the proxy ${name}: ${reason}`, {
+          cause,
+        });
+      });
       await attempt.open((onOpen) => {
         requestTunnel(tunnel, { proxy, server, onOpen });
         return tunnel;

@@ -14,7 +14,7 @@
 import { isIP, type Socket } from "node:net";
 import process from "node:process";
 import { connect, type TLSSocket } from "node:tls";
-import { ChainVerifier } from "../../certs/chain_verifier.ts";
+import { ChainVerifier, UNCHECKED_REASON } from "../../certs/chain_verifier.ts";
 import { checkServerConstraints } from "../../certs/server_constraints.ts";
 import { checkCertificateHost, parseAddress } from "./certificate_hosts.ts";
 import { guardChainReads, readPeerChain } from "./peer_chain.ts";
@@ -123,7 +123,7 @@ export class TlsClient {
     const chain = readPeerChain(socket);
     // A server always sends a certificate, so the runtime has failed to parse it.
     if (chain.length === 0) {
-      return "the certificate cannot be checked: it is malformed";
+      return `${UNCHECKED_REASON}: it is malformed`;
     }
     const result = this.#verifier.verify(chain, Date.now());
     if (!result.ok) return result.reason;
@@ -143,5 +143,5 @@ function explainMissingProof(error: Error & { code?: string }): void {
   if (error.code !== "UNABLE_TO_VERIFY_LEAF_SIGNATURE") return;
   delete error.code;
   error.message =
-    "the server has not proved that it has the key of its certificate, or the certificate has an unknown critical extension";
+    "the certificate has a critical extension that cannot be checked, or the server has not proved that it has the key";
 }

@@ -49,7 +49,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
   "net/os": [],
   "net/auth": ["net/os"],
-  "net/telemetry": ["net/os", "net/transport"],
+  "net/telemetry": ["net/auth", "net/os", "net/transport"],
   "net/store": ["net/auth", "net/os", "net/transport"],
   "net/transport": ["net/auth"],
   "net/gossip": ["net/auth", "net/transport"],

@@ -60,6 +60,8 @@ export class HttpClient {
   readonly #context: StoreContext;
   /** The connection pools, by protocol. */
   readonly #agents = new Map<string, http.Agent>();
+  /** The CAs that the pool for HTTPS trusts, or undefined for the runtime's. */
+  #ca: string | undefined;
 
   constructor(context: StoreContext) {
     this.#context = context;
@@ -80,9 +82,11 @@ export class HttpClient {
         return await exchange(request, agent, deadline);
       } catch (error) {
         if (isProglogError(error)) throw error;
+        const reason = describeConnectionError(error);
+        if (reason.includes("certificate")) await this.#reloadCaBundle();
         throw new ProglogError(
           "unavailable",
-          `the request to ${origin} failed: ${describeConnectionError(error)}`,
+          `the request to ${origin} failed: ${reason}`,
         );
       }
     });
@@ -101,6 +105,13 @@ export class HttpClient {
     return agent;
   }
 
+  /** Discards the pool for HTTPS if its CAs have changed, as in a rotation. */
+  async #reloadCaBundle(): Promise<void> {
+    if (await this.#readCaBundle() === this.#ca) return;
+    this.#agents.get("https:")?.destroy();
+    this.#agents.delete("https:");
+  }
+
   /**
    * Creates the pool for HTTPS. Only this pool uses a proxy, so that a proxy
    * never sees a token or a record.
@@ -115,6 +126,7 @@ export class HttpClient {
       exceptions: read("NO_PROXY"),
     });
     const { getEnv, stallTimeoutMs: connectTimeoutMs } = this.#context;
+    this.#ca = ca;
     const tls = { ca };
     return new HttpsAgent(POOL_OPTIONS, {
       tls,
@@ -240,7 +252,7 @@ function describeConnectionError(error: unknown): string {
   const code = getSystemCode(error);
   const message = (getErrorMessage(error)).trim();
   const reason = error instanceof Error ? explainServerFailure(error) : message;
-  if (reason.startsWith(NOT_SIGNED_REASON)) {
+  if (reason.includes(NOT_SIGNED_REASON)) {
     return `${reason}; set AWS_CA_BUNDLE to the file of its CA`;
   }
   if (/WRONG_VERSION_NUMBER|InvalidContentType/.test(code + message)) {

@@ -122,6 +122,28 @@ Deno.test("SecurityPart keeps the old certificates if the new ones are invalid",
   });
 });
 
+Deno.test("SecurityPart warns about a certificate of another CA, and reloads none that cannot be checked", async () => {
+  await withSecurity({ validityDays: 90 }, async (running) => {
+    const { part, directory, lines, poll } = running;
+    const copy = (from: string, to: string) => {
+      const source = new URL(`../transport/tls/${from}`, import.meta.url);
+      Deno.writeFileSync(`${directory}/${to}`, Deno.readFileSync(source));
+    };
+    assert.equal(countLines(lines, "will reject this certificate"), 0);
+    copy("leaf-key.pem", "server-key.pem");
+    copy("chains/p384_sha256.pem", "server.pem");
+    await poll();
+    assert.equal(countLines(lines, "will reject this certificate"), 1);
+    const before = part.tls?.cert;
+    copy("chains/unsupported_sha1.pem", "server.pem");
+    const chain = Deno.readTextFileSync(`${directory}/server.pem`);
+    Deno.writeTextFileSync(`${directory}/ca.pem`, chain, { append: true });
+    await poll();
+    assert.equal(part.tls?.cert, before);
+    assert.ok(lines.some((line) => /kept the old .*SHA-1/.test(line)));
+  });
+});
+
 Deno.test("SecurityPart reloads a valid policy, ignores an invalid one, and warns about patterns compared literally", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
     const { part, directory, lines, poll } = running;

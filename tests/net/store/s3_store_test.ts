@@ -320,6 +320,23 @@ Deno.test("S3Store trusts a private CA only through AWS_CA_BUNDLE", async () => 
   assert.deepEqual(await trusting.get("a"), ABC);
 });
 
+Deno.test("S3Store reads AWS_CA_BUNDLE again after a failed handshake", async () => {
+  const [old, next] = [makeTestCertificates(), makeTestCertificates()];
+  using _ = {
+    [Symbol.dispose]: () => [old, next].forEach((it) => it.remove()),
+  };
+  await using s3 = await startMock({
+    cert: next.server.cert,
+    key: next.server.key,
+  });
+  s3.script(respond(200, "abc"));
+  const AWS_CA_BUNDLE = `${old.directory}/ca.pem`;
+  using store = openMockStore(s3.url, { ...STATIC_KEYS, AWS_CA_BUNDLE });
+  await assert.rejects(store.get("a"), { message: /not signed by/ });
+  Deno.writeTextFileSync(AWS_CA_BUNDLE, next.server.ca, { append: true });
+  assert.deepEqual(await store.get("a"), ABC);
+});
+
 Deno.test("S3Store uses HTTPS_PROXY for TLS only, and hides its password", async () => {
   await using s3 = await startMock();
   await using proxy = await startMock();

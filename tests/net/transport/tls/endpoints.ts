@@ -20,7 +20,9 @@ export interface Endpoint extends Credentials {
 
 const DAY_MS = 86_400_000;
 const NOT_SIGNED = /not signed by the given CA/;
-const NOT_STRICT = /cannot be checked: it is not in strict DER form/;
+/** The runtime fails to parse some of these certificates, depending on their bytes. */
+const NOT_STRICT =
+  /cannot be checked: it is (not in strict DER form|malformed)/;
 const NOT_VERSION_3 = /cannot be checked: it is not X.509 version 3/;
 
 const hex = (text: string) => Buffer.from(text, "hex");
@@ -114,6 +116,10 @@ const ca = issueCa("ca");
 const oldCa = issue("old ca", undefined, { edit: toVersion1 });
 /** A server's certificate that was added to the trusted CAs. */
 const pinned = issue("pinned", undefined, { extensions: [IS_NO_CA] });
+const expiredCa = issue("expired", undefined, {
+  extensions: [IS_CA],
+  days: [-2, -1],
+});
 const impostor = issueCa("ca");
 const leaf = issueLeaf(ca);
 const [tbs, algorithm, signature] = leaf.parts;
@@ -232,12 +238,16 @@ const INVALID: Endpoint[] = [
   }].map((row) => ({ ...row, isForServers: true })),
 ];
 
-/** An endpoint whose issuer is trusted, but is no CA. */
-const SIGNED_BY_PINNED: Endpoint = {
+/** Endpoints whose issuer is in the file of trusted CAs, but may not sign. */
+const UNFIT_TRUSTED_ISSUERS: Endpoint[] = [{
+  name: "a trusted issuer that has expired",
+  ...holderOf(issueLeaf(expiredCa)),
+  reason: /expired\W* has expired/,
+}, {
   name: "a trusted issuer that is no CA",
   ...holderOf(issueLeaf(pinned)),
   reason: /its issuer is not a CA/,
-};
+}];
 
 /** Returns the DER certificates of a PEM text. */
 function decodeChain(pem: string): Buffer[] {
@@ -285,11 +295,16 @@ export const ENDPOINTS: readonly Endpoint[] = [
   ...OPENSSL_CHAINS,
   ...WITHOUT_KEY,
   ...INVALID,
-  SIGNED_BY_PINNED,
+  ...UNFIT_TRUSTED_ISSUERS,
 ];
 
 /** The CAs of the endpoints that this file issues, as PEM. */
-export const TEST_CAS = encodeChain([ca.der, oldCa.der, pinned.der]);
+export const TEST_CAS = encodeChain([
+  ca.der,
+  oldCa.der,
+  pinned.der,
+  expiredCa.der,
+]);
 
 /** The material of a valid server or peer. */
 export const VALID_MATERIAL = {

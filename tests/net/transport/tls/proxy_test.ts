@@ -1,5 +1,7 @@
 /** Tests the selection of a proxy, and HTTPS requests through one. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { decodeCertificates, formatBlock } from "../../../../certs/pem.ts";
 import { isProxied, parseProxy } from "../../../../net/transport/proxy.ts";
 import { respond, startMock } from "../../store/mock_server.ts";
 import { callCollector, callS3, withProxy } from "./clients.ts";
@@ -85,4 +87,34 @@ Deno.test("the exporter of traces sends plain HTTP to its proxy, after verifying
   assert.deepEqual(targets, [`${collector.url}/v1/traces`]);
   assert.match(await call(untrusted.url), /certificate/);
   assert.deepEqual([...untrusted.requests, ...collector.requests], []);
+});
+
+Deno.test("HttpsAgent names the proxy whose certificate it rejects", async () => {
+  await using proxy = await startMock(VALID_MATERIAL);
+  const { port } = new URL(proxy.url);
+  assert.match(
+    await callS3(1, { HTTPS_PROXY: proxy.url }),
+    new RegExp(
+      `cannot connect to the proxy 127.0.0.1:${port}: the certificate`,
+    ),
+  );
+});
+
+Deno.test("the exporter of traces reads a CA file in any saved form, or names it", async () => {
+  await using collector = await startMock(VALID_MATERIAL);
+  const path = Deno.makeTempFileSync();
+  const call = (content: Uint8Array) => {
+    Deno.writeFileSync(path, content);
+    const endpoint = collector.url.replace("127.0.0.1", "localhost");
+    return callCollector(endpoint, { OTEL_EXPORTER_OTLP_CERTIFICATE: path });
+  };
+  const [der] = decodeCertificates(VALID_MATERIAL.ca);
+  const windows = VALID_MATERIAL.ca.replaceAll("\n", "\r\n")
+    .replaceAll("-----BEGIN", "\ufeff-----BEGIN");
+  const withTrust = Buffer.concat([der, Buffer.of(0x30, 0)]).toString("base64");
+  for (const text of [windows, formatBlock("TRUSTED CERTIFICATE", withTrust)]) {
+    assert.equal(await call(Buffer.from(text)), "no failure");
+  }
+  assert.match(await call(der), new RegExp(`${path} is in binary form`));
+  Deno.removeSync(path);
 });

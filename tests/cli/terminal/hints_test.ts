@@ -1,0 +1,37 @@
+/** Tests that a hint fits the cause of its error. */
+import assert from "node:assert/strict";
+import { findHint } from "../../../cli/terminal/hints.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { toConnectError } from "../../../net/transport/connector.ts";
+
+const connectError = (message: string, code?: string) =>
+  toConnectError(
+    { host: "h", port: 1 },
+    Object.assign(new Error(message), { code }),
+  );
+
+Deno.test("findHint() blames the part that has failed", () => {
+  const unknown = new ProglogError("outcome_unknown", "a");
+  const archive = { details: { archive: "s3://a" } };
+  const acl = { details: { kind: "acl" } };
+  const rows = [
+    [
+      "status",
+      connectError("the certificate has expired"),
+      /server's certificate/,
+    ],
+    ["status", connectError("", "CERT_SIGNATURE_FAILURE"), /--tls-ca-file/],
+    ["status", connectError("", "ECONNRESET"), /agent logs why/],
+    [
+      "backup restore",
+      new ProglogError("unavailable", "a", archive),
+      /archive's address/,
+    ],
+    ["agent", new ProglogError("not_found", "a", acl), /model.conf/],
+    ["produce", unknown, /records were appended/],
+    ["cluster transfer-leader", unknown, /whether the command took effect/],
+  ];
+  for (const [command, error, expected] of rows) {
+    assert.match(findHint(error, command), expected);
+  }
+});

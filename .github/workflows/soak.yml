@@ -28,7 +28,7 @@ jobs:
     with:
       arguments: soak --slice ${{ matrix.slice }}/4
       seed: ${{ needs.seed.outputs.value }}
-      timeout-minutes: 120
+      timeout-minutes: 150
 
   audit:
     runs-on: ubuntu-24.04

@@ -25,6 +25,15 @@ const COVERAGE_SEEDS = 200;
 /** The number of steps into which a soak divides the mutants. */
 const MUTANT_SHARDS = 20;
 
+/**
+ * The V8 flags that trade memory for fewer garbage collections, which run on one
+ * thread. They save about a tenth of the CPU time.
+ */
+const GC_FLAGS =
+  "--min-semi-space-size=16,--initial-old-space-size=1024,--single-threaded-gc,--no-memory-reducer";
+/** Matches the path of a unit test, and captures its top-level folder. */
+const UNIT_TEST_PATTERN = /^tests\/(cli|core|net|sim)(?=\/)/;
+
 /** A check of the files that runs no test. */
 interface StaticCheck extends Step {
   /** Matches the paths whose change can make the check fail. */
@@ -37,6 +46,7 @@ const STATIC_CHECKS: readonly StaticCheck[] = [
   {
     name: "types",
     args: ["task", "--quiet", "check"],
+    env: { DENO_V8_FLAGS: GC_FLAGS },
     inputs: /^(?!tests\/).*\.c?ts$/,
   },
   {
@@ -256,28 +266,55 @@ function createBatchSteps(
 
 function createSimulatorStep(name: string, { from, count }: SeedRange): Step {
   const command = [`sim:${name}`, "--from", `${from}`, "--seeds", `${count}`];
-  return { name: command.join(" "), args: ["task", "--quiet", ...command] };
+  return {
+    name: command.join(" "),
+    args: ["task", "--quiet", ...command],
+    env: { DENO_V8_FLAGS: GC_FLAGS },
+  };
 }
 
 /** Returns the steps of the unit tests, with additional flags for `deno test`. */
 export function createUnitSteps(flags: readonly string[] = []): Step[] {
-  const command = ["test", "-A", "--no-check", ...flags];
   return UNIT_GROUPS.map((group) => ({
     name: group,
-    args: [...command, "scripts/check/unit_group.ts", "--", group],
+    args: getUnitArguments(group, flags),
   }));
 }
 
+/** Returns the arguments of `deno` that run a group of unit tests in one process. */
+function getUnitArguments(
+  group: string,
+  flags: readonly string[] = [],
+): string[] {
+  const command = [
+    "test",
+    "-A",
+    "--no-check",
+    `--v8-flags=${GC_FLAGS}`,
+    ...flags,
+  ];
+  return [...command, "scripts/check/unit_group.ts", "--", group];
+}
+
 /**
- * Returns one step for each file. With the threads of `deno test --parallel`, a
- * child process of one test can inherit a file that another test is writing,
- * and running that file then fails with ETXTBSY.
+ * Returns one step for the unit tests of each top-level folder, and one for each other
+ * file. With the threads of `deno test --parallel`, a child process of one test can
+ * inherit a file that another test is writing, and running that file then fails with
+ * ETXTBSY.
  */
 function createProcessSteps(tier: Tier): Step[] {
-  return listProcessTests(tier).map((file) => ({
-    name: file,
-    args: ["test", "-A", "--no-check", file],
-  }));
+  const groups = Map.groupBy(
+    listProcessTests(tier),
+    (file) => UNIT_TEST_PATTERN.exec(file)?.[0] ?? file,
+  );
+  return [...groups].map(([name, files]) =>
+    files.includes(name)
+      ? { name, args: ["test", "-A", "--no-check", name] }
+      : {
+        name: `${name} of the tier ${tier}`,
+        args: [...getUnitArguments(name), ...files],
+      }
+  );
 }
 
 function addVariables(

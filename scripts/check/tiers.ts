@@ -140,11 +140,11 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
   // Builds the bundle and the npm packages.
   { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
-  // Checks that a hostile client cannot bypass security.
+  // Checks that a hostile client or server cannot bypass security.
   {
     tier: "ci",
     pattern:
-      "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
+      "tests/attacks/{forged_servers,identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
   },
   { tier: "ecosystem", pattern: "tests/ecosystem/*_test.ts" },
   // Floods, fuzzers and fault campaigns. Each needs the whole machine.

@@ -40,7 +40,10 @@ function listSteps(task: Task, slice = "1/1", seed = 7) {
 /** Returns the test files that a task runs, sorted. */
 function listFiles(task: Task): string[] {
   return listSteps(task).filter(({ args }) => args[0] === "test")
-    .flatMap(({ name }) => TEST_FILE.test(name) ? [name] : listUnitTests(name))
+    .flatMap(({ name, args }) => {
+      const files = args.filter((arg) => TEST_FILE.test(arg));
+      return files.length > 0 ? files : listUnitTests(name);
+    })
     .sort();
 }
 

@@ -2,6 +2,7 @@
  * Orders the `produce` calls of a client to each topic, and combines concurrent ones
  * into one request. All `TopicClient` objects of a client share it.
  */
+import { KEYLESS_RUN_BYTES } from "../../core/log/record/partitioner.ts";
 import { RecordCursor } from "../../core/log/record/record_walk.ts";
 import { joinRecords } from "../rpc/log_messages.ts";
 import { REQUEST_SIZE_MAX } from "./append_combiner.ts";
@@ -13,9 +14,6 @@ import {
 } from "./call_queue.ts";
 import type { KeptRecords } from "./records.ts";
 import type { TopicAccepted, TopicWriter } from "./topic_writer.ts";
-
-/** The size of a request up to which an agent puts its keyless records in one partition. */
-const KEYLESS_RUN_BYTES = 16 * 1024;
 
 /** The destination of an append. Appends keep their order within one destination. */
 interface Destination {

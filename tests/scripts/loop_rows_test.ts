@@ -14,9 +14,10 @@ const LOOPS = await loadLoops();
 /** A use of the outage rule, the retry loop or one of its wrappers. */
 const LOOP_PATTERN =
   /\b(isOutage|retryDuringOutage|retryUntilStopped|retryAtStartup|retryOutages|new OutagePolicy|backOffDuringOutage)\(/;
-/** The files that implement the retry loop. */
+/** The files that implement the retry loop, or the queue of the calls that it sends. */
 const IMPLEMENTATION = [
   "cli/shared/outages.ts",
+  "net/client/call_queue.ts",
   "net/client/outages.ts",
   "net/client/retry.ts",
 ];

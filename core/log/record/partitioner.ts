@@ -4,6 +4,9 @@
  * one partition whichever protocol their producers use.
  */
 
+/** The size of the records without a key after which the next partition gets them. */
+export const KEYLESS_RUN_BYTES = 16 * 1024;
+
 /** The seed with which Kafka hashes keys. It is permanent. */
 const KEY_HASH_SEED = 0x9747b28c;
 /** The multiplier of MurmurHash2. */

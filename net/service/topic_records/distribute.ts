@@ -1,11 +1,11 @@
 /** Splits the records of a request into one batch for each partition. */
-import { partitionForKey } from "../../../core/log/record/partitioner.ts";
+import {
+  KEYLESS_RUN_BYTES,
+  partitionForKey,
+} from "../../../core/log/record/partitioner.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-
-/** The size of the records without a key after which the next partition gets them. */
-const KEYLESS_RUN_BYTES = 16 * 1024;
 
 /** The parameters that determine the partition of each record. */
 export interface DistributionRule {

@@ -26,8 +26,8 @@ export const TLS_MUTANTS: readonly Mutant[] = [
   }),
   trustMutant("trust_an_issuer_that_is_no_ca", "the copy from Kafka", {
     file: VERIFIER,
-    find: "if (!isCa) return",
-    replace: "if (false) return",
+    find: "if (!isCa) {",
+    replace: "if (false) {",
   }),
   trustMutant("write_before_the_server_is_verified", "the copy from Kafka", {
     file: CLIENT,

@@ -18,6 +18,6 @@ Deno.test("CONTRIBUTING.md: the commands install a pre-commit hook", () =>
     });
     assert.equal(await terminal.ended(), 0, terminal.text);
     const hook = join(directory, ".git/hooks/pre-commit");
-    assert.match(Deno.readTextFileSync(hook), /^#!\/bin\/sh\ndeno fmt --check/);
+    assert.match(Deno.readTextFileSync(hook), /^#!\/bin\/sh\n.*deno task .*ok/);
     assert.equal(Deno.statSync(hook).mode! & 0o100, 0o100);
   }));

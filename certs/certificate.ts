@@ -19,7 +19,9 @@ import {
   unwrapSingle,
 } from "./der.ts";
 
-/** The encoded object identifiers of extensions (2.5.29.*), in hex. */
+/** The encoded object identifier of the key usage, in hex. */
+const KEY_USAGE_OID = "551d0f";
+/** The encoded object identifiers of the extensions whose values are sequences. */
 export const EXTENSION = {
   subjectAltName: "551d11",
   basicConstraints: "551d13",
@@ -104,31 +106,67 @@ export function readTbsFields(der: Uint8Array): DerValue[] | undefined {
   return unwrapSingle(certificate?.slice(0, 1), TAG.sequence);
 }
 
+/** An extension of a certificate. */
+export interface Extension {
+  /** The encoded object identifier, in hex. */
+  readonly oid: string;
+  readonly isCritical: boolean;
+  /** The DER of the value. */
+  readonly value: Uint8Array;
+}
+
 /**
- * Returns the elements of all extensions with the given OID, whose values must
- * be sequences. The layout is [3] { SEQUENCE OF SEQUENCE { type, critical?,
- * OCTET STRING of DER } }.
+ * Returns the extensions of a certificate; undefined if they are malformed. The layout
+ * is [3] { SEQUENCE OF SEQUENCE { type, critical?, OCTET STRING of DER } }.
  */
+export function listExtensions(
+  tbsFields: readonly DerValue[],
+): Extension[] | undefined {
+  const field = tbsFields.filter(({ tag }) => tag === TAG.extensions);
+  const list = readChildren(readChildren(field));
+  if (list === undefined) return undefined;
+  const extensions: Extension[] = [];
+  for (const { content } of list) {
+    const fields = readDer(content) ?? [];
+    const [type, value] = [fields[0], fields.at(-1)];
+    if (type === undefined || value?.tag !== TAG.octetString) return undefined;
+    const isCritical = fields.some(({ tag, content }) =>
+      tag === TAG.boolean && content[0] !== 0
+    );
+    extensions.push({ oid: decodeOid(type), isCritical, value: value.content });
+  }
+  return extensions;
+}
+
+/** Returns the elements of the extensions with an OID, whose values must be sequences. */
 export function readExtension(
   oid: string,
   tbsFields: readonly DerValue[],
 ): DerValue[] | "missing" | "malformed" {
-  const extensions = tbsFields.find(({ tag }) => tag === TAG.extensions);
-  if (extensions === undefined) return "missing";
-  const extensionList = readChildren(readChildren([extensions]));
-  if (extensionList === undefined) return "malformed";
-  const matches: DerValue[][] = [];
-  for (const extension of extensionList) {
-    const fields = readDer(extension.content);
-    const type = fields?.[0];
-    const value = fields?.at(-1);
-    if (type === undefined || value?.tag !== TAG.octetString) {
-      return "malformed";
-    }
-    if (decodeOid(type) !== oid) continue;
-    const elements = unwrapSingle(readDer(value.content), TAG.sequence);
-    if (elements === undefined) return "malformed";
-    matches.push(elements);
-  }
-  return matches.length === 0 ? "missing" : matches.flat();
+  const matches = listExtensions(tbsFields)?.filter((it) => it.oid === oid)
+    .map(({ value }) => unwrapSingle(readDer(value), TAG.sequence));
+  if (matches === undefined || matches.includes(undefined)) return "malformed";
+  return matches.length === 0 ? "missing" : matches.flatMap((it) => it ?? []);
+}
+
+/** The bit of the key usage that allows signing certificates (RFC 5280, 4.2.1.3). */
+const KEY_CERT_SIGN = 0x04;
+
+/** Reports whether the key usage of a certificate, if it has one, includes keyCertSign. */
+export function maySignCertificates({ tbsFields }: Certificate): boolean {
+  const usages = listExtensions(tbsFields)
+    ?.filter(({ oid }) => oid === KEY_USAGE_OID);
+  return usages?.every(({ value }) => {
+    const flags = readDer(value)?.[0]?.content[1] ?? 0;
+    return (flags & KEY_CERT_SIGN) !== 0;
+  }) ?? false;
+}
+
+/** Reports whether a certificate has a critical extension that TLS does not know. */
+export function hasUnknownCriticalExtension(
+  { tbsFields }: Certificate,
+): boolean {
+  const known = [KEY_USAGE_OID, ...Object.values(EXTENSION)];
+  return (listExtensions(tbsFields) ?? [])
+    .some(({ oid, isCritical }) => isCritical && !known.includes(oid));
 }

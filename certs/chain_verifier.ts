@@ -10,7 +10,7 @@
  *
  * 1. its leaf has an encoding for which the runtime checks possession of the key;
  * 2. a path of valid signatures leads from a trusted CA to the leaf;
- * 3. every issuer on the path is a CA, and its path length allows the rest; and
+ * 3. every issuer on the path is a CA whose key usage and path length allow the rest; and
  * 4. every certificate on the path, including the trusted CA, is within its validity period.
  *
  * server_constraints.ts checks that a trusted path is meant for a given server.
@@ -19,6 +19,7 @@ import { Buffer } from "node:buffer";
 import {
   type Certificate,
   EXTENSION,
+  maySignCertificates,
   parseCertificate,
   readExtension,
   type Validity,
@@ -179,6 +180,11 @@ function extendPath(
   );
   if (!isCa) {
     return reject("the certificate is invalid: its issuer is not a CA");
+  }
+  if (!maySignCertificates(issuer)) {
+    return reject(
+      "the certificate is invalid: the key usage of its issuer lacks keyCertSign",
+    );
   }
   if (path.intermediatesLeft < 0) {
     return reject(

@@ -3,7 +3,10 @@
  * private key and the trusted CAs.
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
-import { parseCertificate } from "./certificate.ts";
+import {
+  hasUnknownCriticalExtension,
+  parseCertificate,
+} from "./certificate.ts";
 import { ChainVerifier } from "./chain_verifier.ts";
 import {
   decodeCertificates,
@@ -202,9 +205,12 @@ export function findRejectionReason(
   if (use === "server") return undefined;
   const problem = findEncodingProblem(certificate.raw);
   if (problem !== undefined) return `cannot be checked: it ${problem}`;
-  const { publicKey } = parseCertificate(certificate.raw) ?? {};
-  const unsupportedKey = publicKey && describeUnsupportedKey(publicKey);
+  const parsed = parseCertificate(certificate.raw);
+  const unsupportedKey = parsed && describeUnsupportedKey(parsed.publicKey);
   if (unsupportedKey) return `cannot be checked: it has ${unsupportedKey}`;
+  if (parsed && hasUnknownCriticalExtension(parsed)) {
+    return "cannot be checked: it has an unsupported critical extension, such as certificatePolicies";
+  }
   const identity = readIdentity(certificate);
   if (!identity.ok) return `has no valid identity: ${identity.message}`;
   return use === "peer" && identity.role !== "peer"

@@ -23,9 +23,8 @@ export function checkServerConstraints(
   { certificates }: TrustedPath,
   host: Host | undefined,
 ): string | undefined {
-  // Like TLS, this ignores the purposes of the trusted CA.
-  if (!certificates.slice(1).every(allowsServers)) {
-    return "the certificate is not valid for a server";
+  if (!certificates.every(allowsServers)) {
+    return "the certificate is not valid for a server: it or one of its CAs lacks the purpose serverAuth";
   }
   const issuers = certificates.slice(0, -1);
   if (host === undefined || issuers.every((ca) => allowsHost(ca, host))) {

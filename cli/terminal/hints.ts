@@ -63,8 +63,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
 
 /** Returns the hint for an archive that this command has failed to reach by itself. */
 function findArchiveHint({ code, details }: ProglogError): string | undefined {
-  return code === "unavailable" && "archive" in details
-    ? "Check the archive's address and server, and the AWS_* and proxy variables"
+  const codes = ["unavailable", "permission_denied", "unauthenticated"];
+  return codes.includes(code) && "archive" in details
+    ? "Check the archive's address, server and permissions, and the AWS_* and proxy variables"
     : undefined;
 }
 

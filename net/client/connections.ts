@@ -274,6 +274,10 @@ export async function tryWithHedging<T>(
 export function chooseError(previous: unknown, next: unknown): unknown {
   if (isProglogError(previous, "unauthenticated")) return previous;
   if (!isProglogError(next, "unavailable")) return next;
+  // A server that may have rejected the certificate explains more than one that is down.
+  const wasRejected = isProglogError(previous) &&
+    previous.details.kind === "handshake_closed";
+  if (wasRejected && next.details.kind === "refused") return previous;
   const keepsWrongCluster = isProglogError(previous, "wrong_cluster") &&
     !isUnresponsiveError(next);
   return keepsWrongCluster || isUnresponsiveError(previous) ? previous : next;

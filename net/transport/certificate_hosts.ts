@@ -21,10 +21,11 @@ export function checkCertificateHost(
 ): Error | undefined {
   if (namesHost(host, { subject, raw })) return undefined;
   const hosts = certificateHosts(raw);
+  const others = hosts.length === 0 ? "" : `, only ${hosts.join(", ")}`;
   const error = new Error(
-    `the server's certificate does not name ${host}${
-      hosts.length === 0 ? "" : `, only ${hosts.join(", ")}`
-    }`,
+    hosts.includes(host)
+      ? `the server's certificate does not name ${host} as an IP address, only as a DNS name`
+      : `the server's certificate does not name ${host}${others}`,
   );
   return Object.assign(error, { code: HOST_MISMATCH_CODE });
 }

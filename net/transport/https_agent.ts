@@ -27,7 +27,7 @@ export interface HttpsSettings {
   readonly proxy: Proxy | undefined;
   /** The time after which an attempt to connect fails. */
   readonly connectTimeoutMs: number;
-  /** Reads the variables with which users configure the runtime's HTTPS. */
+  /** Reads an environment variable. */
   readonly getEnv: (name: string) => string | undefined;
 }
 
@@ -46,9 +46,9 @@ export class HttpsAgent extends Agent {
   constructor(options: AgentOptions, settings: HttpsSettings) {
     super({ ...options, protocol: "https:", defaultPort: 443 });
     this.#settings = settings;
-    const { cert, key, ...trust } = applyRuntimeVariables(settings);
-    this.#serverClient = new TlsClient({ cert, key, ...trust });
-    this.#proxyClient = new TlsClient(trust);
+    const ca = selectCas(settings);
+    this.#serverClient = new TlsClient({ ...settings.tls, ca });
+    this.#proxyClient = new TlsClient({ ca });
   }
 
   /** Opens a connection for the pool. The runtime calls it. */
@@ -100,15 +100,10 @@ export class HttpsAgent extends Agent {
   }
 }
 
-/** Returns the TLS options with the effects that `node:https` gives its variables. */
-function applyRuntimeVariables(
-  { tls, getEnv }: HttpsSettings,
-): TlsClientOptions {
-  const hasExtraCas = Boolean(getEnv("NODE_EXTRA_CA_CERTS"));
-  const ca = tls.ca ??
-    (hasExtraCas ? getCACertificates("default").join("\n") : undefined);
-  const acceptsAll = getEnv("NODE_TLS_REJECT_UNAUTHORIZED") === "0";
-  return { ...tls, ca, verification: acceptsAll ? "none" : "full" };
+/** Returns the CAs to trust. Like `node:https`, it honors NODE_EXTRA_CA_CERTS. */
+function selectCas({ tls, getEnv }: HttpsSettings): string | undefined {
+  if (tls.ca !== undefined || !getEnv("NODE_EXTRA_CA_CERTS")) return tls.ca;
+  return getCACertificates("default").join("\n");
 }
 
 /**

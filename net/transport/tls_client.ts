@@ -18,6 +18,7 @@ import { ChainVerifier, UNCHECKED_REASON } from "../../certs/chain_verifier.ts";
 import { checkServerConstraints } from "../../certs/server_constraints.ts";
 import { checkCertificateHost, parseAddress } from "./certificate_hosts.ts";
 import { guardChainReads, readPeerChain } from "./peer_chain.ts";
+import { UNSUPPORTED_CHAIN_REASON } from "./tls_errors.ts";
 
 /**
  * The checks of a server: "any_host" accepts a certificate for another host, and "none"
@@ -107,12 +108,7 @@ export class TlsClient {
     const checkedHost = verification === "full" ? host : undefined;
     const reason = this.#checkChain(socket, checkedHost);
     if (reason !== undefined) return new Error(reason);
-    if (!socket.authorized) {
-      return new Error(
-        `the certificate is signed by the given CA, but breaks a rule of TLS (${socket.authorizationError}); ` +
-          "check that it is not a CA certificate, and that its CA may issue all of its names",
-      );
-    }
+    if (!socket.authorized) return new Error(UNSUPPORTED_CHAIN_REASON);
     if (checkedHost === undefined) return undefined;
     return checkCertificateHost(host, socket.getPeerCertificate());
   }
@@ -143,5 +139,5 @@ function explainMissingProof(error: Error & { code?: string }): void {
   if (error.code !== "UNABLE_TO_VERIFY_LEAF_SIGNATURE") return;
   delete error.code;
   error.message =
-    "the certificate has a critical extension that cannot be checked, or the server has not proved that it has the key";
+    "the certificate has a key or a critical extension that cannot be checked, or the server has not proved that it has the key";
 }

@@ -6,6 +6,12 @@
 /** The reason for rejecting a plaintext client on a TLS port. */
 export const NO_TLS_REASON = "the client does not speak TLS";
 
+/** The reason if the runtime rejects a chain that `ChainVerifier` accepts. */
+export const UNSUPPORTED_CHAIN_REASON =
+  "the certificate is signed by the given CA, but TLS rejects it: it is a CA's certificate, " +
+  "has the wrong purpose or a name that its CA may not issue, or its chain has a critical " +
+  "certificatePolicies or a constraint on directory names, which cannot be checked";
+
 /**
  * Describes why the handshake of a client failed, from the server's point of
  * view.

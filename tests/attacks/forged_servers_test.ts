@@ -47,10 +47,7 @@ for (
   ]
 ) {
   Deno.test(`the client ${client} with ${variable} reaches no forged server`, async () => {
-    // The runtime takes every certificate that it is told to trust for a CA.
-    const forged = FORGED.filter(({ name }) =>
-      !name.includes("trusted issuer")
-    );
+    const forged = FORGED.filter((it) => !it.isAcceptedByRuntime);
     // With this variable, each handshake parses all public CAs.
     const step = variable === "DENO_CERT" ? 1 : scale({ small: 5, full: 1 });
     const script = "tests/attacks/support/call_with_runtime_cas.ts";

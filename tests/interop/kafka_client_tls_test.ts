@@ -86,9 +86,9 @@ testWith(OPENSSL, "connectKafka() uses TLS", async (t) => {
     const [name, properties, message] of [
       ["misnamed", "", /does not name 127.0.0.1.*identification.algorithm/],
       ["impostor", anyHost, /not signed/],
-      ["forged", anyHost, /not signed|version 1/],
+      ["forged", anyHost, /not signed|not X.509 version 3/],
       ["forged-leaf", "", /not signed/],
-      ["old", "", /version 1|does not name/],
+      ["old", "", /not X.509 version 3|does not name/],
     ] as const
   ) {
     await t.step(

@@ -39,6 +39,8 @@ export interface Diagnosis {
   readonly isNotice?: boolean;
 }
 
+const CA_REMEDY =
+  "Replace the CA with `proglog certs rotate-ca`, or add your own CA's new certificate to the file";
 const OPEN_FILES_MIN = 4_096;
 const SYNC_COUNT = 20;
 const SLOW_SYNC_THRESHOLD_MS = 50;
@@ -48,12 +50,17 @@ const CONNECT_TIMEOUT_MS = 2_000;
 /** Checks the expiry of each certificate in `directory`. */
 export function checkCertificates(directory: string): Diagnosis[] {
   try {
-    return describeCertificates(directory, Date.now()).map((
-      { file, daysLeft },
-    ) => ({
-      observation: `certificate ${file} expires in ${daysLeft} days`,
-      remedy: daysLeft < EXPIRY_WARNING_DAYS ? RENEWAL_REMEDY : undefined,
-    }));
+    return describeCertificates(directory, Date.now()).map((description) => {
+      const { file, role, daysLeft } = description;
+      const state = daysLeft < 0
+        ? "has expired"
+        : `expires in ${daysLeft} days`;
+      const remedy = role === "authority" ? CA_REMEDY : RENEWAL_REMEDY;
+      return {
+        observation: `certificate ${file} ${state}`,
+        remedy: daysLeft < EXPIRY_WARNING_DAYS ? remedy : undefined,
+      };
+    });
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [{

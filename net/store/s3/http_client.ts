@@ -5,6 +5,8 @@
  */
 import * as http from "node:http";
 import { NOT_SIGNED_REASON } from "../../../certs/chain_verifier.ts";
+import { decodeCertificates, formatBlock } from "../../../certs/pem.ts";
+import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   getErrorMessage,
@@ -144,7 +146,9 @@ export class HttpClient {
       path,
       errorCode: "invalid_argument",
     });
-    if (pem.includes("-----BEGIN CERTIFICATE-----")) return pem;
+    const blocks = decodeCertificates(pem)
+      .map((der) => formatBlock("CERTIFICATE", toBase64(der)));
+    if (blocks.length > 0) return blocks.join("");
     throw new ProglogError(
       "invalid_argument",
       `the file ${path} (AWS_CA_BUNDLE) contains no PEM certificate`,

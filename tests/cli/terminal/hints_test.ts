@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { findHint } from "../../../cli/terminal/hints.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { chooseError } from "../../../net/client/connections.ts";
 import { toConnectError } from "../../../net/transport/connector.ts";
 
 const connectError = (message: string, code?: string) =>
@@ -34,4 +35,11 @@ Deno.test("findHint() blames the part that has failed", () => {
   for (const [command, error, expected] of rows) {
     assert.match(findHint(error, command), expected);
   }
+});
+
+Deno.test("chooseError() reports a closed handshake rather than a stopped node, in any order", () => {
+  const closed = connectError("", "ECONNRESET");
+  const refused = connectError("", "ECONNREFUSED");
+  assert.equal(chooseError(closed, refused), closed);
+  assert.equal(chooseError(refused, closed), closed);
 });

@@ -5,7 +5,6 @@
 import { once } from "node:events";
 import * as http from "node:http";
 import net from "node:net";
-import { probe } from "../../../../cli/commands/monitor/grpc_check.ts";
 import { createClient } from "../../../../net/client/mod.ts";
 import { connectKafka } from "../../../../net/kafka_client/client.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
@@ -70,10 +69,23 @@ function callAsKafkaCopy({ port, caFile }: Target): Promise<string> {
   return toFailure(connectKafka({ addrs, propertiesFile, timeoutMs: HANG_MS }));
 }
 
-async function callAsDoctor({ port, caFile }: Target): Promise<string> {
+let doctor: Worker | undefined;
+
+function callAsDoctor({ port, caFile }: Target): Promise<string> {
+  const url = new URL("doctor_worker.ts", import.meta.url);
+  doctor ??= new Worker(url, { type: "module" });
   const bearer = { token: "secret-token" };
   const options = { tls: { caFile }, bearer, timeoutMs: HANG_MS };
-  return await probe(`localhost:${port}`, options, "direct") ?? "no failure";
+  doctor.postMessage({ address: `localhost:${port}`, options });
+  return new Promise((resolve) =>
+    doctor.onmessage = ({ data }) => resolve(data)
+  );
+}
+
+/** Ends the threads that the clients have started. */
+export function stopClients(): void {
+  doctor?.terminate();
+  doctor = undefined;
 }
 
 /** Reads an object from the S3 server at a port, with the given variables. */
@@ -156,7 +168,7 @@ export const CLIENTS: Record<string, (target: Target) => Promise<string>> = {
   "the copy from Kafka": callAsKafkaCopy,
   "the gRPC library of doctor": callAsDoctor,
   "the S3 client": ({ port, caFile }) =>
-    callS3(port, { AWS_CA_BUNDLE: caFile }),
+    callS3(port, { AWS_CA_BUNDLE: caFile, NODE_TLS_REJECT_UNAUTHORIZED: "0" }),
   "the S3 client behind a proxy": ({ port, caFile }) =>
     withProxy(
       port,

@@ -14,6 +14,8 @@ export interface Endpoint extends Credentials {
   readonly reason?: RegExp;
   /** The CA to trust, as PEM. Defaults to `TEST_CAS`. */
   readonly ca?: string;
+  /** Whether Deno accepts it on its own, so that only configured CAs reject it. */
+  readonly isAcceptedByRuntime?: boolean;
   /** Whether the row concerns only servers. */
   readonly isForServers?: boolean;
 }
@@ -126,6 +128,7 @@ const [tbs, algorithm, signature] = leaf.parts;
 const middle = issueCa("middle", ca);
 const forgedMiddle = issueCa("middle", impostor);
 const noCa = issue("user", ca, { extensions: [IS_NO_CA] });
+const signsOnlyCrls = issueCa("crl", ca, extension("0f", hex("03020102")));
 const constrained = issueCa("team", ca, ONLY_EXAMPLE);
 const version1 = issueLeaf(ca, { edit: toVersion1 });
 const withUniqueId = issueLeaf(ca, {
@@ -209,6 +212,12 @@ const INVALID: Endpoint[] = [
     reason: /its issuer is not a CA/,
   },
   {
+    name: "an issuer that may not sign certificates",
+    ...holderOf(issueLeaf(signsOnlyCrls), signsOnlyCrls),
+    reason: /lacks keyCertSign/,
+    isAcceptedByRuntime: true,
+  },
+  {
     name: "an expired certificate",
     ...holderOf(issueLeaf(ca, { days: [-2, -1] })),
     reason: /has expired/,
@@ -243,9 +252,11 @@ const UNFIT_TRUSTED_ISSUERS: Endpoint[] = [{
   name: "a trusted issuer that has expired",
   ...holderOf(issueLeaf(expiredCa)),
   reason: /expired\W* has expired/,
+  isAcceptedByRuntime: true,
 }, {
   name: "a trusted issuer that is no CA",
   ...holderOf(issueLeaf(pinned)),
+  isAcceptedByRuntime: true,
   reason: /its issuer is not a CA/,
 }];
 

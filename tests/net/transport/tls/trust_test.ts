@@ -8,7 +8,7 @@ import { readIdentity } from "../../../../certs/subject.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { listen, listenerLimits } from "../../../../net/transport/listener.ts";
 import { scale } from "../../../support/scale.ts";
-import { CLIENTS } from "./clients.ts";
+import { CLIENTS, stopClients } from "./clients.ts";
 import {
   ENDPOINTS,
   OPENSSL_CHAINS,
@@ -47,6 +47,7 @@ Object.entries(CLIENTS).forEach(([clientName, call], position) => {
         problems.push(`${name}: ${failure}`);
       }
     }
+    stopClients();
     Deno.removeSync(directory, { recursive: true });
     assert.deepEqual(problems, []);
   });

@@ -1,7 +1,7 @@
 /**
  * Assigns each test file to a tier. test_plan.ts turns the tiers into steps.
  *
- * - "test" needs only Deno and npm packages. Its budget is 5 minutes on two
+ * - "test" needs only Deno and npm packages. Its budget is 7 minutes on two
  *   cores.
  * - "ci" needs other programs, root and the git history. With the installation
  *   and the first tier, its budget is 30 minutes.
@@ -91,14 +91,16 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   },
   // A real client's timeouts. Unit tests and the simulator cover follower fetches.
   { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
-  // The tier "ci" runs the same scenario with an S3 store.
-  { tier: "soak", pattern: "tests/e2e/archive_test.ts" },
+  // The tier "ci" writes, verifies and restores an archive in an S3 store.
+  { tier: "soak", pattern: "tests/e2e/archive{,_drill}_test.ts" },
+  // The tier "ci" runs invitations, repairs and upgrades in separate tests.
+  { tier: "soak", pattern: "tests/e2e/three_machines_test.ts" },
   // Further faults of real agents. The simulators inject the same faults, and the
   // earlier tiers kill, pause and partition real agents.
   {
     tier: "soak",
     pattern:
-      "tests/e2e/{cluster_identity,cluster_moves,five_node_kill,full_cluster,many_logs}_test.ts",
+      "tests/e2e/{cluster_{degraded_disk,identity,moves,restart},five_node_kill,full_cluster,many_logs}_test.ts",
   },
   // Less common networks. The tier "ci" follows the invitations of the manual.
   { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
@@ -117,7 +119,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   {
     tier: "ecosystem",
     pattern:
-      "tests/interop/{kafka_consumer_protocol,mirror_maker,transfers}_test.ts",
+      "tests/interop/{clients_page,kafka_consumer_protocol,mirror_maker,transfers}_test.ts",
   },
   // The slowest files start first, so that no core is idle at the end.
   ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),
@@ -128,7 +130,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   {
     tier: "ci",
     pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_restarts,invite,join,upgrade,formats,three_machines,console,runbook}_test.ts",
+      "tests/{compat,e2e,formats,interop}/{kafka_restarts,invite,join,upgrade,formats,console,runbook}_test.ts",
   },
   {
     tier: "ci",

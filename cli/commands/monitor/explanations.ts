@@ -262,6 +262,8 @@ function hasExited(
 ): boolean {
   const startedMs = timeline.startedMs.get(node) ?? Infinity;
   if (startedMs <= atMs) return false;
+  // The winner was running, so a process that started later says nothing about it.
+  if (node === current.leader && startedMs > current.timeMs) return false;
   return !timeline.events.some(({ message, fields, timeMs }) =>
     timeMs > current.timeMs + TOLERANCE_MS && timeMs < startedMs &&
     (message === LOG_MESSAGES.leaderChanged && fields["leader"] === node ||

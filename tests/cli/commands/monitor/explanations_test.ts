@@ -317,3 +317,18 @@ Deno.test("explain() reports a period of rejected appends once, even if other ch
   const explanations = explain({ events, startedMs: new Map() });
   assert.deepEqual(explanations.map(({ timeMs }) => timeMs), [0, 30_000]);
 });
+
+Deno.test("explain() does not attribute a re-election to a later crash of the winner", () => {
+  const election = (timeMs: number, term: number) => ({
+    timeMs,
+    node: "b",
+    message: "leader changed",
+    fields: { leader: "a", term },
+  });
+  const events = [election(0, 1), election(10_000, 2)];
+  const findCauseIfStartedAt = (timeMs: number) =>
+    explain({ events, startedMs: new Map([["a", timeMs], ["b", -1]]) })[0]
+      .cause;
+  assert.match(findCauseIfStartedAt(9_000), /ended without a log line/);
+  assert.doesNotMatch(findCauseIfStartedAt(17_000), /ended without a log line/);
+});

@@ -9,6 +9,7 @@ import { type Release, RELEASES } from "./released.ts";
 import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
 import {
+  findUnitGroup,
   listProcessTests,
   listUnitTests,
   type Tier,
@@ -31,8 +32,8 @@ const MUTANT_SHARDS = 20;
  */
 const GC_FLAGS =
   "--min-semi-space-size=16,--initial-old-space-size=1024,--single-threaded-gc,--no-memory-reducer";
-/** Matches the path of a unit test, and captures its top-level folder. */
-const UNIT_TEST_PATTERN = /^tests\/(cli|core|net|sim)(?=\/)/;
+/** Matches the path of a unit test of the product or its simulators. */
+const UNIT_TEST_PATTERN = /^tests\/(cli|core|net|sim)\//;
 
 /** A check of the files that runs no test. */
 interface StaticCheck extends Step {
@@ -297,7 +298,7 @@ function getUnitArguments(
 }
 
 /**
- * Returns one step for the unit tests of each top-level folder, and one for each other
+ * Returns one step for the unit tests of each group, and one for each other
  * file. With the threads of `deno test --parallel`, a child process of one test can
  * inherit a file that another test is writing, and running that file then fails with
  * ETXTBSY.
@@ -305,7 +306,7 @@ function getUnitArguments(
 function createProcessSteps(tier: Tier): Step[] {
   const groups = Map.groupBy(
     listProcessTests(tier),
-    (file) => UNIT_TEST_PATTERN.exec(file)?.[0] ?? file,
+    (file) => UNIT_TEST_PATTERN.test(file) ? findUnitGroup(file)! : file,
   );
   return [...groups].map(([name, files]) =>
     files.includes(name)

@@ -161,15 +161,19 @@ export function listTests(tier: Tier): string[] {
 
 /** Lists the files of a group of unit tests. An unknown group has none. */
 export function listUnitTests(group: string): string[] {
-  if (!UNIT_GROUPS.includes(group)) return [];
-  const isInside = (path: string, folder: string) =>
-    path.startsWith(`${folder}/`);
-  const innerGroups = UNIT_GROUPS.filter((other) => isInside(other, group));
   const processTests = assignProcessTests();
   return glob(`${group}/**/*_test.ts`).filter((file) =>
-    !processTests.has(file) &&
-    !innerGroups.some((inner) => isInside(file, inner))
+    !processTests.has(file) && findUnitGroup(file) === group
   );
+}
+
+/**
+ * Returns the innermost group that contains a file. Groups must not share a process,
+ * because some fixtures add checks to the product's classes.
+ */
+export function findUnitGroup(file: string): string | undefined {
+  return UNIT_GROUPS.filter((group) => file.startsWith(`${group}/`))
+    .sort((a, b) => b.length - a.length)[0];
 }
 
 /** Lists the files of a tier that each run in a process of their own. */

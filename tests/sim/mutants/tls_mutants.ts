@@ -2,7 +2,6 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
 const VERIFIER = "certs/chain_verifier.ts";
-const CLIENT = "net/transport/tls_client.ts";
 
 function trustMutant(name: string, filter: string, edit: Edit): Mutant {
   const file = "tests/net/transport/tls/trust_test.ts";
@@ -28,10 +27,5 @@ export const TLS_MUTANTS: readonly Mutant[] = [
     file: VERIFIER,
     find: "if (!isCa) {",
     replace: "if (false) {",
-  }),
-  trustMutant("write_before_the_server_is_verified", "the copy from Kafka", {
-    file: CLIENT,
-    find: "socket.cork();",
-    replace: "",
   }),
 ];

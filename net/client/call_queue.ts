@@ -44,7 +44,7 @@ export interface CallSize {
   readonly sizeBytes: number;
 }
 
-/** What a {@link CallQueue} must know about a call. */
+/** The properties of a call that decide which request of a {@link CallQueue} takes it. */
 export interface CallInput extends CallSize {
   /** Whether the call may share a request with others. */
   readonly isCombinable: boolean;

@@ -11,8 +11,8 @@ import { CHAIN_LENGTH_MAX } from "../../certs/chain_verifier.ts";
  * calls itself after a client's handshake:
  *
  * - It throws if a certificate after the leaf is malformed, so the remote end could end
- *   the process. The socket now reports only the leaf.
- * - It parses every trusted CA, which takes long for a system's bundle. The socket now
+ *   the process. The guarded socket reports only the leaf.
+ * - It parses every trusted CA, which takes long for a system's bundle. The guarded socket
  *   reuses the result within one turn of the event loop.
  */
 export function guardChainReads(socket: TLSSocket): void {

@@ -20,7 +20,7 @@ const PAGE_TESTS =
 /** The changed files of a repository, and their tests. */
 export interface Change {
   readonly paths: readonly string[];
-  /** Those of `paths` that no longer exist. */
+  /** The changed paths that no longer exist. */
   readonly deleted: readonly string[];
   /** The affected unit tests that are nearest to the changed files. */
   readonly tests: readonly string[];

@@ -6,7 +6,7 @@
 /** The line that `deno test` prints when a test or one of its steps has ended. */
 const FINISHED_TEST = /\b(ok|FAILED|ignored) \(\d\S*\)$/m;
 
-/** What a step and its machine did during one interval. */
+/** The output of a step and the load of its machine during one interval. */
 export interface Observation {
   readonly intervalMs: number;
   /** The step's output during the interval. */

@@ -27,7 +27,7 @@ import {
 } from "../service/requests/forward.ts";
 import { LedgerSweeper } from "../service/ledger/sweeper.ts";
 import { ENTRY_KINDS } from "../service/ledger/types.ts";
-import { resolveIdEntry } from "../service/queues/job_entries.ts";
+import { resolveIdEntry } from "../service/queues/outcomes/job_entries.ts";
 import { RaftGroup, type ServiceSettings } from "../service/raft_group.ts";
 import { ScheduleTimer } from "../service/schedules/schedule_timer.ts";
 import { TransactionExpiry } from "../service/kafka/transactions/expiry.ts";

@@ -35,7 +35,7 @@ import { Ledgers } from "./ledger/ledgers.ts";
 import { TopicGuard } from "./access/topic_guard.ts";
 import { TransactionCoordinator } from "./kafka/transactions/coordinator.ts";
 import type { FencedGroup } from "./kafka/transactions/recovery_fence.ts";
-import type { LetterErrorListener } from "./queues/dead_letter_writer.ts";
+import type { LetterErrorListener } from "./queues/dead_letters/dead_letter_writer.ts";
 
 /** The settings of an agent that the service applies. */
 export interface ServiceSettings {

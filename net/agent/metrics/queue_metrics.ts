@@ -13,8 +13,8 @@ import {
   countJobs,
   type JobCounts,
   type QueueStatsInput,
-} from "../../service/queues/queue_stats.ts";
-import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
+} from "../../service/queues/stats/queue_stats.ts";
+import { retentionHeldMs } from "../../service/queues/stats/retention_hold.ts";
 import type { ScheduleIndex } from "../../service/schedules/schedule_index.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";

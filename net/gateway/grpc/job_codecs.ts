@@ -13,14 +13,14 @@ import type {
   AssignedJob,
   HeldJob,
   JobResult,
-} from "../../service/queues/worker_link.ts";
+} from "../../service/queues/workers/worker_link.ts";
 import type {
   SettleJobsRequest,
   TakeJobsRequest,
   WorkerUpdate,
   WorkRequest,
   WorkResponse,
-} from "../../service/queues/worker_messages.ts";
+} from "../../service/queues/workers/worker_messages.ts";
 import { assert } from "../../../core/assert.ts";
 import {
   type Codec,

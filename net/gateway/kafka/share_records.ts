@@ -15,7 +15,7 @@ import type { GroupSettings } from "../../service/kafka/consumer_groups/group_se
 import { toFailure } from "../../service/kafka/partition_lookup.ts";
 import type { TopicKey } from "../../service/kafka/partitions/fetch_types.ts";
 import type { QuotaDelay } from "../../service/limits/subject_limits.ts";
-import type { RangeResult } from "../../service/queues/transient_workers.ts";
+import type { RangeResult } from "../../service/queues/workers/transient_workers.ts";
 import type { Acknowledgement } from "../../service/share_groups/record_operations.ts";
 import type {
   AcquireRequest,

@@ -16,7 +16,7 @@ import type {
   TransactRequest,
 } from "../../rpc/types.ts";
 import type { LedgerKey } from "../ledger/types.ts";
-import { findLiveJob, toIdKey } from "../queues/job_entries.ts";
+import { findLiveJob, toIdKey } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { toProposal } from "../records/produce.ts";
 import type { Call } from "../types.ts";

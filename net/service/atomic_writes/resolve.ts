@@ -40,8 +40,8 @@ import {
   createIdEntry,
   createOutcomeEntry,
   toIdKey,
-} from "../queues/job_entries.ts";
-import { findQueue } from "../queues/open_queue.ts";
+} from "../queues/outcomes/job_entries.ts";
+import { findQueue } from "../queues/setup/open_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend } from "../records/admit_append.ts";
 import { toProposal, type ValidatedRecords } from "../records/produce.ts";

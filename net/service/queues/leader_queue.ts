@@ -36,21 +36,21 @@ import type { GroupReplica, ServedLog } from "../replica.ts";
 import {
   DeadLetterWriter,
   type LetterErrorListener,
-} from "./dead_letter_writer.ts";
-import { JobPump, type JobPumpOptions } from "./job_pump.ts";
-import { JobWaiters } from "./job_waiters.ts";
+} from "./dead_letters/dead_letter_writer.ts";
+import { JobPump, type JobPumpOptions } from "./dispatch/job_pump.ts";
+import { JobWaiters } from "./outcomes/job_waiters.ts";
 import {
   type JobOutcome,
   OutcomeWriter,
   truncateReason,
   truncateStack,
-} from "./outcome_writer.ts";
-import { queueChangedError, ResultWriter } from "./result_writer.ts";
-import { TransientWorkers } from "./transient_workers.ts";
-import { WorkerLeases } from "./worker_leases.ts";
-import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
-import { DeferredJobs } from "./deferred_jobs.ts";
-import type { JobMemory } from "./job_memory.ts";
+} from "./outcomes/outcome_writer.ts";
+import { queueChangedError, ResultWriter } from "./outcomes/result_writer.ts";
+import { TransientWorkers } from "./workers/transient_workers.ts";
+import { WorkerLeases } from "./workers/worker_leases.ts";
+import type { HeldJob, JobResult, WorkerLink } from "./workers/worker_link.ts";
+import { DeferredJobs } from "./dispatch/deferred_jobs.ts";
+import type { JobMemory } from "./dispatch/job_memory.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
 
 const BACKOFF_MAX_MS = 3_600_000;

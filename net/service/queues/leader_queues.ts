@@ -18,9 +18,9 @@ import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
-import type { LetterErrorListener } from "./dead_letter_writer.ts";
-import type { JobMemory } from "./job_memory.ts";
-import { isThrottling, QueueThrottle } from "./queue_throttle.ts";
+import type { LetterErrorListener } from "./dead_letters/dead_letter_writer.ts";
+import type { JobMemory } from "./dispatch/job_memory.ts";
+import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
 
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {

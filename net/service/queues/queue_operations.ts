@@ -46,17 +46,20 @@ import {
   type TakeJobsRequest,
   type WorkRequest,
   type WorkResponse,
-} from "./worker_messages.ts";
-import { type JobOperations, jobOperations } from "./job_operations.ts";
-import { DeadLetterCounts } from "./dead_letter_counts.ts";
-import { openQueue, requireOptions } from "./open_queue.ts";
-import { truncateReason } from "./outcome_writer.ts";
-import { pauseOrResumeQueue } from "./pause_queue.ts";
-import { settleJobs, takeJobs } from "./poll.ts";
-import { computeQueueStats, type QueueStatsInput } from "./queue_stats.ts";
-import { retentionHeldMs } from "./retention_hold.ts";
-import { putTopicQueue } from "./topic_queue.ts";
-import { serveWorkStream } from "./work_stream.ts";
+} from "./workers/worker_messages.ts";
+import { type JobOperations, jobOperations } from "./jobs/job_operations.ts";
+import { DeadLetterCounts } from "./dead_letters/dead_letter_counts.ts";
+import { openQueue, requireOptions } from "./setup/open_queue.ts";
+import { truncateReason } from "./outcomes/outcome_writer.ts";
+import { pauseOrResumeQueue } from "./setup/pause_queue.ts";
+import { settleJobs, takeJobs } from "./workers/poll.ts";
+import {
+  computeQueueStats,
+  type QueueStatsInput,
+} from "./stats/queue_stats.ts";
+import { retentionHeldMs } from "./stats/retention_hold.ts";
+import { putTopicQueue } from "./setup/topic_queue.ts";
+import { serveWorkStream } from "./workers/work_stream.ts";
 
 /** The operations on work queues. All of them run on the leader. */
 export interface QueueOperations extends JobOperations {

@@ -18,7 +18,7 @@ import {
   findLiveJob,
   isJobOpen,
   toIdKey,
-} from "../queues/job_entries.ts";
+} from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend } from "../records/admit_append.ts";
 import { toProposal } from "../records/produce.ts";

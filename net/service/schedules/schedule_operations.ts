@@ -27,7 +27,7 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { parseLogName } from "../access/guard.ts";
 import { authorizeRead } from "../cursors/open_cursor.ts";
 import { requireTopic } from "../logs/live_topics.ts";
-import { toPreview } from "../queues/job_operations.ts";
+import { toPreview } from "../queues/jobs/job_operations.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
   always,

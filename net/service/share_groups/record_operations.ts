@@ -19,7 +19,7 @@ import {
   createTaskBuilder,
 } from "../kafka/partitions/partition_operations.ts";
 import { TopicNames } from "../kafka/partitions/topic_names.ts";
-import type { RangeResult } from "../queues/transient_workers.ts";
+import type { RangeResult } from "../queues/workers/transient_workers.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
 import type { Call } from "../types.ts";

@@ -27,7 +27,10 @@ import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
 import { createAccessPredicate } from "../access/ownership.ts";
 import { resolveResources } from "../cursors/cursor_access.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";
-import { changedSettings, checkCursorNotLeased } from "../queues/open_queue.ts";
+import {
+  changedSettings,
+  checkCursorNotLeased,
+} from "../queues/setup/open_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { executeCommand } from "../replica.ts";

@@ -1,7 +1,7 @@
 /** Mutants of the handling of jobs that exceed the leader's memory. */
 import type { Mutant, TestKiller } from "./mutant.ts";
 
-const SCANNER = "net/service/queues/job_scanner.ts";
+const SCANNER = "net/service/queues/dispatch/job_scanner.ts";
 
 const JOB_MEMORY: TestKiller = {
   kind: "test",
@@ -11,7 +11,7 @@ const JOB_MEMORY: TestKiller = {
 export const MEMORY_MUTANTS: readonly Mutant[] = [{
   name: "drop_a_swept_job_that_is_not_due",
   edits: [{
-    file: "net/service/queues/deferred_jobs.ts",
+    file: "net/service/queues/dispatch/deferred_jobs.ts",
     find: "this.#defer(this.#ranges, job);",
     replace: "",
   }],

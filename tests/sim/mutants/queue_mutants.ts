@@ -2,14 +2,14 @@
 import type { Mutant, TestKiller } from "./mutant.ts";
 
 const LEADER = "net/service/queues/leader_queue.ts";
-const LETTERS = "net/service/queues/dead_letter_writer.ts";
+const LETTERS = "net/service/queues/dead_letters/dead_letter_writer.ts";
 
 const WORKERS: TestKiller = {
   kind: "test",
   file: "tests/sim/queue/queue_sim_test.ts",
 };
 
-const THROTTLE = "net/service/queues/queue_throttle.ts";
+const THROTTLE = "net/service/queues/dispatch/queue_throttle.ts";
 
 const LIMITS: TestKiller = {
   kind: "test",
@@ -29,7 +29,7 @@ const TRANSIENT: TestKiller = {
 export const QUEUE_MUTANTS: readonly Mutant[] = [{
   name: "let_a_transient_worker_settle_the_job_of_another",
   edits: [{
-    file: "net/service/queues/transient_workers.ts",
+    file: "net/service/queues/workers/transient_workers.ts",
     find: "lease?.worker === worker &&",
     replace: "lease !== undefined &&",
   }],
@@ -37,7 +37,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "drop_the_results_of_a_batch_with_a_lost_job",
   edits: [{
-    file: "net/service/queues/result_writer.ts",
+    file: "net/service/queues/outcomes/result_writer.ts",
     find: '"job_lost") return [...outcomes];',
     replace: '"job_lost") return [];',
   }],
@@ -45,7 +45,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "report_a_trimmed_job_as_done",
   edits: [{
-    file: "net/service/queues/job_inspector.ts",
+    file: "net/service/queues/jobs/job_inspector.ts",
     find: " && queue.deletedCount === deletedCount",
     replace: "",
   }],
@@ -53,7 +53,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "move_an_id_to_any_record_with_its_header",
   edits: [{
-    file: "net/service/queues/dead_letter_requeue.ts",
+    file: "net/service/queues/dead_letters/dead_letter_requeue.ts",
     find: " || job.offset !== letter.offset",
     replace: "",
   }],
@@ -96,7 +96,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "assign_jobs_of_a_paused_queue",
   edits: [{
-    file: "net/service/queues/job_pump.ts",
+    file: "net/service/queues/dispatch/job_pump.ts",
     find: "if (this.#options.isPaused()) return true;",
     replace: "",
   }],
@@ -174,7 +174,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "keep_a_job_that_a_stream_reported_as_lost",
   edits: [{
-    file: "net/service/queues/work_stream.ts",
+    file: "net/service/queues/workers/work_stream.ts",
     find: "queue.requeueRevokedJobs(this.#worker, lost);",
     replace: "",
   }],

@@ -376,7 +376,7 @@ const NODE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }, "tests/net/service/cursors/subscribe_test.ts"),
   mutant("report_a_job_before_its_record_is_published", {
-    file: "net/service/queues/job_ids.ts",
+    file: "net/service/queues/jobs/job_ids.ts",
     find: "await waitForPublication(raftGroup, [job.logId], call);",
     replace: "",
   }, "tests/net/service/atomic_writes/new_jobs_test.ts"),

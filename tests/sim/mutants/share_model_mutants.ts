@@ -1,6 +1,6 @@
 /** Mutants that the simulator's model of a share group must catch. */
 
-const FILE = "net/service/queues/transient_workers.ts";
+const FILE = "net/service/queues/workers/transient_workers.ts";
 const SEEDS = {
   kind: "seeds",
   simulator: "node",

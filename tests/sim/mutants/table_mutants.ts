@@ -22,7 +22,7 @@ export const TABLE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   killedBy([AGENT_TEST, "appends no job"], "append_a_retried_job_first", {
-    file: "net/service/queues/job_changes.ts",
+    file: "net/service/queues/jobs/job_changes.ts",
     find: "await deadLetterLog.prepareResolve();",
     replace: "",
   }),

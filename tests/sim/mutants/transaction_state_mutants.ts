@@ -60,7 +60,7 @@ export const TRANSACTION_STATE_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   mutant("a queue never finishes a gap", SERVICE_TEST, {
-    file: "net/service/queues/job_pump.ts",
+    file: "net/service/queues/dispatch/job_pump.ts",
     find: 'this.#skip("done", range)',
     replace: "undefined",
   }),

@@ -3,7 +3,7 @@ import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
-import { findLiveJob } from "../../../../net/service/queues/job_entries.ts";
+import { findLiveJob } from "../../../../net/service/queues/outcomes/job_entries.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
 import { read, sendJson, text, withClient } from "./fixture.ts";
 

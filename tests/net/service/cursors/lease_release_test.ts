@@ -6,7 +6,7 @@ import {
   commitCursor,
 } from "../../../../net/service/cursors/cursor_changes.ts";
 import { openLog } from "../../../../net/service/cursors/open_cursor.ts";
-import { openQueue } from "../../../../net/service/queues/open_queue.ts";
+import { openQueue } from "../../../../net/service/queues/setup/open_queue.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 

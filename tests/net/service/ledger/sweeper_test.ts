@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createPauseCommand } from "../../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
-import { resolveIdEntry } from "../../../../net/service/queues/job_entries.ts";
+import { resolveIdEntry } from "../../../../net/service/queues/outcomes/job_entries.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
 import { PASS_MS, withSweepers } from "./sweeper_fixture.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
 import { NodeBudget } from "../../../../core/node_budget.ts";
-import { JOB_BYTES } from "../../../../net/service/queues/job_memory.ts";
+import { JOB_BYTES } from "../../../../net/service/queues/dispatch/job_memory.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { SEED } from "../../../support/seed.ts";
 import {

@@ -6,7 +6,7 @@ import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
-import { createIdEntry } from "../../../../net/service/queues/job_entries.ts";
+import { createIdEntry } from "../../../../net/service/queues/outcomes/job_entries.ts";
 import { setGrants } from "../access/grants.ts";
 import { POLICIES } from "../access/permissions.ts";
 import { withClient } from "../atomic_writes/fixture.ts";

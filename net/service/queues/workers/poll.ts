@@ -1,11 +1,11 @@
 /** Serves workers that poll for jobs with unary requests, on the leader. */
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { deferred } from "../../../core/timing/deferred.ts";
-import type { Call } from "../types.ts";
-import { authorizeCursor } from "../cursors/cursor_access.ts";
-import { openLog } from "../cursors/open_cursor.ts";
-import { parseName } from "../access/guard.ts";
-import type { RaftGroup } from "../raft_group.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { deferred } from "../../../../core/timing/deferred.ts";
+import type { Call } from "../../types.ts";
+import { authorizeCursor } from "../../cursors/cursor_access.ts";
+import { openLog } from "../../cursors/open_cursor.ts";
+import { parseName } from "../../access/guard.ts";
+import type { RaftGroup } from "../../raft_group.ts";
 import {
   clampCapacity,
   clampLeaseMs,
@@ -13,7 +13,7 @@ import {
   type TakeJobsRequest,
   type WorkerUpdate,
 } from "./worker_messages.ts";
-import { findQueue, openQueue, requireOptions } from "./open_queue.ts";
+import { findQueue, openQueue, requireOptions } from "../setup/open_queue.ts";
 import { createAccessCheck, watchWorkerAccess } from "./work_stream.ts";
 import type { AssignedJob, WorkerLink } from "./worker_link.ts";
 

@@ -1,21 +1,21 @@
 /** Pauses and resumes the queue of a log, or the queues of a topic, on the leader. */
-import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import {
   encodePauseCommand,
   type PauseCommand,
-} from "../../../core/cluster/queues/queue_pauses.ts";
-import { ProglogError } from "../../../core/errors.ts";
+} from "../../../../core/cluster/queues/queue_pauses.ts";
+import { ProglogError } from "../../../../core/errors.ts";
 import type {
   PauseQueueRequest,
   PauseQueueResponse,
-} from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Fields, Plain } from "../../rpc/types.ts";
-import { authorizeCursor } from "../cursors/cursor_access.ts";
-import { cursorRef, openLog } from "../cursors/open_cursor.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import { executeChange } from "../requests/level_raise.ts";
-import type { Call } from "../types.ts";
-import { requireTopic } from "../logs/live_topics.ts";
+} from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Fields, Plain } from "../../../rpc/types.ts";
+import { authorizeCursor } from "../../cursors/cursor_access.ts";
+import { cursorRef, openLog } from "../../cursors/open_cursor.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { executeChange } from "../../requests/level_raise.ts";
+import type { Call } from "../../types.ts";
+import { requireTopic } from "../../logs/live_topics.ts";
 
 type Request = Plain<PauseQueueRequest> & Pick<PauseCommand, "kind">;
 

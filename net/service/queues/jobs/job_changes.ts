@@ -1,20 +1,26 @@
 /**
  * Retries and discards jobs on an operator's request. It runs on the leader.
  */
-import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { parseNotBefore } from "../../../core/log/record/job_headers.ts";
-import type { Call } from "../types.ts";
+import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import type { Call } from "../../types.ts";
 import {
   type ChangeJobsRequest,
   JobState,
-} from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Plain } from "../../rpc/types.ts";
-import { authorizeCursor } from "../cursors/cursor_access.ts";
-import type { RaftGroup } from "../raft_group.ts";
+} from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../../rpc/types.ts";
+import { authorizeCursor } from "../../cursors/cursor_access.ts";
+import type { RaftGroup } from "../../raft_group.ts";
 import { type InspectorScope, JobInspector } from "./job_inspector.ts";
-import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
-import { type DeadLetterLocks, JobBatch } from "./dead_letter_requeue.ts";
+import type {
+  DeadLetterLog,
+  StoredDeadLetter,
+} from "../dead_letters/dead_letter_log.ts";
+import {
+  type DeadLetterLocks,
+  JobBatch,
+} from "../dead_letters/dead_letter_requeue.ts";
 
 /** Maximum number of jobs in one request. */
 const JOBS_MAX = 1_000;

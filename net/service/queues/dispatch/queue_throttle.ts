@@ -11,8 +11,8 @@
  *    earlier leader, in all partitions, has reported its jobs or has expired.
  * 4. Partitions that have a job and a worker for it take turns.
  */
-import type { QueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
-import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { QueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
+import type { Clock, Scheduler } from "../../../../core/env.ts";
 
 const WINDOW_DEFAULT_MS = 1_000;
 /** The tolerance of rule 1: at most this time, and this fraction of the window. */

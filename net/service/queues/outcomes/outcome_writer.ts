@@ -2,19 +2,19 @@
  * Commits the outcomes of a queue's jobs. Outcomes that arrive while a command
  * is in flight are batched into the next one.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   type Outcome,
   outcomeBytesMax,
   requiresJobHistory,
   withoutJobHistory,
-} from "../../../core/cluster/queues/queue_commands.ts";
-import { deferred } from "../../../core/timing/deferred.ts";
-import type { Clock } from "../../../core/env.ts";
-import { isProglogError, type ProglogError } from "../../../core/errors.ts";
-import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
-import type { GroupReplica } from "../replica.ts";
-import type { JobResult } from "./worker_link.ts";
+} from "../../../../core/cluster/queues/queue_commands.ts";
+import { deferred } from "../../../../core/timing/deferred.ts";
+import type { Clock } from "../../../../core/env.ts";
+import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
+import { COMMAND_BYTES_MAX } from "../../../../core/limits.ts";
+import type { GroupReplica } from "../../replica.ts";
+import type { JobResult } from "../workers/worker_link.ts";
 
 /** Upper bound of a command's size without its outcomes. */
 const COMMAND_OVERHEAD_BYTES = 512;

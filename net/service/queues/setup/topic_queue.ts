@@ -2,34 +2,34 @@
  * Creates or changes a queue in all partitions of a topic, on the leader. Every step is
  * idempotent, so a repeated request completes one that was interrupted.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   encodeSettingsChange,
   type SettingsRow,
-} from "../../../core/cluster/named_settings.ts";
+} from "../../../../core/cluster/named_settings.ts";
 import {
   findQueueLimits,
   QUEUE_LIMIT_NAMES,
   type QueueLimits,
-} from "../../../core/cluster/queues/queue_limits.ts";
-import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
-import type { Topic } from "../../../core/cluster/topics/topics.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { QUEUE_RESULT_TTL_MAX_MS } from "../../../core/limits.ts";
-import type { PutQueueRequest } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Plain } from "../../rpc/types.ts";
-import { parseLogName } from "../access/guard.ts";
+} from "../../../../core/cluster/queues/queue_limits.ts";
+import { partitionLogName } from "../../../../core/cluster/topics/topic_rules.ts";
+import type { Topic } from "../../../../core/cluster/topics/topics.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
+import type { PutQueueRequest } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../../rpc/types.ts";
+import { parseLogName } from "../../access/guard.ts";
 import {
   authorizeCursor,
   authorizeNewQueue,
-} from "../cursors/cursor_access.ts";
-import { checkCursorName, openLog } from "../cursors/open_cursor.ts";
-import { findLiveTopic, requireTopic } from "../logs/live_topics.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import { executeChange, raiseForRequest } from "../requests/level_raise.ts";
-import { createTopic } from "../topics/topic_changes.ts";
-import type { Call } from "../types.ts";
+} from "../../cursors/cursor_access.ts";
+import { checkCursorName, openLog } from "../../cursors/open_cursor.ts";
+import { findLiveTopic, requireTopic } from "../../logs/live_topics.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { executeChange, raiseForRequest } from "../../requests/level_raise.ts";
+import { createTopic } from "../../topics/topic_changes.ts";
+import type { Call } from "../../types.ts";
 import { openQueue, parseSettings, requireOptions } from "./open_queue.ts";
 
 type Request = Plain<PutQueueRequest>;

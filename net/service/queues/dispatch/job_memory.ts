@@ -4,12 +4,12 @@
  * The rest is shared by a dynamic threshold: the more a queue holds, the more it
  * must leave free for the others.
  */
-import type { JobDispatcher } from "../../../core/cluster/queues/job_dispatcher.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import {
   LEGACY_QUEUE_COUNT_MAX,
   QUEUE_WAITING_JOBS_MAX,
-} from "../../../core/limits.ts";
+} from "../../../../core/limits.ts";
 
 /** The approximate heap size of a tracked job, without and with its key. */
 export const JOB_BYTES = 224;

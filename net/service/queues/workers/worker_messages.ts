@@ -4,10 +4,10 @@ import {
   QUEUE_LEASE_DEFAULT_MS,
   QUEUE_LEASE_MAX_MS,
   QUEUE_LEASE_MIN_MS,
-} from "../../../core/limits.ts";
-import type { QueueOptions } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Plain } from "../../rpc/types.ts";
-import type { Relayed } from "../types.ts";
+} from "../../../../core/limits.ts";
+import type { QueueOptions } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../../rpc/types.ts";
+import type { Relayed } from "../../types.ts";
 import type { AssignedJob, HeldJob, JobResult } from "./worker_link.ts";
 
 /** The fields with which a worker joins a queue. */

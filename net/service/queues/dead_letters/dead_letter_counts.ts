@@ -3,12 +3,12 @@
  * retried nor discarded. The queues of a log share one dead-letter log, so the
  * leader has to read that log to count them. It caches the result.
  */
-import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
-import { isProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
-import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
-import { isShortName } from "../../../core/names.ts";
-import type { RaftGroup } from "../raft_group.ts";
+import { findDeadLetterLog } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import { isProglogError } from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
+import { QUEUE_COUNT_MAX } from "../../../../core/limits.ts";
+import { isShortName } from "../../../../core/names.ts";
+import type { RaftGroup } from "../../raft_group.ts";
 import { DeadLetterLog } from "./dead_letter_log.ts";
 
 /**

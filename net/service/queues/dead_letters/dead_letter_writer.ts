@@ -4,29 +4,29 @@
  * producer epoch, so a dead letter that an earlier leader appended is
  * recognized as a duplicate.
  */
-import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import {
   deadLetterLogName,
   findDeadLetterLog,
-} from "../../../core/cluster/queues/dead_letter_log.ts";
-import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import type { DeadJob } from "../../../core/cluster/queues/queues.ts";
-import { isCold } from "../../../core/cold_read.ts";
-import type { Scheduler } from "../../../core/env.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
-import { encodeLetter } from "../../../core/log/record/dead_letter.ts";
-import type { NewRecord } from "../../../core/log/record/record.ts";
+} from "../../../../core/cluster/queues/dead_letter_log.ts";
+import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
+import type { DeadJob } from "../../../../core/cluster/queues/queues.ts";
+import { isCold } from "../../../../core/cold_read.ts";
+import type { Scheduler } from "../../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { RECORD_BYTES_DEFAULT } from "../../../../core/limits.ts";
+import { encodeLetter } from "../../../../core/log/record/dead_letter.ts";
+import type { NewRecord } from "../../../../core/log/record/record.ts";
 import {
   executeCommand,
   type GroupReplica,
   type ServedLog,
-} from "../replica.ts";
-import { getLogId } from "../logs/live_logs.ts";
-import { admitAppend } from "../records/admit_append.ts";
-import { readRecord } from "../record_scan.ts";
-import { LOGS, QUEUES } from "../../../core/cluster/section_tags.ts";
+} from "../../replica.ts";
+import { getLogId } from "../../logs/live_logs.ts";
+import { admitAppend } from "../../records/admit_append.ts";
+import { readRecord } from "../../record_scan.ts";
+import { LOGS, QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */
 const PRODUCER_ID_PREFIX = 0xdead_0000_0000_0000n;

@@ -1,13 +1,13 @@
 /** The operations with which an operator inspects and repairs jobs. */
-import { isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isCold } from "../../../../core/cold_read.ts";
+import { ProglogError } from "../../../../core/errors.ts";
 import {
   type NewRecord,
   toTimeFields,
-} from "../../../core/log/record/record.ts";
-import { quoteName } from "../../../core/names.ts";
-import type { Call } from "../types.ts";
-import { authorizeRead } from "../cursors/open_cursor.ts";
+} from "../../../../core/log/record/record.ts";
+import { quoteName } from "../../../../core/names.ts";
+import type { Call } from "../../types.ts";
+import { authorizeRead } from "../../cursors/open_cursor.ts";
 import {
   type ChangeJobsRequest,
   type ChangeJobsResponse,
@@ -19,15 +19,15 @@ import {
   Queues,
   type RequeueLettersRequest,
   type RequeueLettersResponse,
-} from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Fields, Plain } from "../../rpc/types.ts";
+} from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Fields, Plain } from "../../../rpc/types.ts";
 import {
   always,
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
-} from "../requests/dispatcher.ts";
-import type { RaftGroup } from "../raft_group.ts";
+} from "../../requests/dispatcher.ts";
+import type { RaftGroup } from "../../raft_group.ts";
 import { JobChange } from "./job_changes.ts";
 import { changeJobsById, waitForJob } from "./job_ids.ts";
 import {
@@ -35,7 +35,10 @@ import {
   JobInspector,
   type PageRange,
 } from "./job_inspector.ts";
-import { DeadLetterLocks, requeueLetters } from "./dead_letter_requeue.ts";
+import {
+  DeadLetterLocks,
+  requeueLetters,
+} from "../dead_letters/dead_letter_requeue.ts";
 
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 1_000;

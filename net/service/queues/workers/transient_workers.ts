@@ -11,11 +11,11 @@ import type {
   JobDispatcher,
   JobLease,
   JobStatus,
-} from "../../../core/cluster/queues/job_dispatcher.ts";
-import type { Clock, Scheduler } from "../../../core/env.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
-import type { JobPump } from "./job_pump.ts";
-import type { JobOutcome, OutcomeWriter } from "./outcome_writer.ts";
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
+import type { Clock, Scheduler } from "../../../../core/env.ts";
+import type { OffsetRange } from "../../../../core/pack/run.ts";
+import type { JobPump } from "../dispatch/job_pump.ts";
+import type { JobOutcome, OutcomeWriter } from "../outcomes/outcome_writer.ts";
 import type { JobResult } from "./worker_link.ts";
 
 /** The dependencies of `TransientWorkers`. */

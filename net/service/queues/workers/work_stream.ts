@@ -1,16 +1,20 @@
 /** Serves the stream on which one worker receives jobs and sends results. */
-import { deferred } from "../../../core/timing/deferred.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { repeatOnLeader } from "../leader_reads.ts";
-import type { Call, RequestStream, Sink } from "../types.ts";
-import { authorizeCursor } from "../cursors/cursor_access.ts";
-import { authorizeRead, cursorRef, openLog } from "../cursors/open_cursor.ts";
-import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Node } from "../node.ts";
-import { parseName } from "../access/guard.ts";
-import { routeStream } from "../requests/relay.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import { checkLogId, ReadAccess } from "../read_access.ts";
+import { deferred } from "../../../../core/timing/deferred.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { repeatOnLeader } from "../../leader_reads.ts";
+import type { Call, RequestStream, Sink } from "../../types.ts";
+import { authorizeCursor } from "../../cursors/cursor_access.ts";
+import {
+  authorizeRead,
+  cursorRef,
+  openLog,
+} from "../../cursors/open_cursor.ts";
+import { Queues } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Node } from "../../node.ts";
+import { parseName } from "../../access/guard.ts";
+import { routeStream } from "../../requests/relay.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { checkLogId, ReadAccess } from "../../read_access.ts";
 import {
   clampCapacity,
   clampLeaseMs,
@@ -19,9 +23,9 @@ import {
   type WorkRequest,
   type WorkResponse,
 } from "./worker_messages.ts";
-import type { LeaderQueue } from "./leader_queue.ts";
-import { queueDeletedError } from "./leader_queues.ts";
-import { openQueue, requireOptions } from "./open_queue.ts";
+import type { LeaderQueue } from "../leader_queue.ts";
+import { queueDeletedError } from "../leader_queues.ts";
+import { openQueue, requireOptions } from "../setup/open_queue.ts";
 import type { AssignedJob, JobResult, WorkerLink } from "./worker_link.ts";
 
 /** Serves a worker's stream on the leader, or relays it to the leader. */

@@ -6,8 +6,8 @@
  * A sweep loads the jobs that are due by its cutoff, which never increases. It
  * therefore never loads a job and leaves an earlier one that is due no later.
  */
-import { assert } from "../../../core/assert.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
+import { assert } from "../../../../core/assert.ts";
+import type { OffsetRange } from "../../../../core/pack/run.ts";
 
 /** Maximum number of jobs in a range, all of which are read if one is due. */
 const RANGE_JOBS_MAX = 1_024;

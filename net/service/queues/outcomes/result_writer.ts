@@ -5,19 +5,19 @@
  * failure is written before the command that counts it, so readers must check it
  * against the state of the queue.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { getResultTtlMs } from "../../../core/cluster/queues/queue_limits.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import type { Clock } from "../../../core/env.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { getResultTtlMs } from "../../../../core/cluster/queues/queue_limits.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import type { Clock } from "../../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import {
   ATOMIC_WRITE_PARTS_MAX,
   JOB_RESULT_BYTES_MAX,
   QUEUE_RESULT_TTL_MAX_MS,
-} from "../../../core/limits.ts";
-import type { Ledgers } from "../ledger/ledgers.ts";
-import type { NewEntry } from "../ledger/types.ts";
-import type { GroupReplica } from "../replica.ts";
+} from "../../../../core/limits.ts";
+import type { Ledgers } from "../../ledger/ledgers.ts";
+import type { NewEntry } from "../../ledger/types.ts";
+import type { GroupReplica } from "../../replica.ts";
 import {
   createFailureEntry,
   createOutcomeEntry,

@@ -4,27 +4,31 @@
 import {
   findDeadLetterLog,
   isInternalCursor,
-} from "../../../core/cluster/queues/dead_letter_log.ts";
+} from "../../../../core/cluster/queues/dead_letter_log.ts";
 import type {
   DeadJob,
   QueueState,
-} from "../../../core/cluster/queues/queues.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { parseNotBefore } from "../../../core/log/record/job_headers.ts";
-import type { NewRecord } from "../../../core/log/record/record.ts";
-import { readWhenWarm } from "../cold_reads.ts";
-import { leaderAccessContext } from "../leader_reads.ts";
-import type { LedgerEntry } from "../ledger/types.ts";
-import { checkNotDenied } from "../access/rules/indirect_access.ts";
-import type { Call } from "../types.ts";
-import { cursorRef, type OpenedLog, openLog } from "../cursors/open_cursor.ts";
-import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { RaftGroup } from "../raft_group.ts";
+} from "../../../../core/cluster/queues/queues.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import type { NewRecord } from "../../../../core/log/record/record.ts";
+import { readWhenWarm } from "../../cold_reads.ts";
+import { leaderAccessContext } from "../../leader_reads.ts";
+import type { LedgerEntry } from "../../ledger/types.ts";
+import { checkNotDenied } from "../../access/rules/indirect_access.ts";
+import type { Call } from "../../types.ts";
+import {
+  cursorRef,
+  type OpenedLog,
+  openLog,
+} from "../../cursors/open_cursor.ts";
+import { JobState } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { RaftGroup } from "../../raft_group.ts";
 import {
   type DeadLetterLog,
   openDeadLetters,
   type StoredDeadLetter,
-} from "./dead_letter_log.ts";
+} from "../dead_letters/dead_letter_log.ts";
 import {
   decodeFailure,
   decodeOutcome,
@@ -35,14 +39,14 @@ import {
   readIdHeader,
   type RegisteredJob,
   toOutcomeKey,
-} from "./job_entries.ts";
+} from "../outcomes/job_entries.ts";
 import {
   readRecord,
   type ScanContext,
   type ScannedRecord,
   scanRecords,
-} from "../record_scan.ts";
-import { checkCursorNotDenied } from "../cursors/cursor_access.ts";
+} from "../../record_scan.ts";
+import { checkCursorNotDenied } from "../../cursors/cursor_access.ts";
 
 /** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;

@@ -5,35 +5,35 @@
  * fails in between, the dead letter stays unresolved, so a job may be
  * duplicated but is never lost. The append also moves the job's ID to the new record.
  */
-import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import {
   DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
   findDeadLetterLog,
   REQUEUE_CURSOR,
-} from "../../../core/cluster/queues/dead_letter_log.ts";
-import type { LogState } from "../../../core/cluster/logs/logs.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
+} from "../../../../core/cluster/queues/dead_letter_log.ts";
+import type { LogState } from "../../../../core/cluster/logs/logs.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
 import {
   encodeRecords,
   type NewRecord,
-} from "../../../core/log/record/record.ts";
-import type { JobFailure } from "../../../core/log/record/dead_letter.ts";
-import { concatBytes } from "../../../core/bytes/bytes.ts";
-import { checkNotDenied } from "../access/rules/indirect_access.ts";
-import type { Call } from "../types.ts";
-import { changeCursor } from "../cursors/cursor_changes.ts";
-import { openLog } from "../cursors/open_cursor.ts";
-import { executeCommand } from "../replica.ts";
-import { parseLogName } from "../access/guard.ts";
-import { getLogId } from "../logs/live_logs.ts";
-import { tryFindLog } from "../logs/log_lookup.ts";
-import { admitAppend } from "../records/admit_append.ts";
-import { startsWithDeadLetter } from "../logs/rename_log.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import type { NewEntry } from "../ledger/types.ts";
+} from "../../../../core/log/record/record.ts";
+import type { JobFailure } from "../../../../core/log/record/dead_letter.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
+import { checkNotDenied } from "../../access/rules/indirect_access.ts";
+import type { Call } from "../../types.ts";
+import { changeCursor } from "../../cursors/cursor_changes.ts";
+import { openLog } from "../../cursors/open_cursor.ts";
+import { executeCommand } from "../../replica.ts";
+import { parseLogName } from "../../access/guard.ts";
+import { getLogId } from "../../logs/live_logs.ts";
+import { tryFindLog } from "../../logs/log_lookup.ts";
+import { admitAppend } from "../../records/admit_append.ts";
+import { startsWithDeadLetter } from "../../logs/rename_log.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import type { NewEntry } from "../../ledger/types.ts";
 import {
   createIdEntry,
   decodeFailure,
@@ -43,15 +43,15 @@ import {
   readEntry,
   readIdHeader,
   toIdKey,
-} from "./job_entries.ts";
-import type { PageRange } from "./job_inspector.ts";
+} from "../outcomes/job_entries.ts";
+import type { PageRange } from "../jobs/job_inspector.ts";
 import {
   type DeadLetterLog,
   openDeadLetters,
   type StoredDeadLetter,
 } from "./dead_letter_log.ts";
-import { checkCursorNotDenied } from "../cursors/cursor_access.ts";
-import { CURSORS } from "../../../core/cluster/section_tags.ts";
+import { checkCursorNotDenied } from "../../cursors/cursor_access.ts";
+import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_THRESHOLD_BYTES = 1024 * 1024;

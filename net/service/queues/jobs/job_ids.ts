@@ -1,23 +1,23 @@
 /** Serves the requests that select jobs by their IDs. It runs on the leader. */
-import { ProglogError } from "../../../core/errors.ts";
-import { quoteName } from "../../../core/names.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { quoteName } from "../../../../core/names.ts";
 import {
   type GetJobRequest,
   JobState,
-} from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Plain } from "../../rpc/types.ts";
-import { leaderBarrier } from "../barriers.ts";
-import { requireTopic } from "../logs/live_topics.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import { cancelledError } from "../records/produce.ts";
-import { waitForPublication } from "../records/publication.ts";
-import type { Call } from "../types.ts";
+} from "../../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Plain } from "../../../rpc/types.ts";
+import { leaderBarrier } from "../../barriers.ts";
+import { requireTopic } from "../../logs/live_topics.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { cancelledError } from "../../records/produce.ts";
+import { waitForPublication } from "../../records/publication.ts";
+import type { Call } from "../../types.ts";
 import {
   checkJobCount,
   JobChange,
   type JobChangeOptions,
 } from "./job_changes.ts";
-import { findLiveJob, type RegisteredJob } from "./job_entries.ts";
+import { findLiveJob, type RegisteredJob } from "../outcomes/job_entries.ts";
 import { type InspectedJob, JobInspector } from "./job_inspector.ts";
 
 /** Maximum time that a request waits for a job. */

@@ -10,39 +10,39 @@
 import {
   REQUEUE_CURSOR,
   RESOLVED_QUEUE,
-} from "../../../core/cluster/queues/dead_letter_log.ts";
-import type { LogState } from "../../../core/cluster/logs/logs.ts";
-import type { OffsetRuns } from "../../../core/cluster/queues/offset_runs.ts";
+} from "../../../../core/cluster/queues/dead_letter_log.ts";
+import type { LogState } from "../../../../core/cluster/logs/logs.ts";
+import type { OffsetRuns } from "../../../../core/cluster/queues/offset_runs.ts";
 import {
   encodeQueueCommand,
   type QueueCommand,
-} from "../../../core/cluster/queues/queue_commands.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
-import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+} from "../../../../core/cluster/queues/queue_commands.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
+import { PROPOSAL_BYTES_MAX } from "../../../../core/limits.ts";
 import {
   decodeLetterHead,
   isLetterPart,
   joinLetterParts,
   type LetterHead,
-} from "../../../core/log/record/dead_letter.ts";
-import type { NewRecord } from "../../../core/log/record/record.ts";
-import type { ReadContext } from "../cold_reads.ts";
+} from "../../../../core/log/record/dead_letter.ts";
+import type { NewRecord } from "../../../../core/log/record/record.ts";
+import type { ReadContext } from "../../cold_reads.ts";
 import {
   executeCommand,
   type GroupReplica,
   type ServedLog,
-} from "../replica.ts";
-import { leaderAccessContext } from "../leader_reads.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import { checkLogId } from "../read_access.ts";
-import type { Call } from "../types.ts";
+} from "../../replica.ts";
+import { leaderAccessContext } from "../../leader_reads.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { checkLogId } from "../../read_access.ts";
+import type { Call } from "../../types.ts";
 import {
   type ScanContext,
   type ScanRange,
   scanRecords,
-} from "../record_scan.ts";
-import { QUEUES } from "../../../core/cluster/section_tags.ts";
+} from "../../record_scan.ts";
+import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 /** A dead letter and its position. */
 export interface StoredDeadLetter extends LetterHead {

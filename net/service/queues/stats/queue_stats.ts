@@ -2,13 +2,13 @@
 import type {
   OldestJob,
   QueueStats,
-} from "../../../core/cluster/queues/queue_stats.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { parseNotBefore } from "../../../core/log/record/job_headers.ts";
-import { decodeRecord } from "../../../core/log/record/record_walk.ts";
-import { readSingleRecord, type ServedLog } from "../replica.ts";
-import type { LeaderQueue } from "./leader_queue.ts";
+} from "../../../../core/cluster/queues/queue_stats.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
+import { readSingleRecord, type ServedLog } from "../../replica.ts";
+import type { LeaderQueue } from "../leader_queue.ts";
 
 /** The inputs of `computeQueueStats`. */
 export interface QueueStatsInput {

@@ -7,31 +7,31 @@
  * A job is assigned only after its record has been read. While a read is cold,
  * no other job is assigned, so jobs start in the same order as with warm reads.
  */
-import { assert } from "../../../core/assert.ts";
+import { assert } from "../../../../core/assert.ts";
 import type {
   JobDispatcher,
   JobStatus,
-} from "../../../core/cluster/queues/job_dispatcher.ts";
-import type { QueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import type { Clock, Scheduler } from "../../../core/env.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { offset as toOffset } from "../../../core/ids.ts";
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
+import type { QueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import type { Clock, Scheduler } from "../../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { offset as toOffset } from "../../../../core/ids.ts";
 import {
   QUEUE_DEFERRED_JOBS_MAX,
   QUEUE_WAITING_JOBS_MAX,
-} from "../../../core/limits.ts";
-import { findLostRange } from "../../../core/pack/lost_records.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
-import { sleep } from "../../../core/timing/time.ts";
-import { waitForRead } from "../cold_reads.ts";
-import { readSingleRecord, type ServedLog } from "../replica.ts";
-import type { RecordBatch } from "../types.ts";
+} from "../../../../core/limits.ts";
+import { findLostRange } from "../../../../core/pack/lost_records.ts";
+import type { OffsetRange } from "../../../../core/pack/run.ts";
+import { sleep } from "../../../../core/timing/time.ts";
+import { waitForRead } from "../../cold_reads.ts";
+import { readSingleRecord, type ServedLog } from "../../replica.ts";
+import type { RecordBatch } from "../../types.ts";
 import { isUnreadable, JobScanner, type ScanResult } from "./job_scanner.ts";
-import type { OutcomeWriter } from "./outcome_writer.ts";
-import type { WorkerLeases } from "./worker_leases.ts";
-import type { AssignedJob } from "./worker_link.ts";
+import type { OutcomeWriter } from "../outcomes/outcome_writer.ts";
+import type { WorkerLeases } from "../workers/worker_leases.ts";
+import type { AssignedJob } from "../workers/worker_link.ts";
 import type { DeferredJobs } from "./deferred_jobs.ts";
 import { type JobMemory, JobShare } from "./job_memory.ts";
 import type { QueueThrottle, ThrottledPartition } from "./queue_throttle.ts";

@@ -1,5 +1,5 @@
 /** Tracks the requests that wait for jobs of a queue to finish. */
-import type { Scheduler } from "../../../core/env.ts";
+import type { Scheduler } from "../../../../core/env.ts";
 
 /** The requests that wait for the jobs of one queue. */
 export class JobWaiters {

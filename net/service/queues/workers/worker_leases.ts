@@ -4,8 +4,8 @@
  * open. A job delivered by a poll also has its own lease, which the worker must
  * extend.
  */
-import type { Clock, Scheduler } from "../../../core/env.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import type { Clock, Scheduler } from "../../../../core/env.ts";
+import { ProglogError } from "../../../../core/errors.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 /**

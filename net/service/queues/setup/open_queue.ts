@@ -2,37 +2,37 @@
  * Finds, creates and reconfigures the queue that a request names. It runs on
  * the leader.
  */
-import { ByteReader } from "../../../core/bytes/byte_codec.ts";
-import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { ByteReader } from "../../../../core/bytes/byte_codec.ts";
+import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import {
   excludesQueuesAndStreams,
   formatGapsConflict,
-} from "../../../core/cluster/topics/compaction_rules.ts";
+} from "../../../../core/cluster/topics/compaction_rules.ts";
 import {
   encodeQueueCommand,
   type QueueSettings,
-} from "../../../core/cluster/queues/queue_commands.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import type { Call } from "../types.ts";
+} from "../../../../core/cluster/queues/queue_commands.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import type { Call } from "../../types.ts";
 import {
   cursorRef,
   type OpenedLog,
   resolvePosition,
   searchTailPosition,
-} from "../cursors/open_cursor.ts";
-import type { Plain } from "../../rpc/types.ts";
-import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+} from "../../cursors/open_cursor.ts";
+import type { Plain } from "../../../rpc/types.ts";
+import type { QueueOptions as QueueOptionsMessage } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import {
   authorizeCursor,
   authorizeNewQueue,
-} from "../cursors/cursor_access.ts";
-import { checkNotGroupCursor } from "../kafka/consumer_groups/native_access.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import type { LeaderQueue } from "./leader_queue.ts";
-import { executeChange } from "../requests/level_raise.ts";
-import { QUEUES } from "../../../core/cluster/section_tags.ts";
+} from "../../cursors/cursor_access.ts";
+import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import type { LeaderQueue } from "../leader_queue.ts";
+import { executeChange } from "../../requests/level_raise.ts";
+import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 /** The name and the settings of a queue, as specified in a request. */
 export type QueueOptions = Plain<QueueOptionsMessage>;

@@ -6,19 +6,19 @@
 import type {
   JobDispatcher,
   UnfinishedJob,
-} from "../../../core/cluster/queues/job_dispatcher.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { crc32 } from "../../../core/bytes/crc32.ts";
-import { isProglogError } from "../../../core/errors.ts";
-import { offset as toOffset } from "../../../core/ids.ts";
-import { parseNotBefore } from "../../../core/log/record/job_headers.ts";
-import { RecordCursor } from "../../../core/log/record/record_walk.ts";
-import { findLostRange } from "../../../core/pack/lost_records.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
-import { recordOffset } from "../../../core/log/record/batch_offsets.ts";
-import type { RecordBatch } from "../types.ts";
-import type { ServedLog } from "../replica.ts";
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { crc32 } from "../../../../core/bytes/crc32.ts";
+import { isProglogError } from "../../../../core/errors.ts";
+import { offset as toOffset } from "../../../../core/ids.ts";
+import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import { RecordCursor } from "../../../../core/log/record/record_walk.ts";
+import { findLostRange } from "../../../../core/pack/lost_records.ts";
+import type { OffsetRange } from "../../../../core/pack/run.ts";
+import { recordOffset } from "../../../../core/log/record/batch_offsets.ts";
+import type { RecordBatch } from "../../types.ts";
+import type { ServedLog } from "../../replica.ts";
 import type { DeferredJobs } from "./deferred_jobs.ts";
 import type { JobShare } from "./job_memory.ts";
 

@@ -20,23 +20,23 @@ import {
   u8,
   type ValueOf,
   varint,
-} from "../../../core/bytes/layout.ts";
-import { BYTES } from "../../../core/cluster/atomic_writes/commands.ts";
-import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
-import { JOB_ID_TTL_MS } from "../../../core/limits.ts";
-import { JOB_ID_HEADER } from "../../../core/log/record/job_headers.ts";
-import type { NewRecord } from "../../../core/log/record/record.ts";
+} from "../../../../core/bytes/layout.ts";
+import { BYTES } from "../../../../core/cluster/atomic_writes/commands.ts";
+import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
+import { JOB_ID_TTL_MS } from "../../../../core/limits.ts";
+import { JOB_ID_HEADER } from "../../../../core/log/record/job_headers.ts";
+import type { NewRecord } from "../../../../core/log/record/record.ts";
 import {
   ENTRY_KINDS,
   type LedgerEntry,
   type LedgerKey,
   type NewEntry,
-} from "../ledger/types.ts";
-import type { Ledgers } from "../ledger/ledgers.ts";
-import type { GroupReplica } from "../replica.ts";
+} from "../../ledger/types.ts";
+import type { Ledgers } from "../../ledger/ledgers.ts";
+import type { GroupReplica } from "../../replica.ts";
 
 type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
 

@@ -1,10 +1,10 @@
 /**
  * Measures how long a queue's unfinished jobs have delayed age-based retention.
  */
-import { effectiveLimits } from "../../../core/cluster/retention/retention.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { estimateAppendTimeMs } from "../append_times.ts";
-import type { GroupReplica } from "../replica.ts";
+import { effectiveLimits } from "../../../../core/cluster/retention/retention.ts";
+import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { estimateAppendTimeMs } from "../../append_times.ts";
+import type { GroupReplica } from "../../replica.ts";
 import type { QueueStatsInput } from "./queue_stats.ts";
 
 /**

@@ -167,6 +167,7 @@ export const FEATURES = {
     name: "the limits of queues and the settings of groups",
     section: NAMED_SETTINGS,
   },
+  jobStores: { level: 15, version: "0.9.0", name: "the stores of jobs" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -279,6 +279,7 @@ function addLogTaskLayer(
     loop,
     tasks,
     reports,
+    space: lower.space,
     commands: lower.commands,
   });
   const reclaimer = new SegmentReclaimer({

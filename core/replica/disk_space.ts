@@ -7,10 +7,12 @@
  * is divided into shares so that one kind of write cannot starve a more
  * important one:
  *
- * 1. Packs, which take the live records of old segments, and saved copies of
+ * 1. Copies of ledger entries, which let a ledger be trimmed, must leave eight shares.
+ * 2. The periodic entries that let lifetimes pass must leave four shares.
+ * 3. Packs, which take the live records of old segments, and saved copies of
  *    discarded entries must leave two shares.
- * 2. Other entries, such as trims, must leave one share.
- * 3. The metadata needed to drop segments may use all of it.
+ * 4. Other entries, such as trims, must leave one share.
+ * 5. The metadata needed to drop segments may use all of it.
  */
 import { type Backoff, backoffMs } from "../timing/backoff.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
@@ -131,6 +133,16 @@ export class DiskSpace {
   get canWriteEntries(): boolean {
     return this.#fullError === undefined ||
       this.#reserve.sizeBytes > this.#shareBytes;
+  }
+
+  /** Whether the reserve has room for the periodic entries that let lifetimes pass. */
+  get canAdvanceClock(): boolean {
+    return this.#reserve.sizeBytes > 4 * this.#shareBytes;
+  }
+
+  /** The part of the reserve that copies of ledger entries may use. */
+  get spareBytes(): number {
+    return Math.max(0, this.#reserve.sizeBytes - 8 * this.#shareBytes);
   }
 
   /** Enters the disk-full state and starts polling for free space. */

@@ -157,6 +157,16 @@ export function isWrite(command: AtomicCommand): command is AtomicWrite {
   return "appends" in command;
 }
 
+/** Reports whether a command does nothing but store existing ledger entries again. */
+export function isCopy(command: AtomicCommand): boolean {
+  if (command.kind !== "ledger_write") return false;
+  const { appends, commits, jobs, ledgers } = command;
+  return appends.length + commits.length + jobs.length === 0 &&
+    ledgers.every(({ entries }) =>
+      entries.every(({ stamp }) => stamp.kind === "copy")
+    );
+}
+
 /** Returns the logs that a command appends to or has a condition on. */
 export function listTargetLogs(command: AtomicCommand): LogId[] {
   if (!isWrite(command)) return [];

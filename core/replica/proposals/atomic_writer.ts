@@ -15,6 +15,7 @@ import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   type AtomicCommand,
   encodeAtomicCommand,
+  isCopy,
   isWrite,
   listTargetLogs,
 } from "../../cluster/atomic_writes/commands.ts";
@@ -28,6 +29,7 @@ import {
   REQUEST_OVERHEAD_BYTES,
   UNPUBLISHED_BYTES_MAX,
 } from "../../limits.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import { rejectedError } from "../errors.ts";
 import type { NodeMemory } from "../node_memory.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
@@ -43,13 +45,19 @@ export interface AtomicWriterParts {
   readonly sections: Sections;
   readonly pendingEntries: PendingEntries;
   readonly leadership: Readonly<Leadership>;
+  readonly space: Pick<DiskSpace, "spareBytes">;
 }
 
 /** The operations of `Proposals` that disregard holds. */
 export interface ProposalQueue extends EntryOwner {
   readonly failedCount: number;
   hasQueued(logId: LogId): boolean;
-  checkAdmission(proposal: Proposal, logId: LogId): ProglogError | undefined;
+  readonly spaceError: ProglogError | undefined;
+  checkAdmission(
+    proposal: Proposal,
+    logId: LogId,
+    space?: "free" | "reserve",
+  ): ProglogError | undefined;
   enqueue(proposal: Proposal, logId: LogId): Promise<Accepted>;
   enqueueCommand(entry: AtomicEntry): Promise<CommandResult>;
 }
@@ -92,6 +100,19 @@ export class AtomicWriter {
   }
 
   /**
+   * The size up to which a write that only copies ledger entries may use the reserve, or
+   * Infinity unless space is short. Such a write precedes the trim of a ledger. Its
+   * entries stay unpublished until there is space, so each snapshot holds them too.
+   */
+  get copyBytesMax(): number {
+    if (this.#queue.spaceError === undefined) return Infinity;
+    const { space, sections: { atomicWrites } } = this.#parts;
+    const roomBytes = Math.min(space.spareBytes, UNPUBLISHED_BYTES_MAX) -
+      atomicWrites.unpublishedBytes - this.#inFlightBytes;
+    return Math.max(0, Math.floor(roomBytes / 2));
+  }
+
+  /**
    * A number that increases whenever a part in flight may have been dropped, and when
    * a new leader has applied the writes that it inherited.
    */
@@ -116,9 +137,11 @@ export class AtomicWriter {
     const logIds = listTargetLogs(command);
     const sizeBytes = bytes.length + logIds.length * REQUEST_OVERHEAD_BYTES;
     const encoded = { section: ATOMIC_WRITES, bytes };
+    const mayUseReserve = isCopy(command) && bytes.length <= this.copyBytesMax;
     const error = this.#queue.checkAdmission(
       { records: bytes, count: 0 },
       DEFAULT_LOG_ID,
+      mayUseReserve ? "reserve" : "free",
     ) ??
       checkCommandSize(bytes.length) ?? sections.checkCommand(encoded) ??
       this.#checkBacklog(sizeBytes);

@@ -31,6 +31,7 @@ import { CLOCK_SKEW_MAX_MS } from "../../log/read/time_search.ts";
 import { readFileTolerant } from "../../log/tolerant_read.ts";
 import type { CompactionTimes } from "../../pack/compaction/compactor.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { StorageReports } from "../health/storage_reports.ts";
 import type { TaskCommands } from "../proposals/task_commands.ts";
@@ -49,6 +50,7 @@ export interface ExpiryClockParts {
   readonly sections: Pick<Sections, "logs" | "storage" | "features">;
   readonly loop: Pick<ReplicaLoop, "isCurrentLeader" | "addPoller">;
   readonly reports: Pick<StorageReports, "fullError">;
+  readonly space: Pick<DiskSpace, "canAdvanceClock">;
   readonly commands: Pick<TaskCommands, "execute">;
   readonly tasks: TaskScheduler;
 }
@@ -197,16 +199,26 @@ export class ExpiryClock implements CompactionTimes {
 
   /** Whether this node must save its state now. The loop polls it frequently. */
   get #isSaveDue(): boolean {
-    const { loop, reports, sections: { storage } } = this.#parts;
+    const { loop, sections: { storage } } = this.#parts;
     const elapsedMs = this.#monotonicMs - this.#anchor.atMs;
     const stepMs = this.#wallMs - this.#anchor.state.wallMs - elapsedMs;
-    // Periodic commands must not use up the reserve of a full disk.
     const isOutdated = Math.abs(stepMs) > CLOCK_SKEW_MAX_MS ||
-      (elapsedMs >= CLOCK_SAVE_INTERVAL_MS && reports.fullError === undefined);
+      (elapsedMs >= CLOCK_SAVE_INTERVAL_MS && this.#hasSpace);
     const isOnlyInFile = this.#saved !== undefined &&
       storage.clock === undefined;
     if (!isOutdated && !isOnlyInFile) return false;
     return this.#isReplicated ? loop.isCurrentLeader : isOutdated;
+  }
+
+  /**
+   * Whether there is space for a periodic save. On a full disk, the command uses the
+   * reserve: the lifetimes of ledger entries pass only while entries are appended, and
+   * their expiry may be what frees the disk.
+   */
+  get #hasSpace(): boolean {
+    const { reports, space, sections: { logs } } = this.#parts;
+    return reports.fullError === undefined ||
+      (logs.ledgers.size > 0 && space.canAdvanceClock);
   }
 
   /** Saves the state, and resolves to a pause if it must be retried. */

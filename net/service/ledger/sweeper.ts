@@ -3,21 +3,24 @@
  * ledger, appends those that are still needed again, and then trims the ledger.
  *
  * Invariants:
- * 1. A trim follows the publication of the copies. After a crash or an election in
+ * 1. A trim follows the commit of the copies. After a crash or an election in
  *    between, the copies are the newest entries of their keys, and are not repeated.
  * 2. An entry is copied only if it is the newest of its key while that key is locked.
  * 3. Age selects the entries to examine, but only their expiry lets them go. A wrong
  *    age therefore costs time or space, and loses nothing.
  * 4. A running backup defers the trim, because it would miss the copies. If the delay
  *    ends first, the backup fails (backup_operations.ts).
+ * 5. While disk space is short, the sweeper examines entries of any age. The copies then
+ *    use the reserve, so it makes them only if the trim frees much more than they take.
  */
+import { encodeShortText } from "../../../core/bytes/bytes.ts";
 import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { COMPACTION_DELAY_MAX_MS } from "../../../core/replica/health/backup_leases.ts";
-import { HOUR_MS, SECOND_MS } from "../../../core/timing/time.ts";
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
@@ -32,12 +35,23 @@ const PASS_ENTRIES_MAX = 100_000;
 /** Maximum number and approximate size of the entries that one write copies. */
 const BATCH_ENTRIES_MAX = 256;
 const BATCH_BYTES_MAX = 1024 * 1024;
+/** How many times the size of its copies a sweep must free while space is short. */
+const GAIN_FACTOR_MIN = 2;
+/** An upper bound on the size of an entry in a command, without its key and value. */
+const ENTRY_OVERHEAD_BYTES = 16;
+/** The pause after a search for space that found none, unless the ledger changes. */
+const SEARCH_PAUSE_MS = 5 * MINUTE_MS;
 
 /** The dependencies of a `LedgerSweeper`. */
 export interface SweeperOptions {
   readonly raftGroup: RaftGroup;
   /** Reports whether an expired entry is still needed, like the ID of an open job. */
   readonly isInUse: (entry: LedgerEntry, term: AbortSignal) => Promise<boolean>;
+  /**
+   * Returns the part of an expired entry that must stay until the usual age, such as how
+   * a job ended. By default, nothing stays.
+   */
+  readonly getRemainder?: (entry: LedgerEntry) => LedgerEntry | undefined;
   /** Receives unexpected errors. */
   readonly fail: (cause: unknown) => void;
 }
@@ -48,6 +62,8 @@ export class LedgerSweeper {
   readonly #raftGroup: RaftGroup;
   /** The monotonic time since which backups have been running. */
   #backupSinceMs: number | undefined;
+  /** The last search for space in each ledger, if it found none. */
+  readonly #failedSearches = new Map<LogId, { end: number; atMs: number }>();
   #cancelTimer: (() => void) | undefined;
 
   constructor(options: SweeperOptions) {
@@ -123,13 +139,59 @@ export class LedgerSweeper {
       () => log.offsetAtTime(cutoffMs),
     );
     const from = log.lowestOffset;
-    const end = Math.min(oldEnd, from + PASS_ENTRIES_MAX);
+    const isShortOfSpace = replica.atomicWriter.copyBytesMax < Infinity;
+    if (!isShortOfSpace) this.#failedSearches.clear();
+    const end = isShortOfSpace
+      ? await this.#searchForSpace({ ownerId, id, oldEnd }, term)
+      : Math.min(oldEnd, from + PASS_ENTRIES_MAX);
     if (end <= from) return false;
     const entries = ledgers.scan(ownerId, { from, end }, term);
-    await this.#copyAll(this.#selectNeeded(entries, term), term);
+    await this.#copyAll(this.#selectNeeded(entries, oldEnd, term), term);
     if (term.aborted || this.#isDeferred(ownerId)) return false;
     await log.trim(offset(end));
-    return end < oldEnd;
+    return isShortOfSpace || end < oldEnd;
+  }
+
+  /**
+   * Returns the end of the sweep that gains the most space with copies that fit into
+   * the reserve, or 0 if none gains any.
+   */
+  async #searchForSpace(
+    { ownerId, id, oldEnd }: {
+      readonly ownerId: LogId;
+      readonly id: LogId;
+      readonly oldEnd: number;
+    },
+    term: AbortSignal,
+  ): Promise<number> {
+    const { replica, ledgers, clock } = this.#raftGroup;
+    const end = replica.atomicWrites.getEndOffset(id) ?? 0;
+    const search = { end, atMs: clock.monotonicMs() };
+    const last = this.#failedSearches.get(id);
+    if (last?.end === end && search.atMs - last.atMs < SEARCH_PAUSE_MS) {
+      return 0;
+    }
+    // The limit falls as the copies are written.
+    const copyBytesMax = replica.atomicWriter.copyBytesMax / 2;
+    const range = { from: 0, end: replica.logById(id).endOffset };
+    let best = { end: 0, gainBytes: 0 };
+    let [count, copiedBytes, freedBytes] = [0, 0, 0];
+    for await (const entry of ledgers.scan(ownerId, range, term)) {
+      const kept = await this.#findNeeded(entry, oldEnd, term);
+      const isCopied = kept !== undefined && await this.#isNewest(entry, term);
+      const keptBytes = isCopied ? measureEntry(kept) : 0;
+      copiedBytes += keptBytes;
+      freedBytes += measureEntry(entry) - keptBytes;
+      if (copiedBytes > copyBytesMax) break;
+      const gainBytes = freedBytes - GAIN_FACTOR_MIN * copiedBytes;
+      if (gainBytes > best.gainBytes) {
+        best = { end: entry.offset + 1, gainBytes };
+      }
+      count += 1;
+      if (count >= PASS_ENTRIES_MAX && best.end > 0) break;
+    }
+    if (best.end === 0) this.#failedSearches.set(id, search);
+    return best.end;
   }
 
   /** Reports whether a pause of retention or a backup keeps a ledger from being trimmed. */
@@ -143,16 +205,30 @@ export class LedgerSweeper {
       nowMs - (this.#backupSinceMs ?? -Infinity) < COMPACTION_DELAY_MAX_MS;
   }
 
-  /** Yields the entries that are unexpired or in use. */
+  /** Yields what must be kept of some entries. */
   async *#selectNeeded(
     entries: AsyncIterable<LedgerEntry>,
+    oldEnd: number,
     term: AbortSignal,
   ): AsyncIterable<LedgerEntry> {
     for await (const entry of entries) {
-      if (!entry.isExpired || await this.#options.isInUse(entry, term)) {
-        yield entry;
-      }
+      const needed = await this.#findNeeded(entry, oldEnd, term);
+      if (needed !== undefined) yield needed;
     }
+  }
+
+  /**
+   * Returns an entry if it is unexpired or in use, or else its remainder unless it is
+   * old, which means that it precedes `oldEnd`.
+   */
+  async #findNeeded(
+    entry: LedgerEntry,
+    oldEnd: number,
+    term: AbortSignal,
+  ): Promise<LedgerEntry | undefined> {
+    const { isInUse, getRemainder } = this.#options;
+    if (!entry.isExpired || await isInUse(entry, term)) return entry;
+    return entry.offset < oldEnd ? undefined : getRemainder?.(entry);
   }
 
   /** Copies entries in batches. */
@@ -201,4 +277,9 @@ export class LedgerSweeper {
       throw error;
     }
   }
+}
+
+/** Returns the approximate size of an entry. */
+function measureEntry({ key, stored }: LedgerEntry): number {
+  return encodeShortText(key).length + stored.length + ENTRY_OVERHEAD_BYTES;
 }

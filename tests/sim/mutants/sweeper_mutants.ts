@@ -2,6 +2,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const TEST = "tests/net/service/ledger/sweeper_test.ts";
+const FULL_DISK_TEST = "tests/net/service/ledger/full_disk_test.ts";
 const file = "net/service/ledger/sweeper.ts";
 
 export const SWEEPER_MUTANTS: readonly Mutant[] = [
@@ -13,6 +14,16 @@ export const SWEEPER_MUTANTS: readonly Mutant[] = [
   mutant("trim_a_ledger_after_a_failed_copy", TEST, {
     file,
     find: 'if (result.kind !== "applied") throw ledgerMissingError();',
+    replace: "",
+  }),
+  mutant("stop_lifetimes_on_a_full_disk", FULL_DISK_TEST, {
+    file: "core/replica/retention/expiry_clock.ts",
+    find: "space.canAdvanceClock)",
+    replace: "false)",
+  }),
+  mutant("copy_ledger_entries_with_the_whole_reserve", FULL_DISK_TEST, {
+    file: "core/replica/proposals/atomic_writer.ts",
+    find: " && bytes.length <= this.copyBytesMax",
     replace: "",
   }),
 ];

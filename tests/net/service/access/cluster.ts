@@ -34,6 +34,7 @@ import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts"
 import {
   ReplicaWorld,
   type WorldNode,
+  type WorldOptions,
 } from "../../../core/replica/support/replica_world.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { type GrpcPair, makeGrpcPair } from "../../../support/grpc_pair.ts";
@@ -96,9 +97,10 @@ export class AccessCluster {
   }
 
   static async start(
-    { ageMaxMs = Infinity, reserveBytes = 0 } = {},
+    { ageMaxMs = Infinity, ...options }: WorldOptions & { ageMaxMs?: number } =
+      {},
   ): Promise<AccessCluster> {
-    const world = await ReplicaWorld.create(["a", "b", "c"], { reserveBytes });
+    const world = await ReplicaWorld.create(["a", "b", "c"], options);
     await world.leader();
     const cluster = new AccessCluster(world);
     cluster.ageMaxMs = ageMaxMs;

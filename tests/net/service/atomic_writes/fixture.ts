@@ -4,15 +4,18 @@ import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
+import type { WorldOptions } from "../../../core/replica/support/replica_world.ts";
 import { TopicFixture } from "../topic_records/topic_fixture.ts";
 
 /** Runs a test on a cluster whose topic has three partitions. */
 export function withClient(
   test: (client: ProglogClient, fixture: TopicFixture) => Promise<void>,
+  options?: WorldOptions,
 ): Promise<void> {
   return TopicFixture.use(
     { partitionCount: 3 },
     (fixture) => test(fixture.client, fixture),
+    options,
   );
 }
 

@@ -10,7 +10,7 @@ const HOUR_MS = 3_600_000;
 export const PASS_MS = 16_000;
 
 /** Runs a test on a topic that has a ledger, with a sweeper on each node. */
-export function withSweepers(test) {
+export function withSweepers(test, options = {}) {
   return withClient(async (client, fixture) => {
     const leader = () => fixture.cluster.leader.group;
     const ownerId = leader().replica.logs.findId(TOPIC);
@@ -59,5 +59,5 @@ export function withSweepers(test) {
       for (const sweeper of sweepers) sweeper.stop();
     }
     assert.deepEqual(failures, []);
-  });
+  }, options);
 }

@@ -4,6 +4,7 @@ import { ProglogClient } from "../../../../net/client/client.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { TopicRecords } from "../../../../net/rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath, toPlain } from "../../../../net/rpc/protobuf.ts";
+import type { WorldOptions } from "../../../core/replica/support/replica_world.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { AccessCluster, type AccessNode } from "../access/cluster.ts";
 
@@ -47,12 +48,13 @@ export class TopicFixture {
   static async use(
     settings: { partitionCount: number; configs?: Record<string, string> },
     test: (fixture: TopicFixture) => Promise<void>,
+    options?: WorldOptions,
   ): Promise<void> {
-    const fixture = new TopicFixture(await AccessCluster.start());
+    const fixture = new TopicFixture(await AccessCluster.start(options));
     const { client, cluster } = fixture;
     try {
       await cluster.settled(client.topics.create(TOPIC, settings));
-      await cluster.settled(test(fixture));
+      await cluster.world.time.settled(test(fixture), 300_000);
     } finally {
       await client.close();
       await cluster.stop();

@@ -145,6 +145,15 @@ export const SECTIONS: readonly SectionDefinition[] = [
     damage: FROZEN,
     loss: { tolerated: "an operator can pause or resume the queue again" },
   },
+  {
+    tag: tags.JOB_STORES,
+    state: ({ queues }) => queues.stores,
+    deletion: { handledBy: tags.QUEUES },
+    backup: { handledBy: tags.QUEUES },
+    restore: REPLACED,
+    damage: FROZEN,
+    loss: { handledBy: tags.CURSORS },
+  },
   // After the cursors, because the limits of a queue end with its cursors.
   {
     tag: tags.NAMED_SETTINGS,

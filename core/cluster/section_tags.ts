@@ -21,3 +21,4 @@ export const FINISHED_PRODUCERS = 21;
 export const ACCESS = 22;
 export const STREAM_BASES = 23;
 export const NAMED_SETTINGS = 24;
+export const JOB_STORES = 25;

@@ -78,6 +78,6 @@ async function tryGrant(node: Node, signal: AbortSignal): Promise<boolean> {
 }
 
 function hasData(logs: Logs): boolean {
-  return logs.size + logs.ledgers.size > 1 ||
+  return logs.size + logs.hiddenCount > 1 ||
     (logs.nextOffset(DEFAULT_LOG_ID) ?? 0) > 0;
 }

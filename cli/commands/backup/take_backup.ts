@@ -204,13 +204,15 @@ function selectState(
   const allLogs = [...sections.logs.ids()].flatMap((id) =>
     sections.logs.get(id) ?? []
   );
-  // The name of a topic selects all its partitions, and a log selects its ledger.
+  // The name of a topic selects all its partitions, and a log its hidden logs.
   const ids = new Set<LogId>(
     selectLogs(withoutLedgers(allLogs), patterns).flatMap(({ id, name }) =>
       sections.topics.find(name)?.logIds ?? id
     ),
   );
-  for (const id of [...ids]) ids.add(sections.logs.ledgers.get(id) ?? id);
+  for (const id of [...ids].flatMap((id) => sections.logs.listHidden(id))) {
+    ids.add(id);
+  }
   const { transactions } = sections;
   const selected = allLogs.filter(({ id }) => ids.has(id));
   const openCount = transactions.open.values()

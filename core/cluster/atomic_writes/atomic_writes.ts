@@ -24,7 +24,7 @@ import {
   type ProducerTable,
   SHORTENED_FRACTION,
 } from "../producers/producer_table.ts";
-import type { Queues } from "../queues/queues.ts";
+import { isJobActive, type Queues } from "../queues/queues.ts";
 import type {
   CommandResult,
   CommittedEntry,
@@ -243,9 +243,14 @@ export class AtomicWrites implements TableSection {
     }
     for (const [position, job] of write.jobs.entries()) {
       const queue = this.#sections.queues.get(job);
-      const isOpen = queue?.epoch === job.epoch &&
-        !queue.finished.has(job.offset) && !queue.deadOffsets.has(job.offset);
-      if (!isOpen) return { kind: "job_lost", position };
+      if (queue?.epoch !== job.epoch || !isJobActive(queue, job.offset)) {
+        return { kind: "job_lost", position };
+      }
+    }
+    if (
+      "change" in write && !this.#sections.queues.mayChangeStore(write.change)
+    ) {
+      return { kind: "store_conflict" };
     }
     for (const { position, logId, expectedOffset } of write.appends) {
       const nextOffset = this.getEndOffset(logId);
@@ -254,7 +259,7 @@ export class AtomicWrites implements TableSection {
         return { kind: "log_conflict", position, nextOffset };
       }
     }
-    const lacksLedger = write.kind === "ledger_write" &&
+    const lacksLedger = "ledgers" in write &&
       write.ledgers.some(({ logId }) => this.getEndOffset(logId) === undefined);
     return lacksLedger ? { kind: "ledger_missing" } : undefined;
   }
@@ -293,7 +298,8 @@ export class AtomicWrites implements TableSection {
       if (position === offsets.length) offsets.push(baseOffset);
       if (count > 0) this.#add(logId, { id: entry.index, count, records });
     }
-    if (write.kind === "ledger_write") {
+    if ("change" in write) queues.changeStore(write.change, entry, offsets[0]);
+    if ("ledgers" in write) {
       const { clockMs } = this.#sections.producers;
       for (const { logId, entries } of write.ledgers) {
         const records = stampEntries(entries, {

@@ -22,6 +22,7 @@ import {
 import type { LogId } from "../../ids.ts";
 import { CURSOR_FIELDS } from "../cursors/cursor_commands.ts";
 import { LOG_ID } from "../logs/log_commands.ts";
+import { STORE_CHANGE } from "../queues/store_state.ts";
 
 /** A command of the section. */
 export type AtomicCommand = ValueOf<typeof COMMAND>;
@@ -103,6 +104,11 @@ const ENTRY = struct({
   }),
 });
 
+const LEDGER_WRITE_FIELDS = {
+  ...WRITE_FIELDS,
+  ledgers: list(struct({ logId: LOG_ID, entries: list(ENTRY) })),
+} as const;
+
 const COMMAND = union({
   write: variant(1, {
     ...WRITE_FIELDS,
@@ -117,12 +123,11 @@ const COMMAND = union({
     error: remainingBytes,
   }),
   /** Like `write`, with entries for ledgers. It requires feature level 14. */
-  ledger_write: variant(4, {
-    ...WRITE_FIELDS,
-    ledgers: list(struct({ logId: LOG_ID, entries: list(ENTRY) })),
-  }),
+  ledger_write: variant(4, LEDGER_WRITE_FIELDS),
   /** Stores the result of a request whose key is in a ledger. It requires level 14. */
   known_key: variant(5, { ...REQUEST_FIELDS, result: remainingBytes }),
+  /** Like `ledger_write`, with a change of a queue's store. It requires level 15. */
+  store_write: variant(6, { ...LEDGER_WRITE_FIELDS, change: STORE_CHANGE }),
 });
 
 /** The position of the failed part in the request's appends, commits or jobs. */
@@ -150,6 +155,8 @@ const RESULT = union({
   key_table_full: variant(13, {}),
   /** A ledger of the write was deleted. This result is not stored. */
   ledger_missing: variant(14, {}),
+  /** The queue, its store or one of the jobs to park has changed. */
+  store_conflict: variant(15, {}),
 });
 
 /** Reports whether a command is a write, as opposed to a result of the leader. */
@@ -170,7 +177,7 @@ export function isCopy(command: AtomicCommand): boolean {
 /** Returns the logs that a command appends to or has a condition on. */
 export function listTargetLogs(command: AtomicCommand): LogId[] {
   if (!isWrite(command)) return [];
-  const ledgers = command.kind === "ledger_write" ? command.ledgers : [];
+  const ledgers = "ledgers" in command ? command.ledgers : [];
   return [...command.appends, ...ledgers].map(({ logId }) => logId);
 }
 

@@ -240,6 +240,7 @@ function findContentLevel(sections: Sections): LevelVersion {
   const nameFeature = findStoredNameFeature(sections);
   if (nameFeature !== undefined) used.push(nameFeature);
   if (logs.ledgers.size > 0) used.push(FEATURES.ledgers);
+  if (logs.hiddenCount > logs.ledgers.size) used.push(FEATURES.jobStores);
   if (hasJobHistory) used.push(FEATURES.jobHistory);
   if (sections.access.isGrantsOnly) used.push(FEATURES.grantsOnly);
   if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {

@@ -17,6 +17,7 @@ import {
   FINISHED_PRODUCERS,
   IDEMPOTENCY_KEYS,
   IDLE_TRANSACTIONAL_IDS,
+  JOB_STORES,
   NAMED_SETTINGS,
   QUEUE_PAUSES,
   QUEUES,
@@ -167,7 +168,12 @@ export const FEATURES = {
     name: "the limits of queues and the settings of groups",
     section: NAMED_SETTINGS,
   },
-  jobStores: { level: 15, version: "0.9.0", name: "the stores of jobs" },
+  jobStores: {
+    level: 15,
+    version: "0.9.0",
+    name: "the stores of jobs",
+    section: JOB_STORES,
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

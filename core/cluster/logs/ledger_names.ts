@@ -1,6 +1,7 @@
 /**
- * The names of ledgers (net/service/ledger). They are stored and must never change.
- * They are not valid log names, so no request can address a ledger.
+ * The names of hidden logs: the ledger of a log (net/service/ledger), and the stores of
+ * its queues (net/service/queues/store). They are stored and must never change. They are
+ * not valid log names, so no request can address them.
  */
 import type { LogId } from "../../ids.ts";
 
@@ -11,19 +12,24 @@ export function ledgerName(ownerId: LogId): string {
   return `${PREFIX}${ownerId}`;
 }
 
-/** Reports whether a name is that of a ledger. */
+/** Returns the name of the store of the queue with an epoch. */
+export function storeName(ownerId: LogId, epoch: number): string {
+  return `${PREFIX}${ownerId}/${epoch}`;
+}
+
+/** Reports whether a name is that of a ledger or a store. */
 export function isLedgerName(name: string): boolean {
   return name.startsWith(PREFIX);
 }
 
-/** Returns the ID of the log that owns a ledger, or undefined for any other name. */
+/** Returns the ID of the log that owns a ledger or a store, or undefined for any other name. */
 export function findLedgerOwner(name: string): LogId | undefined {
   return isLedgerName(name)
-    ? Number(name.slice(PREFIX.length)) as LogId
+    ? Number.parseInt(name.slice(PREFIX.length)) as LogId
     : undefined;
 }
 
-/** Returns the logs that are not ledgers. */
+/** Returns the logs that are not hidden. */
 export function withoutLedgers<Log extends { readonly name: string }>(
   logs: readonly Log[],
 ): Log[] {

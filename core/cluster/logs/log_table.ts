@@ -8,14 +8,14 @@
  * 1. Rows are sorted by log ID, and IDs are never reused.
  * 2. A row without a name is the tombstone of a deleted log. Tombstones are
  *    compacted away once they outnumber the other rows.
- * 3. A ledger has a row, but is in no listing of names and counts toward no quota.
+ * 3. A hidden log has a row, but is in no listing of names and counts toward no quota.
  */
 import { binarySearch } from "../../collections/binary_search.ts";
 import type { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { compareText, SortedList } from "../../pack/sorted_list.ts";
 import { collectInSteps, sortInSteps, type Steps } from "../../timing/steps.ts";
-import { findLedgerOwner, isLedgerName } from "./ledger_names.ts";
+import { findLedgerOwner, isLedgerName, ledgerName } from "./ledger_names.ts";
 import {
   countLabelChars,
   DEFAULT_LOG_SETTINGS,
@@ -63,6 +63,9 @@ export class LogTable {
   #lastIndexedId = 0;
   readonly #holdings = new SubjectCounts();
   readonly #ledgers = new Map<LogId, LogId>();
+  /** The ledger and the stores of each log that has any. */
+  readonly #hiddenByOwner = new Map<LogId, Set<LogId>>();
+  #hiddenCount = 0;
   #labelChars = 0;
 
   /** The IDs of the ledgers, by the ID of their owner. */
@@ -70,7 +73,17 @@ export class LogTable {
     return this.#ledgers;
   }
 
-  /** The number of logs by creator, without the default log and the ledgers. */
+  /** The number of ledgers and stores. */
+  get hiddenCount(): number {
+    return this.#hiddenCount;
+  }
+
+  /** Returns the ledger and the stores of a log. */
+  listHidden(ownerId: LogId): LogId[] {
+    return [...this.#hiddenByOwner.get(ownerId) ?? []];
+  }
+
+  /** The number of logs by creator, without the default log and the hidden ones. */
   get holdings(): Holdings {
     return this.#holdings;
   }
@@ -168,8 +181,12 @@ export class LogTable {
     this.#settings.push(this.#intern(settings, row - 1));
     this.#labelChars += countLabelChars(settings);
     const ownerId = findLedgerOwner(name);
-    if (ownerId !== undefined) this.#ledgers.set(ownerId, id);
-    else if (id !== DEFAULT_LOG_ID) this.#holdings.add(settings.createdBy, 1);
+    if (ownerId !== undefined) {
+      if (name === ledgerName(ownerId)) this.#ledgers.set(ownerId, id);
+      const hidden = this.#hiddenByOwner.get(ownerId) ?? new Set();
+      this.#hiddenByOwner.set(ownerId, hidden.add(id));
+      this.#hiddenCount += 1;
+    } else if (id !== DEFAULT_LOG_ID) this.#holdings.add(settings.createdBy, 1);
     this.#idsByName.set(name, id);
     return row;
   }
@@ -177,8 +194,13 @@ export class LogTable {
   /** Removes the log in a row. */
   remove(row: number): void {
     const ownerId = findLedgerOwner(this.name(row));
-    if (ownerId !== undefined) this.#ledgers.delete(ownerId);
-    else this.#holdings.add(this.settings(row).createdBy, -1);
+    if (ownerId !== undefined) {
+      if (this.name(row) === ledgerName(ownerId)) this.#ledgers.delete(ownerId);
+      const hidden = this.#hiddenByOwner.get(ownerId)!;
+      hidden.delete(this.id(row));
+      if (hidden.size === 0) this.#hiddenByOwner.delete(ownerId);
+      this.#hiddenCount -= 1;
+    } else this.#holdings.add(this.settings(row).createdBy, -1);
     this.#idsByName.delete(this.name(row));
     this.#nameIndex.delete(this.name(row));
     this.#names[row] = undefined;
@@ -203,6 +225,8 @@ export class LogTable {
     this.#labelChars = 0;
     this.#holdings.clear();
     this.#ledgers.clear();
+    this.#hiddenByOwner.clear();
+    this.#hiddenCount = 0;
     this.#idsByName.clear();
     this.#nameIndex = new SortedList(compareText).edit();
     this.#lastIndexedId = 0;

@@ -9,7 +9,7 @@
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
  * 2. A log's start offset never decreases. Its offsets have no gaps unless it
  *    is or was compacted, or has been part of a Kafka transaction.
- * 3. A ledger is created only for an existing log, and is deleted with it.
+ * 3. A hidden log is created only for an existing log, and is deleted with it.
  */
 import { assert, failAssertion } from "../../assert.ts";
 import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
@@ -138,9 +138,19 @@ export class Logs implements TableSection {
     );
   }
 
-  /** The number of logs, including `default` but not the ledgers. */
+  /** The number of logs, including `default` but not the hidden ones. */
   get size(): number {
-    return this.#table.size - this.ledgers.size;
+    return this.#table.size - this.hiddenCount;
+  }
+
+  /** The number of ledgers and stores. */
+  get hiddenCount(): number {
+    return this.#table.hiddenCount;
+  }
+
+  /** Returns the ledger of a log and the stores of its queues. */
+  listHidden(ownerId: LogId): LogId[] {
+    return this.#table.listHidden(ownerId);
   }
 
   /** The IDs of the ledgers, by the ID of their owner. */
@@ -590,8 +600,9 @@ export class Logs implements TableSection {
     const releasesName = command.kind === "delete" || command.kind === "rename";
     if (result.ok && releasesName) this.#nameChangeCount += 1;
     if (result.ok && command.kind === "delete") {
-      const id = this.ledgers.get(command.id);
-      if (id !== undefined) modifyLog(parts, { kind: "delete", id });
+      for (const id of this.listHidden(command.id)) {
+        modifyLog(parts, { kind: "delete", id });
+      }
     }
     return result;
   }

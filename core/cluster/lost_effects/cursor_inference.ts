@@ -47,6 +47,7 @@ import {
   decodeQueueCommand,
   encodeQueueCommand,
 } from "../queues/queue_commands.ts";
+import { isJobActive } from "../queues/queues.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { SectionSet } from "../section_set.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";
@@ -106,6 +107,9 @@ export class CursorInference {
       }
       for (const job of write.jobs) {
         yield* this.#inferQueue(sections, job, entry);
+      }
+      if ("change" in write) {
+        yield* this.#inferQueue(sections, write.change, entry);
       }
       if (this.#evidence.isPublished(index)) {
         yield* inferSuccess(sections, write, entry);
@@ -227,11 +231,21 @@ function* inferSuccess(
   }
   for (const job of write.jobs) {
     const queue = sections.queues.get(job);
-    if (queue === undefined || queue.finished.has(job.offset)) continue;
+    if (queue === undefined || !isJobActive(queue, job.offset)) continue;
     yield {
       subject: describeCursor(sections, job),
       apply: ({ queues }) => {
         if (queues.get(job) !== undefined) queues.completeJob(job, entry);
+      },
+    };
+  }
+  if ("change" in write) {
+    const { change } = write;
+    yield {
+      subject: describeCursor(sections, change),
+      apply: ({ queues }) => {
+        if (queues.get(change)?.epoch !== change.epoch) return;
+        queues.changeStore(change, entry, undefined);
       },
     };
   }

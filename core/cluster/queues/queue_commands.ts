@@ -59,6 +59,11 @@ export type Outcome =
     readonly attempts: number;
     /** The failure reason, at most 255 bytes. */
     readonly reason: string;
+  }
+  | {
+    /** A job that has returned from the store was trimmed, or its record is lost. */
+    readonly kind: "dropped";
+    readonly offset: number;
   };
 
 /** A command for the queues section. */
@@ -71,16 +76,21 @@ const RETRY_FIELDS = {
   dueMs: varint,
 } as const;
 
-/** The stored form of an `Outcome`. Codes 4 and 5 require feature level 3. */
+/** The stored form of an `Outcome`. Codes 4 and 5 require feature level 3, and 6 level 15. */
 const STORED_OUTCOME = union({
   done: variant(1, RANGE_FIELDS),
   retry_without_reason: variant(2, RETRY_FIELDS),
   dead: variant(3, { offset: varint, attempts: varint, reason: text }),
   retry: variant(4, { ...RETRY_FIELDS, reason: text }),
   deleted: variant(5, RANGE_FIELDS),
+  dropped: variant(6, { offset: varint }),
 }, "an outcome has an unknown kind");
 
-const OUTCOME = convert<Outcome, ValueOf<typeof STORED_OUTCOME>>(
+/** The layout of an `Outcome`. */
+export const OUTCOME: Layout<Outcome> = convert<
+  Outcome,
+  ValueOf<typeof STORED_OUTCOME>
+>(
   STORED_OUTCOME,
   {
     toStored: (outcome) =>
@@ -101,7 +111,7 @@ const OPTIONAL_BOOLEAN: Layout<boolean | undefined> = convert(u8, {
 });
 
 /** A queue and its epoch. A command with a stale epoch is rejected. */
-const QUEUE_FIELDS = { ...CURSOR_FIELDS, epoch: varint } as const;
+export const QUEUE_FIELDS = { ...CURSOR_FIELDS, epoch: varint } as const;
 
 const OPEN_CODE = 1;
 
@@ -127,6 +137,11 @@ const COMMAND = union({
   buried: variant(3, { ...QUEUE_FIELDS, letterNumber: varint }),
   join: variant(4, { ...QUEUE_FIELDS, worker: text, leaseMs: varint }),
   leave: variant(5, { ...QUEUE_FIELDS, worker: text }),
+  /**
+   * Allows the leader to assign the jobs below `endOffset` to registered workers. It
+   * requires feature level 15.
+   */
+  reserve: variant(6, { ...QUEUE_FIELDS, endOffset: varint }),
 });
 
 /** Encodes a queue command. */

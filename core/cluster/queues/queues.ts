@@ -9,7 +9,8 @@
  * 1. A queue exists only while its cursor keeps the epoch that it was given
  *    when the queue was created. After the cursor is reset, the leader
  *    recreates the queue.
- * 2. A finished job never becomes unfinished.
+ * 2. An offset never leaves `finished`. That includes the offsets of the jobs that
+ *    have left for the queue's store (job_states.ts), so use `isJobActive`.
  * 3. Dead letters are numbered in order of failure and written in that order.
  */
 import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
@@ -34,6 +35,13 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
+import {
+  createStoreState,
+  type ReturnedJob,
+  type StoreChange,
+  StoreSection,
+  type StoreState,
+} from "./store_state.ts";
 
 /** The settings of a new queue. */
 export const QUEUE_DEFAULTS: QueueSettings = {
@@ -65,9 +73,9 @@ export interface DeadJob {
 export interface QueueState extends CursorRef, QueueSettings {
   /** The epoch that the cursor was given when the queue was created. */
   readonly epoch: number;
-  /** The offsets of the finished jobs. */
+  /** The offsets that have left the main line: those of ended and of parked jobs. */
   readonly finished: OffsetRuns;
-  /** The jobs awaiting a retry, by offset. */
+  /** The active jobs awaiting a retry, by offset. */
   readonly failed: ReadonlyMap<number, FailedJob>;
   /** The dead letters that have yet to be written, in order. */
   readonly dead: readonly DeadJob[];
@@ -79,6 +87,15 @@ export interface QueueState extends CursorRef, QueueSettings {
   readonly deadLetterCount: number;
   /** The lease duration of each worker in milliseconds, by name. */
   readonly workers: ReadonlyMap<string, number>;
+  readonly store: Readonly<StoreState>;
+}
+
+/** The other replicated state that `Queues` reads. */
+export interface QueuesParts extends Pick<QueuePausesParts, "listPartitions"> {
+  /** Returns the maximum number of queues. */
+  readonly getCapacity: () => number;
+  /** Reports whether the feature level allows a `StoreState`. */
+  readonly hasStores: () => boolean;
 }
 
 /** The mutable form of `QueueState`. */
@@ -94,12 +111,18 @@ interface Queue extends QueueState {
   deletedCount: number;
   deadLetterCount: number;
   readonly workers: Map<string, number>;
+  readonly store: StoreState;
 }
 
 /** The work queues of a Raft group. */
 export class Queues implements TableSection {
   /** The paused queues. They are stored in a separate section. */
   readonly pauses: QueuePauses;
+  /** The section that encodes the state of the queues' stores. */
+  readonly stores: StoreSection = new StoreSection({
+    find: (ref) => this.#queues.get(queueKey(ref)),
+    list: () => this.#queues.values(),
+  });
   readonly #cursors: Cursors;
   /** The queues, in creation order. */
   #queues = new Map<string, Queue>();
@@ -110,25 +133,18 @@ export class Queues implements TableSection {
   #holdings = new SubjectCounts();
   /** The subject that each queue counts against, because its cursor is deleted first. */
   #creators = new WeakMap<Queue, string>();
-  readonly #getCapacity: () => number;
+  readonly #parts: QueuesParts;
   #isUsed = false;
 
-  /**
-   * Creates an empty section. `cursors` must reflect the same applied entry.
-   * `getCapacity` returns the maximum number of queues.
-   */
-  constructor(
-    cursors: Cursors,
-    getCapacity: () => number,
-    listPartitions: QueuePausesParts["listPartitions"],
-  ) {
+  /** Creates an empty section. `cursors` must reflect the same applied entry. */
+  constructor(cursors: Cursors, parts: QueuesParts) {
     this.pauses = new QueuePauses({
       hasQueue: (ref) => this.get(ref) !== undefined,
       hasCursor: (ref) => cursors.get(ref) !== undefined,
-      listPartitions,
+      listPartitions: parts.listPartitions,
     });
     this.#cursors = cursors;
-    this.#getCapacity = getCapacity;
+    this.#parts = parts;
     cursors.onEpochEnded = (ref) => {
       const queue = this.#queues.get(queueKey(ref));
       if (queue !== undefined) this.#uncheckedQueues.add(queue);
@@ -197,7 +213,7 @@ export class Queues implements TableSection {
     entry: CommittedEntry,
   ): CommandResult {
     const existing = this.#queues.get(queueKey(command));
-    const capacity = this.#getCapacity();
+    const capacity = this.#parts.getCapacity();
     if (existing === undefined && this.size >= capacity) {
       const message =
         `Cannot create queue ${command.name}: the limit of ${capacity} queues has been reached`;
@@ -232,6 +248,7 @@ export class Queues implements TableSection {
       deletedCount: 0,
       deadLetterCount: 0,
       workers: new Map(),
+      store: createStoreState(this.#parts.hasStores() ? cursor.offset : 0),
     };
     this.#add(queue);
     return queue;
@@ -257,6 +274,7 @@ export class Queues implements TableSection {
         break;
       case "buried":
         finishDeadJobs(queue, command.letterNumber);
+        queue.store.firstIndexedLetter = undefined;
         break;
       case "join":
         if (
@@ -267,6 +285,12 @@ export class Queues implements TableSection {
         break;
       case "leave":
         queue.workers.delete(command.worker);
+        break;
+      case "reserve":
+        queue.store.assignedEnd = Math.max(
+          queue.store.assignedEnd ?? 0,
+          command.endOffset,
+        );
         break;
     }
     const { floor } = queue.finished;
@@ -285,6 +309,39 @@ export class Queues implements TableSection {
     const outcomes = [{ kind: "done", offset: job.offset, count: 1 }] as const;
     const queue = this.#queues.get(queueKey(job))!;
     this.#modify(queue, { ...job, kind: "settle", outcomes }, entry);
+  }
+
+  /**
+   * Reports whether an atomic write may change a store. A version may be skipped,
+   * because an operator can accept the loss of a command.
+   */
+  mayChangeStore(change: StoreChange): boolean {
+    const queue = this.get(change);
+    return queue?.epoch === change.epoch &&
+      change.summary.version > queue.store.summary.version &&
+      change.letterCount <= queue.dead.length &&
+      change.parked.every((offset) => isJobActive(queue, offset));
+  }
+
+  /**
+   * Changes the store of an existing queue, for an atomic write. `letterOffset` is the
+   * offset of the write's first record.
+   */
+  changeStore(
+    change: StoreChange,
+    entry: CommittedEntry,
+    letterOffset: number | undefined,
+  ): void {
+    const queue = this.#queues.get(queueKey(change))!;
+    const { store } = queue;
+    moveJobs(queue, change);
+    const lastLetter = queue.dead[change.letterCount - 1];
+    if (lastLetter !== undefined) {
+      finishDeadJobs(queue, lastLetter.letterNumber);
+      store.indexedLetterCount += change.letterCount;
+      store.firstIndexedLetter ??= letterOffset;
+    }
+    this.#modify(queue, { ...change, kind: "settle" }, entry);
   }
 
   /** Removes the queues whose cursor was reset or deleted. */
@@ -312,7 +369,10 @@ export class Queues implements TableSection {
   prepareBackup(): void {
     this.removeOrphaned();
     this.#isUsed = this.size > 0;
-    for (const { workers } of this.#queues.values()) workers.clear();
+    for (const { workers, store } of this.#queues.values()) {
+      workers.clear();
+      store.assignedEnd = undefined;
+    }
   }
 
   /**
@@ -373,14 +433,61 @@ export class Queues implements TableSection {
 
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 
+/** Reports whether a job can run and end: it is open, and does not wait in the store. */
+export function isJobActive(queue: QueueState, offset: number): boolean {
+  if (queue.deadOffsets.has(offset)) return false;
+  return !queue.finished.has(offset) ||
+    queue.store.returned.get(offset)?.isOpen === true;
+}
+
+/** Moves the jobs of a change into and out of the store. */
+function moveJobs(queue: Queue, change: StoreChange): void {
+  const { store, finished } = queue;
+  store.summary = change.summary;
+  for (const offset of change.parked) {
+    finished.add({ start: offset, end: offset + 1 });
+    deleteFailed(queue, offset);
+    setReturned(store, offset, undefined);
+  }
+  for (const offset of change.forgotten) setReturned(store, offset, undefined);
+  for (const { offset, position } of change.copied) {
+    const isOpen = store.returned.get(offset)?.isOpen ?? !finished.has(offset);
+    finished.add({ start: offset, end: offset + 1 });
+    setReturned(store, offset, { position, isOpen });
+  }
+  for (const { offset, position, failure } of change.returned) {
+    setReturned(store, offset, { position, isOpen: true });
+    if (failure !== undefined) setFailed(queue, offset, failure);
+  }
+}
+
+/** Sets or removes the row of a returned job. */
+function setReturned(
+  store: StoreState,
+  offset: number,
+  job: ReturnedJob | undefined,
+): void {
+  if (store.returned.get(offset)?.isOpen === false) store.endedCount -= 1;
+  if (job?.isOpen === false) store.endedCount += 1;
+  if (job === undefined) store.returned.delete(offset);
+  else store.returned.set(offset, job);
+}
+
 /** Applies the outcome of a job, or of a range of jobs, to a queue. */
 function applyOutcome(queue: Queue, outcome: Outcome): void {
   const { offset } = outcome;
   if ("count" in outcome) {
+    // The deletion of records does not affect the copies in the store.
     if (outcome.kind === "deleted") recordDeletedJobs(queue, outcome);
+    else endReturnedJobs(queue, offset, outcome.count);
     return finishJobs(queue, offset, outcome.count);
   }
-  if (queue.finished.has(offset) || queue.deadOffsets.has(offset)) return;
+  if (!isJobActive(queue, offset)) return;
+  if (outcome.kind === "dropped") {
+    queue.deletedCount += 1;
+    endReturnedJobs(queue, offset, 1);
+    return finishJobs(queue, offset, 1);
+  }
   const { attempts, reason } = outcome;
   if (outcome.kind === "retry") {
     return setFailed(queue, offset, { attempts, dueMs: outcome.dueMs, reason });
@@ -420,30 +527,43 @@ function recordDeletedJobs(
  */
 function finishDeadJobs(queue: Queue, lastLetterNumber: number): void {
   const { dead, deadOffsets } = queue;
-  for (
-    let job = dead[0];
-    job && job.letterNumber <= lastLetterNumber;
-    job = dead[0]
-  ) {
-    dead.shift();
-    deadOffsets.delete(job.offset);
-    finishJobs(queue, job.offset, 1);
+  const index = dead.findIndex((job) => job.letterNumber > lastLetterNumber);
+  for (const { offset } of dead.splice(0, index === -1 ? Infinity : index)) {
+    deadOffsets.delete(offset);
+    endReturnedJobs(queue, offset, 1);
+    finishJobs(queue, offset, 1);
+  }
+}
+
+/** Marks the returned jobs of a range as ended. */
+function endReturnedJobs({ store }: Queue, from: number, count: number): void {
+  for (const offset of listKeys(store.returned, from, count)) {
+    const { position } = store.returned.get(offset)!;
+    setReturned(store, offset, { position, isOpen: false });
   }
 }
 
 /** Marks a range of jobs as finished and discards their pending retries. */
-function finishJobs(queue: Queue, offset: number, count: number): void {
-  const end = offset + count;
-  queue.finished.add({ start: offset, end });
-  if (count <= queue.failed.size) {
-    for (let jobOffset = offset; jobOffset < end; jobOffset++) {
-      deleteFailed(queue, jobOffset);
-    }
-    return;
+function finishJobs(queue: Queue, from: number, count: number): void {
+  queue.finished.add({ start: from, end: from + count });
+  for (const offset of listKeys(queue.failed, from, count)) {
+    if (!queue.store.returned.get(offset)?.isOpen) deleteFailed(queue, offset);
   }
-  for (const jobOffset of queue.failed.keys()) {
-    if (jobOffset >= offset && jobOffset < end) deleteFailed(queue, jobOffset);
+}
+
+/** Returns the keys of a map that are in a range of any size. */
+function listKeys(
+  map: ReadonlyMap<number, unknown>,
+  from: number,
+  count: number,
+): number[] {
+  const end = from + count;
+  if (count > map.size) {
+    return [...map.keys()].filter((key) => key >= from && key < end);
   }
+  const keys: number[] = [];
+  for (let key = from; key < end; key++) if (map.has(key)) keys.push(key);
+  return keys;
 }
 
 function setFailed(queue: Queue, offset: number, job: FailedJob): void {
@@ -553,7 +673,8 @@ function* readQueue(reader: ByteReader): Steps<Queue> {
     deadOffsets,
   };
   const history = { storedReasonCount: 0, deletedCount: 0 };
-  return { logId, name, epoch, ...settings, ...jobs, ...history, workers };
+  const others = { workers, store: createStoreState() };
+  return { logId, name, epoch, ...settings, ...jobs, ...history, ...others };
 }
 
 /** Returns the map key of a queue. */

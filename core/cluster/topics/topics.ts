@@ -147,14 +147,14 @@ export class Topics implements TableSection {
     return checkTopicCommand({ logs, queues, features, topics: this }, command);
   }
 
-  /** Returns the logs that a command of any section is about to delete or rename, and their ledgers. */
+  /** Returns the logs that a command of any section is about to delete or rename, and their hidden logs. */
   findReleasedLogs(command: Command): readonly LogId[] {
-    const withLedger = (id: LogId) => [id, this.#logs.ledgers.get(id) ?? []];
+    const withHidden = (id: LogId) => [id, ...this.#logs.listHidden(id)];
     const id = findDeletedOrRenamedLog(command);
-    if (id !== undefined) return withLedger(id).flat();
+    if (id !== undefined) return withHidden(id);
     const decoded = tryDecodeTopicCommand(command);
     if (decoded?.kind !== "delete") return [];
-    return [...this.#findDeletedLogs(decoded.logIds)].map(withLedger).flat(2);
+    return [...this.#findDeletedLogs(decoded.logIds)].flatMap(withHidden);
   }
 
   /** Returns the listed logs that exist, and partitions that were added since. */

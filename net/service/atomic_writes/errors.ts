@@ -1,4 +1,5 @@
 /** The errors of transactions. Each names the part of the request that failed. */
+import { assert } from "../../../core/assert.ts";
 import type { AtomicResult } from "../../../core/cluster/atomic_writes/commands.ts";
 import {
   IDEMPOTENCY_KEY_TABLE,
@@ -82,6 +83,10 @@ export function toError(
   const { producerId, sequence } = request;
   if (failure.kind === "key_table_full") return keyTableFullError();
   if (failure.kind === "ledger_missing") return ledgerMissingError();
+  assert(
+    failure.kind !== "store_conflict",
+    "A transaction has changed a store",
+  );
   if (failure.kind === "key_reused") return keyReusedError();
   if (failure.kind === "reused") {
     return invalidTransactionError(

@@ -5,6 +5,7 @@
  * failure is written before the command that counts it, so readers must check it
  * against the state of the queue.
  */
+import { assert } from "../../../../core/assert.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { getResultTtlMs } from "../../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
@@ -133,6 +134,7 @@ export class ResultWriter {
       const finishedMs = clock.wallMs();
       return createOutcomeEntry(replica, job, { result, finishedMs, ttlMs });
     }
+    assert(outcome.kind !== "dropped", "A dropped job has no entry");
     const { attempts, reason } = outcome;
     const isDead = outcome.kind === "dead";
     const ttlMs = isDead

@@ -38,6 +38,12 @@ export interface ScanRange {
   readonly skip?: OffsetRuns | undefined;
 }
 
+/** The offsets that a listing has yet to visit. */
+export interface PageRange {
+  readonly from: number;
+  readonly end: number;
+}
+
 /** Returns one record, undefined if it is lost or not in the log, or `Cold`. */
 export function readRecord(
   log: ServedLog,

@@ -13,7 +13,7 @@ import type {
   AssignedJob,
   HeldJob,
   JobResult,
-} from "../../service/queues/workers/worker_link.ts";
+} from "../../service/queues/worker_link.ts";
 import type {
   SettleJobsRequest,
   TakeJobsRequest,

@@ -47,8 +47,8 @@ import {
 } from "./outcomes/outcome_writer.ts";
 import { queueChangedError, ResultWriter } from "./outcomes/result_writer.ts";
 import { TransientWorkers } from "./workers/transient_workers.ts";
-import { WorkerLeases } from "./workers/worker_leases.ts";
-import type { HeldJob, JobResult, WorkerLink } from "./workers/worker_link.ts";
+import { WorkerLeases } from "./dispatch/worker_leases.ts";
+import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 import { DeferredJobs } from "./dispatch/deferred_jobs.ts";
 import type { JobMemory } from "./dispatch/job_memory.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";

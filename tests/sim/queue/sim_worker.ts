@@ -8,7 +8,7 @@ import type {
   AssignedJob,
   JobResult,
   WorkerLink,
-} from "../../../net/service/queues/workers/worker_link.ts";
+} from "../../../net/service/queues/worker_link.ts";
 import type { QueueSim } from "./queue_sim.ts";
 
 const LEASE_MS = 1_000;

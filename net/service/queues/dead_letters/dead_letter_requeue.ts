@@ -44,7 +44,7 @@ import {
   readIdHeader,
   toIdKey,
 } from "../outcomes/job_entries.ts";
-import type { PageRange } from "../jobs/job_inspector.ts";
+import type { PageRange } from "../../record_scan.ts";
 import {
   type DeadLetterLog,
   openDeadLetters,

@@ -41,6 +41,7 @@ import {
   toOutcomeKey,
 } from "../outcomes/job_entries.ts";
 import {
+  type PageRange,
   readRecord,
   type ScanContext,
   type ScannedRecord,
@@ -87,12 +88,6 @@ export interface InspectorScope {
   readonly queue: string;
   /** The jobs that the request has selected by ID, by offset. */
   readonly registered?: ReadonlyMap<number, RegisteredJob>;
-}
-
-/** The offsets that a listing has yet to visit. */
-export interface PageRange {
-  readonly from: number;
-  readonly end: number;
 }
 
 /** A visited offset, and the job there if it belongs in the listing. */

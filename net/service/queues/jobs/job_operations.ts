@@ -30,11 +30,8 @@ import {
 import type { RaftGroup } from "../../raft_group.ts";
 import { JobChange } from "./job_changes.ts";
 import { changeJobsById, waitForJob } from "./job_ids.ts";
-import {
-  type InspectedJob,
-  JobInspector,
-  type PageRange,
-} from "./job_inspector.ts";
+import { type InspectedJob, JobInspector } from "./job_inspector.ts";
+import type { PageRange } from "../../record_scan.ts";
 import {
   DeadLetterLocks,
   requeueLetters,

@@ -14,7 +14,7 @@ import type { Clock } from "../../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../../core/limits.ts";
 import type { GroupReplica } from "../../replica.ts";
-import type { JobResult } from "../workers/worker_link.ts";
+import type { JobResult } from "../worker_link.ts";
 
 /** Upper bound of a command's size without its outcomes. */
 const COMMAND_OVERHEAD_BYTES = 512;

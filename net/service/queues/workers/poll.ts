@@ -15,7 +15,7 @@ import {
 } from "./worker_messages.ts";
 import { findQueue, openQueue, requireOptions } from "../setup/open_queue.ts";
 import { createAccessCheck, watchWorkerAccess } from "./work_stream.ts";
-import type { AssignedJob, WorkerLink } from "./worker_link.ts";
+import type { AssignedJob, WorkerLink } from "../worker_link.ts";
 
 /** Maximum time that a poll waits for jobs. */
 const WAIT_MAX_MS = 60_000;

@@ -16,7 +16,7 @@ import type { Clock, Scheduler } from "../../../../core/env.ts";
 import type { OffsetRange } from "../../../../core/pack/run.ts";
 import type { JobPump } from "../dispatch/job_pump.ts";
 import type { JobOutcome, OutcomeWriter } from "../outcomes/outcome_writer.ts";
-import type { JobResult } from "./worker_link.ts";
+import type { JobResult } from "../worker_link.ts";
 
 /** The dependencies of `TransientWorkers`. */
 export interface TransientWorkersOptions {

@@ -26,7 +26,7 @@ import {
 import type { LeaderQueue } from "../leader_queue.ts";
 import { queueDeletedError } from "../leader_queues.ts";
 import { openQueue, requireOptions } from "../setup/open_queue.ts";
-import type { AssignedJob, JobResult, WorkerLink } from "./worker_link.ts";
+import type { AssignedJob, JobResult, WorkerLink } from "../worker_link.ts";
 
 /** Serves a worker's stream on the leader, or relays it to the leader. */
 export async function serveWorkStream(

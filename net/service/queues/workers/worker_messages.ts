@@ -8,7 +8,7 @@ import {
 import type { QueueOptions } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../../rpc/types.ts";
 import type { Relayed } from "../../types.ts";
-import type { AssignedJob, HeldJob, JobResult } from "./worker_link.ts";
+import type { AssignedJob, HeldJob, JobResult } from "../worker_link.ts";
 
 /** The fields with which a worker joins a queue. */
 interface JoinRequest {

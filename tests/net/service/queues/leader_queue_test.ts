@@ -5,7 +5,7 @@ import { offset as offsetOf } from "../../../../core/ids.ts";
 import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import { WorkerCall } from "../../../../net/service/queues/workers/work_stream.ts";
-import type { AssignedJob } from "../../../../net/service/queues/workers/worker_link.ts";
+import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
 import {
   DAY_MS,
   type Fixture,

@@ -7,7 +7,7 @@ import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
 import { computeQueueStats } from "../../../../net/service/queues/stats/queue_stats.ts";
-import type { AssignedJob } from "../../../../net/service/queues/workers/worker_link.ts";
+import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";

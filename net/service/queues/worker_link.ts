@@ -1,8 +1,8 @@
 /**
  * The types that a queue on the leader exchanges with the calls of its workers.
  */
-import type { ReadAdmission } from "../../../../core/cold_read.ts";
-import type { ProglogError } from "../../../../core/errors.ts";
+import type { ReadAdmission } from "../../../core/cold_read.ts";
+import type { ProglogError } from "../../../core/errors.ts";
 
 /** A job that is assigned to a worker. */
 export interface AssignedJob {

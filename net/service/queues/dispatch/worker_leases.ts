@@ -6,7 +6,7 @@
  */
 import type { Clock, Scheduler } from "../../../../core/env.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import type { WorkerLink } from "./worker_link.ts";
+import type { WorkerLink } from "../worker_link.ts";
 
 /**
  * Grace period in which a worker with a broken connection can reconnect and

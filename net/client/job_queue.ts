@@ -304,6 +304,11 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return this.#whenOpen(() => this.#queues.deleteSchedule(this.#topic, id));
   }
 
+  /** Adds one job of a schedule now, and returns the job's ID. See `Queues.runSchedule`. */
+  runSchedule(id: JobId): Promise<string> {
+    return this.#whenOpen(() => this.#queues.runSchedule(this.#topic, id));
+  }
+
   /** Returns the schedules, ordered by ID. */
   schedules(): Promise<ScheduleInfo[]> {
     return this.#whenOpen(() => this.#queues.schedules(this.#topic));

@@ -356,6 +356,23 @@ export class Queues {
     return changed;
   }
 
+  /**
+   * Adds one job of a schedule now, and returns the job's ID. No occurrence moves. The
+   * call is not repeated if its outcome is unknown. It needs agents of version 0.9.0 or
+   * later.
+   *
+   * @throws {ProglogError} `not_found` if the schedule does not exist, or `conflict` if
+   *   it allows no overlap and its last job has not finished.
+   */
+  async runSchedule(topic: string, id: JobId): Promise<string> {
+    rejectSurplusMode(arguments[2], "queues.runSchedule()");
+    const response = await this.#callLeaderOnce(
+      QueueService.method.runSchedule,
+      { topic: nonEmptyText(topic, "topic"), id: jobId(id, "id") },
+    );
+    return response.jobId;
+  }
+
   /** Returns the schedules of a topic, ordered by ID. */
   async schedules(topic: string): Promise<ScheduleInfo[]> {
     const { schedules } = await this.#callLeader(

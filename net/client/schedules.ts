@@ -55,7 +55,7 @@ export interface ScheduleInfo
   readonly everyMs: number | undefined;
   /** The first 256 bytes of the value of its jobs. */
   readonly value: Uint8Array | undefined;
-  /** The last occurrence that added a job, in milliseconds since the Unix epoch. */
+  /** The time at which it last added a job, in milliseconds since the Unix epoch. */
   readonly lastMs: number | undefined;
   /** The ID of that job. */
   readonly lastJobId: string | undefined;

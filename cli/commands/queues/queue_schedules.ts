@@ -1,4 +1,4 @@
-/** `proglog queues schedule`: lists, sets and deletes schedules. */
+/** `proglog queues schedule`: lists, sets, runs and deletes schedules. */
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import type { ScheduleChange, ScheduleInfo } from "../../../net/client/mod.ts";
@@ -24,22 +24,26 @@ import { bytesToJson, formatTimeAndDistance } from "./queue_jobs.ts";
 /** Creates the `queues schedule` command. */
 export function scheduleCommand(): AnyCommand {
   const command = defineCommand("schedule", {
-    summary: "list, set or delete the schedules that add jobs to a topic",
+    summary: "list, set, run or delete the schedules that add jobs to a topic",
     examples: [
       "proglog queues schedule mail",
       "proglog queues schedule mail digest '{}' --cron '0 8 * * *' --time-zone Europe/Paris",
+      "proglog queues schedule mail digest --run",
       "proglog queues schedule mail digest --delete",
     ],
   })
     .argument("<topic>", "the topic that receives the jobs")
-    .argument("[id]", "the schedule to set or delete; without it, list all")
+    .argument(
+      "[id]",
+      "the schedule to set, run or delete; without it, list all",
+    )
     .argument("[value]", "the value of each job (default: empty)");
   const own = scheduleOptions();
   own.options.forEach(commandLineOnly);
   return addOptions(addClientOptions(command), own).action(
     async (topic, id, value, values, cmd) => {
       const { cron, timeZone, every: everyMs, missed, key } = values;
-      const { skipOverlap, delete: isDelete } = values;
+      const { skipOverlap, delete: isDelete, run: isRun } = values;
       const settings = [
         value,
         cron,
@@ -51,16 +55,27 @@ export function scheduleCommand(): AnyCommand {
       ];
       const hasSettings = settings.some((setting) => setting !== undefined);
       const hasRule = (cron ?? everyMs) !== undefined;
-      const lists = id === undefined && !hasSettings && !isDelete;
-      const deletes = id !== undefined && !hasSettings && isDelete;
-      const sets = id !== undefined && hasRule && !isDelete;
-      if (!lists && !deletes && !sets) {
-        cmd.error("specify an ID, and --cron, --every or only --delete");
+      const hasAction = isDelete || isRun;
+      const lists = id === undefined && !hasSettings && !hasAction;
+      const acts = id !== undefined && !hasSettings && hasAction;
+      const sets = id !== undefined && hasRule && !hasAction;
+      if (!lists && !acts && !sets) {
+        cmd.error(
+          "specify an ID, and --cron, --every or only --delete or --run",
+        );
       }
       const options = readClientOptions(cmd);
       await withClient(options, async ({ queues }) => {
         if (id === undefined) {
           return printSchedules(await queues.schedules(topic), options);
+        }
+        if (isRun) {
+          const jobId = await queues.runSchedule(topic, id);
+          return options.json
+            ? printJson(toPlainJson({ topic, id, jobId }))
+            : printEscaped(
+              `schedule ${id} of topic ${topic}: added job ${jobId}`,
+            );
         }
         const overlap = !skipOverlap;
         const schedule = { cron, timeZone, everyMs, missed, overlap, key };
@@ -100,6 +115,7 @@ function scheduleOptions() {
     "--missed <policy>",
     "runs to make up after an outage: the latest (default), none, or up to 100",
   );
+  const run = new Option("--run", "add one job now; the next run stays");
   return new Command()
     .option("--cron <expression>", "five fields, or six with seconds first")
     .option("--time-zone <name>", "IANA time zone of --cron (default: UTC)")
@@ -107,6 +123,7 @@ function scheduleOptions() {
     .addOption(missed.choices(["once", "skip", "all"] as const))
     .option("--skip-overlap", "skip a run while the previous job is open")
     .option("-k, --key <text>", "key of each job")
+    .addOption(run.conflicts("delete"))
     .option("--delete", "delete the schedule; its jobs stay");
 }
 

@@ -137,6 +137,18 @@ export async function listSchedules(
   }
 }
 
+/** Adds one job of a schedule now, and returns the job's ID. */
+export async function runSchedule(
+  queue: QueueName,
+  id: string,
+): Promise<string> {
+  const { jobId } = await call<{ jobId: string }>(
+    "proglog.v1.Queues/RunSchedule",
+    { topic: await findTopic(queue), id },
+  );
+  return jobId;
+}
+
 async function findTopic({ log }: QueueName): Promise<string> {
   const info = await call<LogInfo>("proglog.v1.Logs/Describe", { name: log });
   return info.topic ?? log;

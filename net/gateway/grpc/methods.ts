@@ -111,6 +111,7 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Queues.method.requeueLetters, queues.requeueLetters),
     binder.unary(Queues.method.putSchedule, service.schedules.put),
     binder.unary(Queues.method.listSchedules, service.schedules.list),
+    binder.unary(Queues.method.runSchedule, service.schedules.run),
 
     binder.unary(Admin.method.getStatus, admin.status),
     binder.unary(Admin.method.getEvents, admin.events),

@@ -58,11 +58,18 @@ function parseCron(expression: string, timezone: string): Cron {
     });
   } catch (cause) {
     const reason = (cause as Error).message.replace(/^CronPattern: /, "");
-    const message = `Invalid cron expression ${
-      quoteName(expression)
-    }: ${reason}`;
-    throw new ProglogError("invalid_argument", message, { cause });
+    throw invalidCronError(expression, reason, cause);
   }
+}
+
+/** Returns the error for a cron expression that cannot be used. */
+export function invalidCronError(
+  expression: string,
+  reason: string,
+  cause?: unknown,
+): ProglogError {
+  const message = `Invalid cron expression ${quoteName(expression)}: ${reason}`;
+  return new ProglogError("invalid_argument", message, { cause });
 }
 
 /** Returns the canonical name of a zone. croner caches every spelling that it receives. */

@@ -1,5 +1,5 @@
 /**
- * Adds the jobs of one schedule that are due.
+ * Adds the jobs of one schedule that are due, or one job on request.
  *
  * Invariants:
  * 1. One write appends the jobs, registers their IDs and advances the progress, so an
@@ -10,6 +10,7 @@
  */
 import type { AtomicAppend } from "../../../core/cluster/atomic_writes/commands.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import { encodeJobs } from "../atomic_writes/new_jobs.ts";
 import type { NewEntry } from "../ledger/types.ts";
@@ -76,6 +77,62 @@ export async function runSchedule(
   });
 }
 
+/**
+ * Adds one job of a schedule, and returns its ID. The job counts as the schedule's last
+ * one, and no occurrence moves. Throws `not_found`, or `conflict` if the job would
+ * overlap the last one although the schedule forbids that.
+ */
+export async function runScheduleNow(
+  raftGroup: RaftGroup,
+  ref: ScheduleRef,
+  signal: AbortSignal,
+): Promise<string> {
+  const { ledgers, clock } = raftGroup;
+  // The ID contains the time, so the run takes the first millisecond that is unused.
+  for (let timeMs = Math.floor(clock.wallMs());; timeMs++) {
+    const jobId = toJobId(ref.id, timeMs);
+    const keys = [toLedgerKey(ref), toIdKey(ref.ownerId, jobId)];
+    const isAdded = await ledgers.withLocks(
+      keys,
+      () => addExtraJob(raftGroup, { ...ref, timeMs }, signal),
+    );
+    if (isAdded) return jobId;
+  }
+}
+
+/** Adds the job of `timeMs`. Returns false if an occurrence or another job has its ID. */
+async function addExtraJob(
+  raftGroup: RaftGroup,
+  run: ScheduleRef & { readonly timeMs: number },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { ownerId, id, timeMs } = run;
+  const action = `Cannot run schedule ${quoteName(id)}`;
+  const stored = await readSchedule(raftGroup.ledgers, run, signal);
+  if (stored === undefined) {
+    throw new ProglogError("not_found", `${action}: it does not exist`);
+  }
+  const { definition, progress } = stored;
+  if (await overlapsLastJob(raftGroup, { ...run, ...stored }, signal)) {
+    const lastId = quoteName(toJobId(id, progress.lastMs));
+    throw new ProglogError(
+      "conflict",
+      `${action}: it allows no overlap, and its job ${lastId} has not finished`,
+    );
+  }
+  const jobRef = { ownerId, id: toJobId(id, timeMs) };
+  const isTaken = parseOccurrences(definition).after(timeMs - 1) === timeMs ||
+    await findLiveJob(raftGroup, jobRef, signal) !== undefined;
+  if (isTaken) return false;
+  const jobs = toJobs(raftGroup, { ...run, definition, timesMs: [timeMs] });
+  const schedule = { definition, progress: { ...progress, lastMs: timeMs } };
+  await writeEntries(raftGroup, jobs.appends, [
+    ...jobs.entries,
+    toScheduleEntry(run, schedule),
+  ]);
+  return true;
+}
+
 /** Plans a run at `nowMs`. Its progress is that of `schedule` if there is nothing to store. */
 function* planRun(schedule: StoredSchedule, nowMs: number): Steps<Run> {
   const { definition } = schedule;
@@ -100,16 +157,27 @@ function* planRun(schedule: StoredSchedule, nowMs: number): Steps<Run> {
 /** Returns the occurrences of a run that neither have a job nor overlap the last job. */
 async function selectNew(
   raftGroup: RaftGroup,
-  { ownerId, id, definition, progress, timesMs }: ScheduleRef & Run,
+  run: ScheduleRef & Run,
   term: AbortSignal,
 ): Promise<number[]> {
+  const { ownerId, id, timesMs } = run;
+  if (await overlapsLastJob(raftGroup, run, term)) return [];
   const findJob = (timeMs: number) =>
     findLiveJob(raftGroup, { ownerId, id: toJobId(id, timeMs) }, term);
-  const lastJob = definition.overlap === "skip" &&
-    await findJob(progress.lastMs);
-  if (lastJob && isJobOpen(raftGroup.replica, lastJob)) return [];
   const jobs = await Promise.all(timesMs.map(findJob));
   return timesMs.filter((_, index) => jobs[index] === undefined);
+}
+
+/** Reports whether a schedule allows no overlap, and its last job is open. */
+async function overlapsLastJob(
+  raftGroup: RaftGroup,
+  { ownerId, id, definition, progress }: ScheduleRef & StoredSchedule,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (definition.overlap === "allow") return false;
+  const jobRef = { ownerId, id: toJobId(id, progress.lastMs) };
+  const lastJob = await findLiveJob(raftGroup, jobRef, signal);
+  return lastJob !== undefined && isJobOpen(raftGroup.replica, lastJob);
 }
 
 /** Returns the append and the ID entries for some occurrences. Throws if the topic refuses them. */

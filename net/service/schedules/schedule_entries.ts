@@ -54,7 +54,7 @@ const PROGRESS = struct({
   handledMs: varint,
   /** The value of `handledMs` before the clock last went back, or 0. */
   rewoundFromMs: varint,
-  /** The last occurrence that added a job, or 0. */
+  /** The time of the last occurrence or requested run that added a job, or 0. */
   lastMs: varint,
 });
 

@@ -1,4 +1,4 @@
-/** The operations that declare, delete and list the schedules of a topic. */
+/** The operations that declare, delete, list and run the schedules of a topic. */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -20,6 +20,8 @@ import {
   type PutScheduleRequest,
   type PutScheduleResponse,
   Queues,
+  type RunScheduleRequest,
+  type RunScheduleResponse,
   type Schedule,
   type ScheduleInfo,
 } from "../../rpc/gen/proglog/v1/queues_pb.ts";
@@ -35,8 +37,9 @@ import {
   type Dispatcher,
 } from "../requests/dispatcher.ts";
 import type { Call } from "../types.ts";
-import { parseOccurrences } from "./occurrences.ts";
-import { toJobs, writeEntries } from "./run_schedule.ts";
+import { expandSteps, findDialectConflict } from "./cron_dialects.ts";
+import { invalidCronError, parseOccurrences } from "./occurrences.ts";
+import { runScheduleNow, toJobs, writeEntries } from "./run_schedule.ts";
 import {
   CATALOG_ID,
   type Definition,
@@ -64,11 +67,20 @@ const encoder = new TextEncoder();
 export interface ScheduleOperations {
   readonly put: ApiOperation<PutScheduleRequest, PutScheduleResponse>;
   readonly list: ApiOperation<ListSchedulesRequest, ListSchedulesResponse>;
+  readonly run: ApiOperation<RunScheduleRequest, RunScheduleResponse>;
 }
 
 /** Returns the operations on schedules. */
 export function scheduleOperations(dispatcher: Dispatcher): ScheduleOperations {
   const { node } = dispatcher;
+  const authorizeWrite = (
+    call: Call,
+    { topic }: { readonly topic: string },
+  ) => {
+    const name = parseLogName(topic);
+    node.guard.authorize(call.peer, name, "produce");
+    return name;
+  };
   return {
     put: dispatcher.onLeader({
       method: Queues.method.putSchedule,
@@ -77,11 +89,7 @@ export function scheduleOperations(dispatcher: Dispatcher): ScheduleOperations {
       // The record is application data, and every server declares at every start.
       toAuditLines: ({ topic, id, delete: isDeletion }, response) =>
         response?.changed === false ? [] : [{ topic, id, delete: isDeletion }],
-      authorize: (call, { topic }: Plain<PutScheduleRequest>) => {
-        const name = parseLogName(topic);
-        node.guard.authorize(call.peer, name, "produce");
-        return name;
-      },
+      authorize: authorizeWrite,
       execute: putSchedule,
     }),
     list: dispatcher.onLeader({
@@ -90,6 +98,20 @@ export function scheduleOperations(dispatcher: Dispatcher): ScheduleOperations {
       authorize: (call, { topic }: Plain<ListSchedulesRequest>) =>
         authorizeRead(node, topic, call),
       execute: listSchedules,
+    }),
+    run: dispatcher.onLeader({
+      method: Queues.method.runSchedule,
+      isAudited: always,
+      authorize: authorizeWrite,
+      execute: async (
+        raftGroup,
+        { signal },
+        { topic, id }: Plain<RunScheduleRequest>,
+      ) => {
+        checkId(id);
+        const ref = { ownerId: findOwner(raftGroup, topic), id };
+        return { jobId: await runScheduleNow(raftGroup, ref, signal) };
+      },
     }),
   };
 }
@@ -100,6 +122,8 @@ async function putSchedule(
   request: Plain<PutScheduleRequest>,
 ): Promise<Fields<PutScheduleResponse>> {
   const { ledgers, schedules, clock } = raftGroup;
+  checkId(request.id);
+  await checkDialect(raftGroup, call, request);
   const definition = parseRequest(request, clock.wallMs());
   const ownerId = findOwner(raftGroup, request.topic);
   const ref = { ownerId, id: request.id };
@@ -141,20 +165,48 @@ function findOwner(raftGroup: RaftGroup, topic: string): LogId {
   return requireTopic(raftGroup, parseLogName(topic)).logIds[0]!;
 }
 
+/** Throws `invalid_argument` unless a schedule can have this ID. */
+function checkId(id: string): void {
+  const isValid = isPlainName(id) &&
+    encoder.encode(id).length <= SCHEDULE_ID_BYTES_MAX;
+  if (isValid) return;
+  throw invalidScheduleError(
+    id,
+    `an ID has 1 to ${SCHEDULE_ID_BYTES_MAX} bytes of visible text`,
+  );
+}
+
+function invalidScheduleError(id: string, reason: string): ProglogError {
+  const message = `Invalid schedule ${quoteName(id)}: ${reason}`;
+  return new ProglogError("invalid_argument", message);
+}
+
+/**
+ * Rejects a cron expression on which the dialects disagree, unless the schedule already
+ * has it. Agents of 0.8.0 stored such expressions, and an application that declares its
+ * schedules at startup must still start.
+ */
+async function checkDialect(
+  raftGroup: RaftGroup,
+  { signal }: Call,
+  { topic, id, schedule }: Plain<PutScheduleRequest>,
+): Promise<void> {
+  const cron = schedule?.cron ?? "";
+  const conflict = findDialectConflict(cron);
+  if (conflict === undefined) return;
+  const ref = { ownerId: findOwner(raftGroup, topic), id };
+  const stored = await readSchedule(raftGroup.ledgers, ref, signal);
+  if (stored?.definition.cron !== cron) throw invalidCronError(cron, conflict);
+}
+
 /** Returns the schedule of a request, or undefined for a deletion. Throws `invalid_argument`. */
 function parseRequest(
   { id, schedule, delete: isDeletion }: Plain<PutScheduleRequest>,
   nowMs: number,
 ): Definition | undefined {
   const check = (isValid: boolean, reason: string): void => {
-    if (isValid) return;
-    const message = `Invalid schedule ${quoteName(id)}: ${reason}`;
-    throw new ProglogError("invalid_argument", message);
+    if (!isValid) throw invalidScheduleError(id, reason);
   };
-  check(
-    isPlainName(id) && encoder.encode(id).length <= SCHEDULE_ID_BYTES_MAX,
-    `an ID has 1 to ${SCHEDULE_ID_BYTES_MAX} bytes of visible text`,
-  );
   const isDeclaration = schedule !== undefined;
   check(isDeclaration !== isDeletion, "set either schedule or delete");
   if (schedule === undefined) return undefined;
@@ -186,7 +238,8 @@ function parseRequest(
 }
 
 function toDefinition(schedule: Plain<Schedule>): Definition {
-  const { cron, timeZone, intervalMs, record } = schedule;
+  const { timeZone, intervalMs, record } = schedule;
+  const cron = expandSteps(schedule.cron);
   return {
     ...{ cron, intervalMs, timeZone: cron && (timeZone || "UTC") },
     missed: MISSED_POLICIES[schedule.missed] ?? "once",

@@ -136,6 +136,7 @@ export function listCalls(archive = "file:///archive") {
     "Queues.open": { args: [{ topic: "mail" }] },
     "Queues.putSchedule": { args: ["mail", "s", { cron: "0 3 * * *" }] },
     "Queues.schedules": { args: ["mail"] },
+    "Queues.runSchedule": { args: ["mail", "s"], changes },
     "Queues.deleteSchedule": { args: ["mail", "s"], changes },
 
     "ProglogClient.queue": { args: ["mail", {}] },
@@ -152,6 +153,10 @@ export function listCalls(archive = "file:///archive") {
       unchecked: "Queues.putSchedule checks them",
     },
     "JobQueue.schedules": {},
+    "JobQueue.runSchedule": {
+      args: ["s"],
+      unchecked: "Queues.runSchedule checks it",
+    },
     "JobQueue.unschedule": {
       args: ["s"],
       unchecked: "Queues.deleteSchedule checks it",

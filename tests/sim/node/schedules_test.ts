@@ -217,3 +217,52 @@ Deno.test("simulateNodes() keeps the invariants of schedules while the leader fl
     assert.ok(coverage.has("schedule_ran"));
   }
 });
+
+Deno.test("RunSchedule adds one job for each call, and moves no occurrence", async () => {
+  const f = await start();
+  const { nextMs } = await f.put("a", { everyMs: MINUTE_MS, data: 7 });
+  const runNow = (id) => f.client.queues.runSchedule(TOPIC, id);
+  const ids = await f.run(Promise.all([runNow("a"), runNow("a"), runNow("a")]));
+  assert.equal(new Set(ids).size, 3);
+  const timesMs = await f.times("a");
+  assert.deepEqual(
+    timesMs.map((timeMs) => `a@${new Date(timeMs).toISOString()}`).sort(),
+    ids.toSorted(),
+  );
+  const [info] = await f.list();
+  assert.deepEqual([info.nextMs, info.lastMs], [nextMs, timesMs.at(-1)]);
+  await f.wait(MINUTE_MS + 2_000);
+  assert.deepEqual(await f.times("a"), [...timesMs, nextMs]);
+  await assert.rejects(f.run(runNow("b")), {
+    code: "not_found",
+    message: 'Cannot run schedule "b": it does not exist',
+  });
+  await assert.rejects(f.run(runNow("")), { code: "invalid_argument" });
+});
+
+Deno.test("RunSchedule does not overlap a job of a schedule that forbids it", async () => {
+  const f = await start();
+  const queue = f.client.queue(TOPIC);
+  await f.run(queue.schedule("a", { everyMs: MINUTE_MS, overlap: false }));
+  const id = await f.run(queue.runSchedule("a"));
+  await assert.rejects(f.run(queue.runSchedule("a")), {
+    code: "conflict",
+    message: /allows no overlap, and its job "a@.*" has not finished/,
+  });
+  await f.wait(MINUTE_MS + 2_000);
+  assert.equal((await f.times("a")).length, 1);
+  await f.run(queue.cancel(id));
+  await f.run(queue.runSchedule("a"));
+  assert.equal((await f.times("a")).length, 2);
+});
+
+Deno.test("PutSchedule accepts a step from a number, and rejects an expression of EventBridge", async () => {
+  const f = await start();
+  await f.put("a", { cron: "0/5 * * * *" });
+  assert.equal((await f.put("a", { cron: "0/5 * * * *" })).changed, false);
+  await assert.rejects(f.put("a", { cron: "0 10 * * ? *" }), {
+    code: "invalid_argument",
+    message: /EventBridge/,
+  });
+  assert.equal((await f.list())[0].cron, "0-59/5 * * * *");
+});

@@ -477,6 +477,11 @@ function scheduleOperations(): Operation[] {
       PRODUCE,
       "leader",
     ),
+    row(
+      rpc(method.runSchedule, { topic: log, id: "report" }),
+      PRODUCE,
+      "leader",
+    ),
     row(rpc(method.listSchedules, { topic: log }), CONSUME, "leader"),
   ];
 }

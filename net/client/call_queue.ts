@@ -48,6 +48,8 @@ export interface CallSize {
 export interface CallInput extends CallSize {
   /** Whether the call may share a request with others. */
   readonly isCombinable: boolean;
+  /** The kind of the call. A request has only calls of one kind. */
+  readonly kind?: string;
 }
 
 /** The clock and the time limit of the calls in a {@link CallQueue}. */
@@ -152,6 +154,7 @@ export class CallQueue<Input extends CallInput, Result> {
     for (; end < Math.min(this.#calls.length, this.#callsMax); end++) {
       const { input, calledMs } = this.#calls[end]!;
       if (!isCombinable(input) || calledMs > calledMaxMs) break;
+      if (input.kind !== first.input.kind) break;
       count += input.count;
       sizeBytes += input.sizeBytes;
       const fits = count <= requestSizeMax.count &&

@@ -7,6 +7,10 @@ import {
   throwNotDone,
   withOutcome,
 } from "../../core/errors.ts";
+import {
+  hasJobOptions,
+  selectTransactMethod,
+} from "../../core/cluster/atomic_writes/methods.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
@@ -19,9 +23,9 @@ import {
   type CallSize,
   type CallTiming,
 } from "./call_queue.ts";
+import { listAdded } from "./transact.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
-const PATH = methodPath(Transactions.method.transactJobs);
 /** The limits of a request with several jobs. */
 const REQUEST_SIZE_MAX: CallSize = {
   count: ATOMIC_WRITE_PARTS_MAX,
@@ -31,6 +35,8 @@ const REQUEST_SIZE_MAX: CallSize = {
 /** Consecutive jobs of one call that fit into a request. */
 interface Batch extends CallInput {
   readonly jobs: TransactNewJob[];
+  /** A plain job must not fail with one that needs a newer agent or another permission. */
+  readonly kind: "plain" | "with_options" | "replacing";
   count: number;
   sizeBytes: number;
 }
@@ -47,14 +53,14 @@ type BatcherDependencies =
   & Pick<WriterDependencies, "sendRepeatable">;
 
 /**
- * Adds jobs to topics. Their IDs make a request safe to repeat, so it needs no producer
- * sequence.
+ * Adds jobs to topics. Their IDs and tokens make a request safe to repeat, so it needs
+ * no producer sequence.
  * @internal
  */
 export class JobBatcher {
   readonly #deps: BatcherDependencies;
   /** The queue of each topic that has unfinished calls. */
-  readonly #queues = new Map<string, CallQueue<Batch, void>>();
+  readonly #queues = new Map<string, CallQueue<Batch, boolean[]>>();
   readonly #lastWaiters = new Map<string, Waiter>();
 
   constructor(deps: BatcherDependencies) {
@@ -63,7 +69,8 @@ export class JobBatcher {
 
   /**
    * Adds jobs in order, and stops at the first failure. If they need several requests,
-   * the jobs of later calls may be stored between those.
+   * the jobs of later calls may be stored between those. Returns for each job whether it
+   * was added. After a lost response, that is false for a job without a token.
    *
    * @param opening The opening of the caller's queue, unless it is already open. This
    *   call and later ones wait for it, but only this call fails with it.
@@ -72,7 +79,7 @@ export class JobBatcher {
     topic: string,
     jobs: readonly TransactNewJob[],
     opening: Promise<void> | undefined,
-  ): Promise<void> {
+  ): Promise<boolean[]> {
     const previous = this.#lastWaiters.get(topic);
     if (opening !== undefined || previous !== undefined) {
       const waiter = createWaiter(opening, previous);
@@ -88,21 +95,21 @@ export class JobBatcher {
         if (isLast) this.#lastWaiters.delete(topic);
       }
     }
-    let isPartial = false;
+    const added: boolean[] = [];
     try {
       for (const batch of splitIntoBatches(jobs)) {
-        await this.#getQueue(topic).add(batch);
-        isPartial = true;
+        added.push(...await this.#getQueue(topic).add(batch));
       }
+      return added;
     } catch (error) {
-      throw isPartial && isProglogError(error)
+      throw added.length > 0 && isProglogError(error)
         ? withOutcome(error, "unknown")
         : error;
     }
   }
 
-  #getQueue(topic: string): CallQueue<Batch, void> {
-    const queue = this.#queues.get(topic) ?? new CallQueue<Batch, void>({
+  #getQueue(topic: string): CallQueue<Batch, boolean[]> {
+    const queue = this.#queues.get(topic) ?? new CallQueue<Batch, boolean[]>({
       clock: this.#deps.clock,
       timeoutMs: this.#deps.timeoutMs,
       requestSizeMax: REQUEST_SIZE_MAX,
@@ -118,8 +125,8 @@ export class JobBatcher {
     topic: string,
     batches: readonly Batch[],
     startedMs: number,
-  ): Promise<void[]> {
-    const request = TRANSACT_CODEC.encodeRequest({
+  ): Promise<boolean[][]> {
+    const request = {
       appends: [{
         topic,
         newJobs: batches.flatMap(({ jobs }) => jobs),
@@ -132,9 +139,22 @@ export class JobBatcher {
       jobs: [],
       producerId: 0n,
       sequence: 0,
+    };
+    const response = await sendIdempotent(
+      this.#deps,
+      methodPath(Transactions.method[selectTransactMethod(request)]),
+      TRANSACT_CODEC.encodeRequest(request),
+      startedMs,
+    );
+    const added = listAdded(
+      request.appends,
+      TRANSACT_CODEC.decodeResponse(response),
+    );
+    let end = 0;
+    return batches.map(({ count }) => {
+      end += count;
+      return added.slice(end - count, end);
     });
-    await sendIdempotent(this.#deps, PATH, request, startedMs);
-    return batches.map(() => undefined);
   }
 }
 
@@ -153,6 +173,7 @@ function createWaiter(
 /** Splits jobs into the fewest consecutive batches that each fit into a request. */
 function splitIntoBatches(jobs: readonly TransactNewJob[]): Batch[] {
   const batches: Batch[] = [];
+  const kind = selectKind(jobs);
   for (const job of jobs) {
     const last = batches.at(-1);
     const sizeBytes = job.records.length;
@@ -163,8 +184,19 @@ function splitIntoBatches(jobs: readonly TransactNewJob[]): Batch[] {
       last.count += 1;
       last.sizeBytes += sizeBytes;
     } else {
-      batches.push({ jobs: [job], count: 1, sizeBytes, isCombinable: true });
+      batches.push({
+        jobs: [job],
+        count: 1,
+        sizeBytes,
+        isCombinable: true,
+        kind,
+      });
     }
   }
   return batches;
+}
+
+function selectKind(jobs: readonly TransactNewJob[]): Batch["kind"] {
+  if (jobs.some(({ replace }) => replace)) return "replacing";
+  return jobs.some(hasJobOptions) ? "with_options" : "plain";
 }

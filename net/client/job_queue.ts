@@ -8,20 +8,28 @@ import { quoteName } from "../../core/names.ts";
 import {
   abortSignal,
   callback,
+  type CheckedOptions,
   listOf,
   optional,
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
+import {
+  checkAddArguments,
+  checkExtraArguments,
+  checkNotLocal,
+} from "./extra_arguments.ts";
 import type { Job, JobDoneOptions } from "./job.ts";
 import type { JobInfo, UnfinishedJobState } from "./jobs.ts";
 import {
   ADD_CHECKS,
   type AddOptions,
+  type AddResult,
   encodeJson,
   type JobId,
   jobId,
   type NewJob,
+  randomToken,
   readJobId,
 } from "./new_jobs.ts";
 import { abandonOnAbort, retryDuringOutage } from "./outages.ts";
@@ -62,6 +70,8 @@ export interface JobStatus<Data = unknown, Result = unknown> {
   readonly result: Result | undefined;
   /** The input of the job; undefined if its record was deleted or is not JSON. */
   readonly data: Data | undefined;
+  /** The due time of an open job that was delayed or has failed, in milliseconds since the Unix epoch. */
+  readonly dueMs?: number;
 }
 
 /** The job that the handler of `JobQueue.work` receives. */
@@ -150,18 +160,26 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * Adds a job unless its ID is known, and resolves to the ID once the job is committed.
    * With an `id`, a failed call is safe to repeat. Concurrent calls of one client for one
    * topic share requests, and add their jobs in the order of the calls.
+   *
+   * @throws {ProglogError} `invalid_argument` if the job is delayed and the queue ignores
+   *   delays, as that of a share group does by default.
    */
   async add(data: Data, options: AddOptions = {}): Promise<string> {
-    const job = encodeNewJob({
-      ...readOptions(options, ADD_CHECKS, strict("queue.add()")),
-      ...{
-        data: encodeJson(data, "data"),
-        value: undefined,
-        headers: undefined,
-      },
-    }, this.#deps.random);
+    checkAddArguments("queue.add()", arguments);
+    const job = this.#encodeJob(data, options, "queue.add()");
     await this.#addJobs([job]);
     return job.id;
+  }
+
+  /**
+   * Like `add`, but also reports whether this call has added the job, even if the client
+   * had to send it again. It needs agents of version 0.9.0 or later.
+   */
+  async tryAdd(data: Data, options: AddOptions = {}): Promise<AddResult> {
+    checkAddArguments("queue.tryAdd()", arguments);
+    const job = this.#encodeJob(data, options, "queue.tryAdd()");
+    const [result] = await this.#tryAddJobs([job]);
+    return result!;
   }
 
   /**
@@ -169,19 +187,21 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * 1,000 jobs or 512 KiB, the jobs of later calls may be stored between them.
    */
   async addBulk(jobs: readonly NewJob<Data>[]): Promise<string[]> {
-    const encoded = listOf((job, name) => {
-      const policy = { ...strict("queue.addBulk()"), name, prefix: `${name}.` };
-      return encodeNewJob(
-        readOptions(job, NEW_JOB_CHECKS, policy),
-        this.#deps.random,
-      );
-    })(jobs, "jobs");
+    checkExtraArguments("queue.addBulk()", arguments, ["jobs"]);
+    const encoded = this.#encodeJobs(jobs, "queue.addBulk()");
     await this.#addJobs(encoded);
     return encoded.map(({ id }) => id);
   }
 
+  /** Like `addBulk`, but reports for each job whether it was added, as `tryAdd` does. */
+  async tryAddBulk(jobs: readonly NewJob<Data>[]): Promise<AddResult[]> {
+    checkExtraArguments("queue.tryAddBulk()", arguments, ["jobs"]);
+    return await this.#tryAddJobs(this.#encodeJobs(jobs, "queue.tryAddBulk()"));
+  }
+
   /** Returns the state of a job, or undefined if its ID is unknown or has expired. */
   async get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
+    checkExtraArguments("queue.get()", arguments, ["id"]);
     const checked = jobId(id, "id");
     return await this.#whenOpen(() => this.#lookUp(checked, 0)).catch(
       (error) => {
@@ -201,6 +221,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     id: JobId,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
+    checkExtraArguments("queue.waitFor()", arguments, ["id", "options"]);
     const checked = jobId(id, "id");
     const checks = { signal: optional(abortSignal) };
     const { signal = new AbortController().signal } = readOptions(
@@ -232,6 +253,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * repeated if the leader fails during the call: the error's outcome is then "unknown".
    */
   async cancel(id: JobId): Promise<boolean> {
+    checkExtraArguments("queue.cancel()", arguments, ["id"]);
     const selection = { ...this.#select(id), drop: true };
     const { changed } = await this.#whenOpen(() =>
       this.#queues.discardJobs(selection)
@@ -241,6 +263,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Runs a dead job again with new attempts, and reports whether the job was dead. */
   async retry(id: JobId): Promise<boolean> {
+    checkExtraArguments("queue.retry()", arguments, ["id"]);
     const selection = { ...this.#select(id), state: "dead" } as const;
     const { changed } = await this.#whenOpen(() =>
       this.#queues.retryJobs(selection)
@@ -259,6 +282,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     ) => Result | void | Promise<Result | void>,
     options: QueueWorkOptions = {},
   ): QueueWorker {
+    checkExtraArguments("queue.work()", arguments, ["handler", "options"]);
     callback()(handler, "handler");
     const { concurrency, worker, leaseMs, jobTimeoutMs, signal, onWarning } =
       WORK_CHECKS;
@@ -293,15 +317,19 @@ export class JobQueue<Data = unknown, Result = unknown> {
   }
 
   /** Creates or replaces a schedule. Any number of processes may declare the same one. */
-  schedule(id: JobId, schedule: Schedule<Data>): Promise<ScheduleChange> {
-    return this.#whenOpen(() =>
+  async schedule(id: JobId, schedule: Schedule<Data>): Promise<ScheduleChange> {
+    checkExtraArguments("queue.schedule()", arguments, ["id", "schedule"]);
+    return await this.#whenOpen(() =>
       this.#queues.putSchedule(this.#topic, id, schedule)
     );
   }
 
   /** Deletes a schedule, and reports whether it existed. Its jobs remain. */
-  unschedule(id: JobId): Promise<boolean> {
-    return this.#whenOpen(() => this.#queues.deleteSchedule(this.#topic, id));
+  async unschedule(id: JobId): Promise<boolean> {
+    checkExtraArguments("queue.unschedule()", arguments, ["id"]);
+    return await this.#whenOpen(() =>
+      this.#queues.deleteSchedule(this.#topic, id)
+    );
   }
 
   /** Adds one job of a schedule now, and returns the job's ID. See `Queues.runSchedule`. */
@@ -315,21 +343,55 @@ export class JobQueue<Data = unknown, Result = unknown> {
   }
 
   /** Stops the assignment of jobs to all workers. Running jobs finish. */
-  pause(): Promise<QueuePauseResult> {
-    return this.#whenOpen(() =>
+  async pause(): Promise<QueuePauseResult> {
+    checkNotLocal("queue.pause()", arguments);
+    return await this.#whenOpen(() =>
       this.#queues.pause({ topic: this.#topic, queue: this.#queue })
     );
   }
 
   /** Ends a pause. */
-  resume(): Promise<QueuePauseResult> {
-    return this.#whenOpen(() =>
+  async resume(): Promise<QueuePauseResult> {
+    checkNotLocal("queue.resume()", arguments);
+    return await this.#whenOpen(() =>
       this.#queues.resume({ topic: this.#topic, queue: this.#queue })
     );
   }
 
+  #encodeJob(data: Data, options: AddOptions, call: string): TransactNewJob {
+    return this.#toQueueJob({
+      ...readOptions(options, ADD_CHECKS, strict(call)),
+      data: encodeJson(data, "data"),
+      value: undefined,
+      headers: undefined,
+    });
+  }
+
+  #encodeJobs(jobs: readonly NewJob<Data>[], call: string): TransactNewJob[] {
+    return listOf((job, name) => {
+      const policy = { ...strict(call), name, prefix: `${name}.` };
+      return this.#toQueueJob(readOptions(job, NEW_JOB_CHECKS, policy));
+    })(jobs, "jobs");
+  }
+
+  /** Encodes a checked job. A delayed one names this queue, which must apply the delay. */
+  #toQueueJob(checked: CheckedOptions<typeof NEW_JOB_CHECKS>): TransactNewJob {
+    const job = encodeNewJob(checked, this.#deps.random);
+    const token = job.replace ? randomToken(this.#deps.random) : undefined;
+    const isDelayed = job.delayMs > 0 || job.dueMs !== undefined;
+    return { ...job, token, queue: isDelayed ? this.#queue : undefined };
+  }
+
+  /** Adds jobs with tokens, so that a retry of the request reports them as added. */
+  async #tryAddJobs(jobs: readonly TransactNewJob[]): Promise<AddResult[]> {
+    const added = await this.#addJobs(
+      jobs.map((job) => ({ ...job, token: randomToken(this.#deps.random) })),
+    );
+    return jobs.map(({ id }, index) => ({ id, added: added[index]! }));
+  }
+
   /** Passes jobs to the batcher at once, so that the opening cannot reorder calls. */
-  #addJobs(jobs: readonly TransactNewJob[]): Promise<void> {
+  #addJobs(jobs: readonly TransactNewJob[]): Promise<boolean[]> {
     const opened = this.open();
     const opening = this.#isOpen ? undefined : opened;
     return this.#detectDeletion(() =>
@@ -376,6 +438,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
       stack: job.stack,
       result: tryDecode(job.result) as Result | undefined,
       data: tryDecode(job.record?.value) as Data | undefined,
+      ...(job.dueMs !== undefined && { dueMs: job.dueMs }),
     };
   }
 }

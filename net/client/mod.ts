@@ -183,7 +183,13 @@ export type {
   QueueWorker,
   QueueWorkOptions,
 } from "./job_queue.ts";
-export type { AddOptions, JobContent, JobId, NewJob } from "./new_jobs.ts";
+export type {
+  AddOptions,
+  AddResult,
+  JobContent,
+  JobId,
+  NewJob,
+} from "./new_jobs.ts";
 export type { Schedule, ScheduleChange, ScheduleInfo } from "./schedules.ts";
 export { Work } from "./work.ts";
 export type { Job, JobDoneOptions, JobRetryOptions } from "./job.ts";

@@ -15,6 +15,7 @@ import {
   type CheckedOptions,
   type Checks,
   describeType,
+  flag,
   invalidArgumentError,
   milliseconds,
   omittable,
@@ -26,10 +27,25 @@ export type JobId = string | number | bigint;
 
 /** The options of `JobQueue.add`. */
 export interface AddOptions {
-  /** The ID of the job. A job whose ID is known is not added. Defaults to a random ID. */
+  /**
+   * The ID of the job. A job whose ID is known is not added, unless it has `replace`.
+   * Defaults to a random ID.
+   */
   readonly id?: JobId | undefined;
   /** Milliseconds until the job is due. Defaults to 0. */
   readonly delayMs?: number | undefined;
+  /**
+   * The time at which the job is due, instead of `delayMs`: a date, or milliseconds since
+   * the Unix epoch. A job with a time in the past is due now.
+   */
+  readonly dueMs?: Date | number | undefined;
+  /**
+   * Whether to add the job even if its `id` is known. The ID moves to the new job. The
+   * previous job is canceled if it waits, and continues if it is running, so a handler can
+   * add its successor under its own ID. It needs the permission to cancel jobs in every
+   * queue of the topic. Defaults to false.
+   */
+  readonly replace?: boolean | undefined;
   /** The record key, which selects the partition and orders the jobs under `byKey`. */
   readonly key?: Bytes | number | undefined;
 }
@@ -47,6 +63,14 @@ export interface JobContent<Data = unknown> extends Pick<AddOptions, "key"> {
 /** A job to add. */
 export interface NewJob<Data = unknown> extends JobContent<Data>, AddOptions {}
 
+/** The result of `JobQueue.tryAdd`. */
+export interface AddResult {
+  /** The given or random ID of the job. */
+  readonly id: string;
+  /** Whether this call has added the job. If not, its ID was known. */
+  readonly added: boolean;
+}
+
 /** Validators for the fields of {@link JobContent}. */
 export const JOB_CONTENT_CHECKS = {
   data: omittable(encodeJson),
@@ -61,6 +85,8 @@ export const JOB_CONTENT_CHECKS = {
 export const ADD_CHECKS = {
   id: omittable(jobId),
   delayMs: optional((value, name) => Math.ceil(milliseconds(value, name))),
+  dueMs: omittable(dueTime),
+  replace: optional(flag),
   key: JOB_CONTENT_CHECKS.key,
 } satisfies Checks<AddOptions>;
 
@@ -81,6 +107,24 @@ export function jobId(value: unknown, name: string): string {
       : describeType(value),
     expected: "a string or a safe integer",
   });
+}
+
+/** Checks that `value` is a date or a time, and converts it to milliseconds since the epoch. */
+function dueTime(value: unknown, name: string): number {
+  const timeMs = value instanceof Date ? Math.max(value.getTime(), 0) : value;
+  const isNumber = typeof timeMs === "number";
+  if (isNumber && timeMs >= 0 && timeMs <= Number.MAX_SAFE_INTEGER) {
+    return Math.ceil(timeMs);
+  }
+  throw invalidArgumentError(name, {
+    actual: isNumber ? `${value}` : describeType(value),
+    expected: "a Date, or milliseconds since the epoch",
+  });
+}
+
+/** Returns the token that identifies a job in the retries of a request. It is never 0. */
+export function randomToken(random: Random): bigint {
+  return (BigInt(random.nextU32()) << 32n | BigInt(random.nextU32())) || 1n;
 }
 
 /** Returns a job ID of 128 random bits. */

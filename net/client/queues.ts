@@ -100,6 +100,8 @@ export interface QueueInfo extends QueueStats {
   readonly byKey: boolean;
   /** Whether the queue is paused. See {@link Queues.pause}. */
   readonly isPaused: boolean;
+  /** Whether it runs delayed jobs at once, as the queue of a share group does by default. */
+  readonly ignoresDelays?: true;
   /**
    * The number of dead letters that were neither retried nor discarded. It is
    * undefined for agents older than 0.3.0.
@@ -688,6 +690,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
     deadLog: queue.deadLog || undefined,
     isAtLimit: queue.isAtLimit,
     isPaused: queue.isPaused,
+    ...(queue.ignoresDelays && { ignoresDelays: true }),
     ...(queue.unwrittenLetters > 0 && {
       unwrittenLetters: {
         count: queue.unwrittenLetters,

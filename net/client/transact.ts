@@ -24,7 +24,11 @@ import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
-import type { TransactNewJob } from "../rpc/types.ts";
+import type {
+  TransactAppend,
+  TransactNewJob,
+  TransactResponse,
+} from "../rpc/types.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import {
   ADD_CHECKS,
@@ -96,7 +100,7 @@ export interface TransactionAppend extends RecordOptions {
   readonly records?: BatchInput;
   /**
    * Jobs for `topic`, instead of `records`; up to 1,000 in a transaction. A job whose ID
-   * is known is skipped, and the rest of the transaction is applied.
+   * is known is skipped unless it has `replace`, and the rest of the transaction is applied.
    */
   readonly newJobs?: readonly NewJob[];
   /**
@@ -160,8 +164,16 @@ export interface TransactionResult {
   readonly duplicate?: boolean;
   /** The given or random IDs of all `newJobs`, in order. It is present only with such jobs. */
   readonly jobIds?: readonly string[];
-  /** The IDs in `jobIds` that were added earlier, possibly by a retry of this call. */
+  /**
+   * The IDs in `jobIds` that an earlier call has added. Below feature level 15, they
+   * include those of this call if the client has sent it again after a lost response.
+   */
   readonly existingIds?: readonly string[];
+  /**
+   * For each of `jobIds`, whether this call has added the job. It is false for those in
+   * `existingIds`, for a repeated ID without `replace`, and after `duplicate`.
+   */
+  readonly added?: readonly boolean[];
 }
 
 /**
@@ -304,14 +316,39 @@ export async function transact(
       startedMs,
     )
   );
-  const { offsets, duplicate = false, existingIds = [] } = TRANSACT_CODEC
-    .decodeResponse(response);
+  const decoded = TRANSACT_CODEC.decodeResponse(response);
+  const { offsets, duplicate = false, existingIds = [] } = decoded;
   const jobIds = appends.flatMap(({ newJobs }) => newJobs.map(({ id }) => id));
   return {
     offsets,
     ...(idempotencyKey !== undefined && { duplicate }),
-    ...(jobIds.length > 0 && { jobIds, existingIds }),
+    ...(jobIds.length > 0 &&
+      { jobIds, existingIds, added: listAdded(appends, decoded) }),
   };
+}
+
+/**
+ * Returns for each new job of a request whether the request has added it.
+ * @internal
+ */
+export function listAdded(
+  appends: readonly Pick<TransactAppend, "newJobs">[],
+  { duplicate, existingIds, skippedJobs }: TransactResponse,
+): boolean[] {
+  if (skippedJobs !== undefined) {
+    const skipped = new Set(skippedJobs);
+    return appends.flatMap(({ newJobs = [] }) => newJobs)
+      .map((_, position) => !skipped.has(position));
+  }
+  // Agents before 0.9.0 report only IDs.
+  return appends.flatMap(({ newJobs = [] }) => {
+    const taken = new Set(existingIds);
+    return newJobs.map(({ id, replace = false }) => {
+      const isAdded = !duplicate && (replace || !taken.has(id));
+      taken.add(id);
+      return isAdded;
+    });
+  });
 }
 
 /**
@@ -322,8 +359,21 @@ export function encodeNewJob(
   job: CheckedOptions<typeof NEW_JOB_CHECKS>,
   random: Random,
 ): TransactNewJob {
-  const { id = randomJobId(random), delayMs = 0 } = job;
-  return { id, delayMs, records: encodeRecords([toJobRecord(job)]) };
+  const { id = randomJobId(random), delayMs = 0, dueMs, replace } = job;
+  if (dueMs !== undefined && job.delayMs !== undefined) {
+    throw invalidArgumentError("job", {
+      actual: "both",
+      expected: "delayMs or dueMs",
+    });
+  }
+  if (replace && job.id === undefined) {
+    throw invalidArgumentError("id", {
+      actual: "undefined",
+      expected: "the ID of the job to replace",
+    });
+  }
+  const records = encodeRecords([toJobRecord(job)]);
+  return { id, delayMs, dueMs, replace, records };
 }
 
 /** Checks that `value` is a whole number that the protocol can carry as a partition. */

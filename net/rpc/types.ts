@@ -229,6 +229,14 @@ export interface TransactAppend {
 export interface TransactNewJob {
   readonly id: string;
   readonly delayMs: number;
+  /** The time at which the job is due, in milliseconds since the Unix epoch. */
+  readonly dueMs?: number | undefined;
+  /** Whether the job is added even if its ID is known. */
+  readonly replace?: boolean | undefined;
+  /** A random number that identifies the job in a retry, or 0. */
+  readonly token?: bigint | undefined;
+  /** The queue that must apply the job's delay, or empty. */
+  readonly queue?: string | undefined;
   /** The job's record in its stored encoding, not yet validated. */
   readonly records: Uint8Array;
 }
@@ -257,4 +265,5 @@ export interface TransactResponse {
   readonly offsets: readonly number[];
   readonly duplicate?: boolean;
   readonly existingIds?: readonly string[];
+  readonly skippedJobs?: readonly number[];
 }

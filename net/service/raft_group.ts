@@ -116,6 +116,8 @@ export class RaftGroup {
   readonly offsetWriter: OffsetWriter;
   /** The commands in flight that create the queues of share groups, by their target. */
   readonly shareQueueWrites: Map<string, Promise<unknown>> = new Map();
+  /** The extensions of queues to new partitions that are in flight, by the ID of the topic. */
+  readonly queueExtensions: Map<LogId, Promise<unknown>> = new Map();
   readonly transactions: TransactionCoordinator;
   /** The longest timeout that a transactional producer may request. */
   readonly transactionTimeoutMaxMs: number;

@@ -46,6 +46,7 @@ import {
   LINE_BYTES_MAX,
   ProduceJob,
 } from "./produce_job.ts";
+import { checkDelayApplies } from "./produce_delay.ts";
 import { jobIdOptions, produceJobs } from "./produce_ids.ts";
 import { produceOnce, type RecordSource } from "./produce_once.ts";
 import { idempotencyOptions } from "../../options/idempotency_options.ts";
@@ -182,6 +183,11 @@ async function produce(
   if (options.keepPartitions && (options.topic === undefined || !isJson)) {
     command.error("--keep-partitions requires --topic and --json-input");
   }
+  const addsJobs = options.jobId !== undefined ||
+    options.jobIdField !== undefined;
+  if (options.replace && !addsJobs) {
+    command.error("--replace requires --job-id or --job-id-field");
+  }
   warnOfUnusedInput(command, values);
   if (options.idempotencyKey !== undefined) {
     if (options.partition !== undefined) await usePartitionLog(command);
@@ -190,12 +196,13 @@ async function produce(
       (client) => produceOnce(client, toSource(values, options), options),
     );
   }
-  if (options.jobId !== undefined || options.jobIdField !== undefined) {
+  if (addsJobs) {
     // The leader applies the delay, on its own clock.
-    const { delay: _, ...withoutDelay } = options;
+    const { delay: _delay, due: _due, ...withoutDelay } = options;
     const topic = options.topic ?? options.log;
     return await withClient(readClientOptions(command), async (client) => {
       await checkValueIsNoTarget(client, command);
+      await checkDelayApplies(client, options);
       await produceJobs(client, toSource(values, withoutDelay), {
         ...options,
         topic,
@@ -314,6 +321,7 @@ function withTargetClient(
     readClientOptions(command),
     async (client, reportOutage) => {
       await checkValueIsNoTarget(client, command);
+      await checkDelayApplies(client, command.opts());
       await withTopicWarning(client, advice, () => run(client, reportOutage));
     },
   );

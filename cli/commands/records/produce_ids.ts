@@ -18,6 +18,10 @@ export function jobIdOptions(conflicts: string[]) {
     .option(
       "--job-id-field <name>",
       "like --job-id for many jobs: each value is a JSON object with the ID in this field; after an error, repeat the whole input",
+    )
+    .option(
+      "--replace",
+      "with a job ID: add the job even if its ID exists, and cancel the previous job unless it is running",
     );
   for (const option of command.options) {
     commandLineOnly(option.conflicts(conflicts));
@@ -29,6 +33,7 @@ export function jobIdOptions(conflicts: string[]) {
 interface JobOptions extends OptionsOf<typeof jobIdOptions> {
   readonly topic: string;
   readonly delay?: number | undefined;
+  readonly due?: number | undefined;
   readonly json?: boolean | undefined;
 }
 
@@ -38,7 +43,8 @@ export async function produceJobs(
   source: RecordSource,
   options: JobOptions,
 ): Promise<void> {
-  const { topic, jobId, jobIdField = "", delay: delayMs } = options;
+  const { topic, jobId, jobIdField = "", delay: delayMs, due: dueMs, replace } =
+    options;
   const chunks = jobId === undefined
     ? readRecordChunks(source)
     : [await readOnlyRecord(source)];
@@ -47,16 +53,17 @@ export async function produceJobs(
   for await (const records of chunks) {
     const jobs = Array.from(records).flatMap(({ record, number }) => {
       const id = jobId ?? readIdField(record.value, jobIdField, number);
-      return id === undefined ? [] : [{ ...record, id, delayMs }];
+      return id === undefined
+        ? []
+        : [{ ...record, id, delayMs, dueMs, replace }];
     });
     while (jobs.length > 0) {
       const newJobs = jobs.splice(0, JOBS_PER_REQUEST);
       const appends = [{ topic, newJobs }];
-      const { jobIds, existingIds } = await client.transact({ appends });
-      // An ID that occurs twice in a request is added once.
-      const { size } = new Set(jobIds).difference(new Set(existingIds));
-      added += size;
-      existing += newJobs.length - size;
+      const result = await client.transact({ appends });
+      const addedCount = result.added!.filter(Boolean).length;
+      added += addedCount;
+      existing += newJobs.length - addedCount;
     }
   }
   if (options.json) return printJson({ added, existing });

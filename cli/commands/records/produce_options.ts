@@ -10,9 +10,14 @@ import type {
   NewRecord,
   RecordHeader,
 } from "../../../core/log/record/record.ts";
+import { parseIsoTime } from "../../../core/text/iso_time.ts";
 import type { RecordBuilder } from "../../../net/client/mod.ts";
 import type { Line } from "./line_splitter.ts";
-import { repeatableOption, valueOption } from "../../options/options.ts";
+import {
+  commandLineOnly,
+  repeatableOption,
+  valueOption,
+} from "../../options/options.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { unescapeText } from "./record_format.ts";
 import type { JsonRecordParser } from "./record_json.ts";
@@ -39,6 +44,15 @@ export function recordOptions() {
       ).conflicts(["jsonInput", "jsonBase64"]),
     )
     .addOption(
+      commandLineOnly(
+        valueOption(
+          "--due <time>",
+          "like --delay, but until an ISO 8601 time with a zone, such as 2030-01-31T08:00Z; a time in the past is due now",
+          parseDueTime,
+        ).conflicts(["delay", "jsonInput", "jsonBase64"]),
+      ),
+    )
+    .addOption(
       repeatableOption(
         "--file <path>",
         "append the contents of this file as one record",
@@ -61,7 +75,7 @@ export function recordOptions() {
     );
 }
 
-/** The fields that --key, --header and --delay set on every record. */
+/** The fields that --key, --header, --delay and --due set on every record. */
 export type CommonFields = Pick<NewRecord, "key" | "headers">;
 
 /** Describes how an input line is converted to a record. */
@@ -112,11 +126,14 @@ export function parseLine(
 export function toCommonFields(
   options: OptionsOf<typeof recordOptions>,
 ): CommonFields | undefined {
-  const { key, header: headers, delay } = options;
+  const { key, header: headers, delay, due } = options;
   const common = {
     ...(key !== undefined ? { key: utf8.encode(key) } : {}),
     ...(headers !== undefined ? { headers } : {}),
   };
+  if (due !== undefined) {
+    return { ...common, headers: withNotBefore(headers ?? [], due) };
+  }
   if (delay !== undefined) return withDelay(common, delay);
   return key === undefined && headers === undefined ? undefined : common;
 }
@@ -131,6 +148,19 @@ function withDelay(common: CommonFields, delayMs: number): CommonFields {
     get headers() {
       return withNotBefore(common.headers ?? [], Date.now() + delayMs);
     },
+  };
+}
+
+/** Parses a time to milliseconds since the epoch. Without a zone, it would be ambiguous. */
+function parseDueTime(text: string): Parsed<number> {
+  const time = parseIsoTime(text);
+  if (time?.hasZone) {
+    return { ok: true, value: Math.max(Math.ceil(time.timeMs), 0) };
+  }
+  return {
+    ok: false,
+    message:
+      `Invalid time "${text}": use ISO 8601 with a zone, such as 2030-01-31T08:00Z or 2030-01-31T09:00+01:00`,
   };
 }
 

@@ -72,10 +72,11 @@ export function transactCommand(): AnyCommand {
       });
       // After a duplicate, the generated IDs are not those of the stored jobs.
       if (result.duplicate) return;
+      const addedIds = new Set(
+        result.jobIds?.filter((_, n) => result.added?.[n]),
+      );
       for (const id of new Set(result.jobIds)) {
-        printEscaped(
-          `job ${id} ${result.existingIds?.includes(id) ? "exists" : "added"}`,
-        );
+        printEscaped(`job ${id} ${addedIds.has(id) ? "added" : "exists"}`);
       }
     });
 }

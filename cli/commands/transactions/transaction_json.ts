@@ -23,7 +23,10 @@ import { findJsonMistake } from "../../text/json_mistakes.ts";
 type Fields = Record<string, unknown>;
 
 /** The other spellings of the fields of a job. The client calls a JSON value "data". */
-const NEW_JOB_FIELDS = new Map([["delay_ms", "delayMs"], ["data", "json"]]);
+const NEW_JOB_FIELDS = new Map([["delay_ms", "delayMs"], ["due_ms", "dueMs"], [
+  "data",
+  "json",
+]]);
 
 /** Parses one transaction. Throws `invalid_argument`. */
 export function parseTransaction(
@@ -125,18 +128,18 @@ function readRecord(
   }
 }
 
-/** Reads a job to add: a record with the optional fields "id" and "delayMs". */
+/** Reads a job to add: a record with the optional fields "id", "delayMs", "dueMs" and "replace". */
 function readNewJob(
   value: unknown,
   path: string,
   options: JsonRecordParserOptions,
 ): Fields {
-  const { id, delayMs, ...record } = readObject(
+  const { id, delayMs, dueMs, replace, ...record } = readObject(
     value,
     path,
     (name) => NEW_JOB_FIELDS.get(name) ?? name,
   );
-  return { ...readRecord(record, path, options), id, delayMs };
+  return { ...readRecord(record, path, options), id, delayMs, dueMs, replace };
 }
 
 /** Decodes the key of a condition in the same way as that of a record. */

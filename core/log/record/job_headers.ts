@@ -2,6 +2,7 @@
  * The record headers that work queues read and write. Their names and formats
  * are permanent.
  */
+import { ProglogError } from "../../errors.ts";
 import { parseIsoTime } from "../../text/iso_time.ts";
 import { quoteName } from "../../names.ts";
 import type { RecordHeader } from "./record.ts";
@@ -108,6 +109,15 @@ export function withNotBefore(
     ...headers.filter(({ name }) => name !== NOT_BEFORE_HEADER),
     { name: NOT_BEFORE_HEADER, value },
   ];
+}
+
+/** Returns the error for a delayed job whose queue ignores `proglog-not-before`. */
+export function delayIgnoredError(topic: string, queue: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot delay a job in "${topic}": queue "${queue}" belongs to a share group that ignores delays. Set proglog.delays.enable=true with \`proglog groups set\``,
+    { details: { queue }, outcome: "not_done" },
+  );
 }
 
 /** Parses the usual form, 13 digits, without allocating. */

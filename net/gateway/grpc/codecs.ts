@@ -72,6 +72,7 @@ const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
   [Transactions.method.transact, TRANSACT_CODEC],
   [Transactions.method.transactIf, TRANSACT_CODEC],
   [Transactions.method.transactJobs, TRANSACT_CODEC],
+  [Transactions.method.transactJobsWithOptions, TRANSACT_CODEC],
   [Consumers.method.subscribe, SUBSCRIBE_CODEC],
   [Queues.method.work, WORK_CODEC],
   [Queues.method.takeJobs, TAKE_JOBS_CODEC],

@@ -190,6 +190,7 @@ function transactionMethods(binder: Binder, service: Service): MethodEntry[] {
     bindWrite("transact"),
     bindWrite("transactIf"),
     bindWrite("transactJobs"),
+    bindWrite("transactJobsWithOptions"),
     binder.unary(listTransactions, service.transactionAdmin.list),
     binder.unary(abortTransaction, service.transactionAdmin.abort),
     binder.unary(Transactions.method.relayProducer, service.transactions.relay),

@@ -131,8 +131,11 @@ export function toRequestKey(
         { key, offset, partition },
       ) => [crc32(key), offset, partition]),
       ...(append.newJobs ?? []).map((
-        { id, delayMs, records },
-      ) => [id, delayMs, crc32(records)]),
+        { id, delayMs, dueMs, replace, records },
+      ) => [
+        ...[id, delayMs, crc32(records)],
+        ...(dueMs !== undefined || replace ? [dueMs, Boolean(replace)] : []),
+      ]),
     ]),
     commits.map((
       { log, cursor, from, nextOffset },

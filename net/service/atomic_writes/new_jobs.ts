@@ -1,7 +1,11 @@
-/** Validates the jobs that a transaction adds, and converts those with new IDs to records. */
+/** Validates the jobs that a transaction adds, and converts them to records. */
 import { encodeShortText } from "../../../core/bytes/bytes.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { JOB_DELAY_MAX_MS, JOB_ID_BYTES_MAX } from "../../../core/limits.ts";
 import {
+  delayIgnoredError,
   JOB_ID_HEADER,
   withNotBefore,
 } from "../../../core/log/record/job_headers.ts";
@@ -10,17 +14,20 @@ import {
   type NewRecord,
 } from "../../../core/log/record/record.ts";
 import { decodeRecord } from "../../../core/log/record/record_walk.ts";
+import { quoteName } from "../../../core/names.ts";
 import type {
   TransactAppend,
   TransactNewJob,
   TransactRequest,
 } from "../../rpc/types.ts";
 import type { LedgerKey } from "../ledger/types.ts";
-import { findLiveJob, toIdKey } from "../queues/outcomes/job_entries.ts";
+import { toIdKey } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { toProposal } from "../records/produce.ts";
-import type { Call } from "../types.ts";
 import { invalidTransactionError } from "./errors.ts";
+
+/** The smallest due time other than 0, in 1973. A smaller one is a duration, or in seconds. */
+const DUE_MS_MIN = 1e11;
 
 /** Reports whether an append has records or jobs, and so is more than a condition. */
 export function hasContent({ records, newJobs }: TransactAppend): boolean {
@@ -38,7 +45,8 @@ export function validateNewJobs(append: TransactAppend): void {
   if (newJobs.length > 0 && (topic === "" || records.length > 0)) {
     throw invalidTransactionError("new_jobs require a topic, and no records");
   }
-  for (const [index, { id, delayMs, records }] of newJobs.entries()) {
+  for (const [index, job] of newJobs.entries()) {
+    const { id, delayMs, dueMs, records } = job;
     const fail = (problem: string): never => {
       throw invalidTransactionError(`new job ${index} ${problem}`);
     };
@@ -48,6 +56,14 @@ export function validateNewJobs(append: TransactAppend): void {
     }
     if (delayMs > JOB_DELAY_MAX_MS) {
       fail(`must have a delay of at most 100 years, not ${delayMs} ms`);
+    }
+    if (dueMs !== undefined && delayMs > 0) {
+      fail("cannot have both a delay and a due time");
+    }
+    if (dueMs && dueMs < DUE_MS_MIN) {
+      fail(
+        `must have a due time in milliseconds since the epoch, not ${dueMs}`,
+      );
     }
     if (records.length === 0) fail("has no record");
   }
@@ -66,43 +82,45 @@ export function listJobKeys(
 }
 
 /**
- * Returns a request without the jobs whose IDs are known or repeat an earlier one, and
- * the known IDs. The caller must have locked the keys of the jobs.
+ * Throws `invalid_argument` if a job for a topic is due too late, or if its delay would
+ * have no effect: the job's queue ignores delays or, if it names none, all queues do.
+ * A queue that ignores delays therefore does not block the jobs for other queues.
  */
-export async function removeKnownJobs(
-  raftGroup: RaftGroup,
-  call: Call,
-  request: TransactRequest,
-): Promise<{ request: TransactRequest; existingIds: string[] }> {
-  const existingIds: string[] = [];
-  const seenByTopic = new Map<string, Set<string>>();
-  const appends: TransactAppend[] = [];
-  for (const append of request.appends) {
-    const ownerId = raftGroup.replica.logs.findId(append.topic);
-    const seen = seenByTopic.get(append.topic) ?? new Set();
-    seenByTopic.set(append.topic, seen);
-    const newJobs: TransactNewJob[] = [];
-    for (const job of append.newJobs ?? []) {
-      if (seen.has(job.id)) continue;
-      seen.add(job.id);
-      const pause = raftGroup.timeSlicer.yieldIfDue();
-      if (pause !== undefined) await pause;
-      const known = ownerId &&
-        await findLiveJob(raftGroup, { ownerId, id: job.id }, call.signal);
-      if (known) existingIds.push(job.id);
-      else newJobs.push(job);
+export function checkDueTimes(
+  replica: RaftGroup["replica"],
+  { topic, jobs, nowMs }: {
+    readonly topic: Topic;
+    readonly jobs: readonly TransactNewJob[];
+    readonly nowMs: number;
+  },
+): void {
+  const checkedQueues = new Set<string>();
+  for (const { id, delayMs, dueMs = nowMs + delayMs, queue = "" } of jobs) {
+    if (dueMs > nowMs + JOB_DELAY_MAX_MS) {
+      throw invalidTransactionError(
+        `job ${
+          quoteName(id)
+        } must be due within 100 years, not at ${dueMs} ms since the epoch`,
+      );
     }
-    appends.push({ ...append, newJobs });
+    if (dueMs <= nowMs || checkedQueues.has(queue)) continue;
+    checkedQueues.add(queue);
+    const queues = replica.queues.listByLog(topic.logIds[0]!).filter((state) =>
+      queue === "" ? !isInternalCursor(state) : state.name === queue
+    );
+    const isIgnored = queues.length > 0 &&
+      queues.every((state) => findQueueLimits(replica, state)?.ignoresDelays);
+    if (isIgnored) throw delayIgnoredError(topic.name, queues[0]!.name);
   }
-  return { request: { ...request, appends }, existingIds };
 }
 
-/** Returns the records of valid jobs, with the headers for their IDs and delays. */
+/** Returns the records of valid jobs, with the headers for their IDs and due times. */
 export function encodeJobs(
   jobs: readonly TransactNewJob[],
   nowMs: number,
 ): Uint8Array {
-  return encodeRecords(jobs.map(({ id, delayMs, records }): NewRecord => {
+  return encodeRecords(jobs.map((job): NewRecord => {
+    const { id, delayMs, records } = job;
     const request = { log: "", records, producerId: 0n, sequence: 0 };
     const checked = toProposal(request, Infinity);
     if (checked.count > 1) {
@@ -114,9 +132,10 @@ export function encodeJobs(
       name: JOB_ID_HEADER,
       value: encodeShortText(id),
     }];
+    const dueMs = delayMs > 0 ? nowMs + delayMs : job.dueMs;
     return {
       ...record,
-      headers: delayMs > 0 ? withNotBefore(headers, nowMs + delayMs) : headers,
+      headers: dueMs === undefined ? headers : withNotBefore(headers, dueMs),
     };
   }));
 }

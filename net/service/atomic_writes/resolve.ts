@@ -39,6 +39,7 @@ import type { NewEntry } from "../ledger/types.ts";
 import {
   createIdEntry,
   createOutcomeEntry,
+  type JobOrigin,
   toIdKey,
 } from "../queues/outcomes/job_entries.ts";
 import { findQueue } from "../queues/setup/open_queue.ts";
@@ -54,8 +55,9 @@ import {
   jobLostError,
   mapParts,
 } from "./errors.ts";
+import type { JobSelection } from "./job_selection.ts";
 import type { KeyEvaluation } from "./key_conditions.ts";
-import { encodeJobs, hasContent } from "./new_jobs.ts";
+import { checkDueTimes, encodeJobs, hasContent } from "./new_jobs.ts";
 import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 
 /** The parts of an atomic write. */
@@ -93,6 +95,7 @@ export class Resolver {
   readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #request: TransactRequest;
+  readonly #origins: JobSelection["origins"];
   /** The batches of the appends to topics, by position. */
   #topicBatches: (TopicBatches | undefined)[] = [];
   /** The results of the key conditions, by the position of their append. */
@@ -101,10 +104,15 @@ export class Resolver {
   readonly #targets = new Set<LogId | string>();
   readonly #entries: NewEntry[] = [];
 
-  constructor(raftGroup: RaftGroup, call: Call, request: TransactRequest) {
+  constructor(
+    raftGroup: RaftGroup,
+    call: Call,
+    { request, origins }: JobSelection,
+  ) {
     this.#raftGroup = raftGroup;
     this.#call = call;
     this.#request = request;
+    this.#origins = origins;
   }
 
   /**
@@ -157,24 +165,33 @@ export class Resolver {
   /** Adds an entry for the ID of each new job, which refers to its record in `appends`. */
   #addIdEntries(appends: readonly AtomicAppend[]): void {
     const indexes = new Map(appends.map(({ logId }, index) => [logId, index]));
-    // The entries for one log have the same value, which is encoded once.
-    const firstEntries = new Map<LogId, NewEntry>();
+    // The entries for one log and origin have the same value, which is encoded once.
+    const models = new Map<
+      LogId,
+      { readonly origin: JobOrigin | undefined; readonly entry: NewEntry }
+    >();
     for (
       const [position, { newJobs = [] }] of this.#request.appends.entries()
     ) {
-      for (const [index, { id }] of newJobs.entries()) {
+      for (const [index, job] of newJobs.entries()) {
         const { topic, offsets } = this.#topicBatches[position]!;
         const { partition, offset } = offsets[index]!;
         const logId = topic.logIds[partition]!;
         const stamp = { append: indexes.get(logId)!, record: offset };
-        const first = firstEntries.get(logId) ??
-          createIdEntry(this.#raftGroup.replica, { id, logId, stamp });
-        firstEntries.set(logId, first);
-        this.#entries.push({
-          ...first,
-          key: toIdKey(first.ownerId, id).key,
-          stamp,
-        });
+        const [{ id }, origin] = [job, this.#origins.get(job)];
+        let model = models.get(logId);
+        if (model === undefined || model.origin !== origin) {
+          const entry = createIdEntry(this.#raftGroup.replica, {
+            id,
+            logId,
+            stamp,
+            origin,
+          });
+          model = { origin, entry };
+          models.set(logId, model);
+        }
+        const { key } = toIdKey(model.entry.ownerId, id);
+        this.#entries.push({ ...model.entry, key, stamp });
       }
     }
   }
@@ -187,11 +204,11 @@ export class Resolver {
     const topic = findLiveTopic(this.#raftGroup, append.topic);
     if (topic === undefined) throw noSuchTopicError(append.topic);
     const nowMs = Math.floor(this.#raftGroup.clock.wallMs());
+    const { newJobs: jobs = [] } = append;
+    checkDueTimes(this.#raftGroup.replica, { topic, jobs, nowMs });
     const { records } = this.#admit(
       topic.logIds[0]!,
-      append.newJobs?.length
-        ? encodeJobs(append.newJobs, nowMs)
-        : append.records,
+      jobs.length > 0 ? encodeJobs(jobs, nowMs) : append.records,
     );
     const placements = evaluation?.placements;
     const { batches, offsets } = distribute(records, {

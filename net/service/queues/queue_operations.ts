@@ -313,6 +313,7 @@ function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
     byKey: input.state.isByKey,
     isPaused: replica.queues.pauses.has(input.state),
     limits: findQueueLimits(replica, input.state),
+    ignoresDelays: findQueueLimits(replica, input.state)?.ignoresDelays === 1,
     isDelayedExact: !stats.isDelayedPartial,
     retentionHeldMs: heldMs,
     unwrittenLetters: stats.unwrittenLetters?.count,

@@ -31,6 +31,7 @@ import { findLogState } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
 import { planTopicAlteration } from "../logs/log_plans.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
+import { extendQueues } from "./extend_queues.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Caller } from "../types.ts";
 import {
@@ -187,7 +188,10 @@ export async function adoptTopic(
   return describeTopic(raftGroup, requireTopic(raftGroup, name));
 }
 
-/** Adds partitions. Throws `conflict` if the topic already has that many. */
+/**
+ * Adds partitions, and extends the topic's queues to them. Throws `conflict` if the topic
+ * already has that many.
+ */
 export async function growTopic(
   raftGroup: RaftGroup,
   call: Call,
@@ -214,6 +218,13 @@ export async function growTopic(
   check(raftGroup, command);
   const scope = { replica: raftGroup.replica, call };
   await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
+  const error = dryRun ? undefined : await extendQueues(raftGroup, name);
+  if (error !== undefined) {
+    raftGroup.warn?.("cannot extend a queue to the new partitions of a topic", {
+      topic: name,
+      reason: error.message,
+    });
+  }
   return info;
 }
 

@@ -143,6 +143,11 @@ export function listCalls(archive = "file:///archive") {
     "JobQueue.open": {},
     "JobQueue.add": { args: [1, { id: "a" }], unchecked: "any value is data" },
     "JobQueue.addBulk": { args: [[{ id: "b" }]] },
+    "JobQueue.tryAdd": {
+      args: [1, { id: "a" }],
+      unchecked: "any value is data",
+    },
+    "JobQueue.tryAddBulk": { args: [[{ id: "b" }]] },
     "JobQueue.get": { args: ["a"] },
     "JobQueue.cancel": { args: ["a"] },
     "JobQueue.retry": { args: ["a"] },

@@ -66,7 +66,15 @@ Deno.test("WireCodec agrees with the generated code on a Transact request", () =
         topic: name,
         expectLogId: uint32,
         expectKeys: listOf(condition),
-        newJobs: listOf(message({ id: name, delayMs: uint64 })),
+        newJobs: listOf(
+          message({
+            id: name,
+            delayMs: uint64,
+            replace: fc.boolean(),
+            token: producerId,
+            queue: name,
+          }, { dueMs: uint64 }),
+        ),
       },
       { expectNextOffset: uint64 },
     )),

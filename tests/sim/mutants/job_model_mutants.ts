@@ -9,9 +9,9 @@ const SEEDS = {
 
 const EDITS = {
   add_a_job_whose_id_is_known: {
-    file: "net/service/atomic_writes/new_jobs.ts",
-    find: "if (known) existingIds.push(job.id);",
-    replace: "if (false) existingIds.push(job.id);",
+    file: "net/service/atomic_writes/job_selection.ts",
+    find: "const isFirstAdded = known === undefined ||",
+    replace: "const isFirstAdded = true ||",
   },
   add_jobs_without_locks: {
     file: "net/service/atomic_writes/transact.ts",

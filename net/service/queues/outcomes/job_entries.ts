@@ -13,10 +13,12 @@ import {
   convert,
   decode,
   encode,
+  id64,
   list,
   optional,
   struct,
   text,
+  trailing,
   u8,
   type ValueOf,
   varint,
@@ -67,13 +69,25 @@ const OUTCOME = struct({
   result: optional(BYTES),
 });
 
+const ORIGIN = struct({
+  /** The tokens of the last adds that took this ID, oldest first. They identify retries. */
+  tokens: list(id64),
+  /** The job that had the ID before. The leader cancels it after the write. */
+  replaces: optional(struct({ partition: varint, offset: varint })),
+});
+
 const POSITION = struct({
   partition: varint,
   /** The log's queues at the add. They show whether a trim may have deleted the job. */
   queues: list(struct({ epoch: varint, deletedCount: varint })),
   /** The failures before the job's dead letter was requeued. */
   history: optional(struct({ queue: text, ...FAILURE_FIELDS })),
+  /** How the job got its ID. It requires `FEATURES.jobStores`. */
+  origin: trailing(ORIGIN),
 });
+
+/** The adds that took a job ID, and the job that the last one replaced. */
+export type JobOrigin = ValueOf<typeof ORIGIN>;
 
 /** The number of failed attempts of a job, and its last failure. */
 export type StoredFailure = ValueOf<typeof FAILURE>;
@@ -126,16 +140,17 @@ export function toOutcomeKey(
 /** Returns the entry that gives an ID to a record that the same write appends to `logId`. */
 export function createIdEntry(
   replica: Replica,
-  { id, logId, stamp, history }: {
+  { id, logId, stamp, history, origin }: {
     readonly id: string;
     readonly logId: LogId;
     readonly stamp: { readonly append: number; readonly record: number };
     readonly history?: RegisteredJob["history"];
+    readonly origin?: JobOrigin | undefined;
   },
 ): NewEntry {
   const { ownerId, partition } = locateLog(replica, logId);
   const queues = listQueues(replica, logId);
-  const value = encode(POSITION, { partition, queues, history });
+  const value = encode(POSITION, { partition, queues, history, origin });
   return { ...toIdKey(ownerId, id), value, ttlMs: JOB_ID_TTL_MS, stamp };
 }
 

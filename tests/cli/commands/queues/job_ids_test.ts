@@ -28,8 +28,8 @@ async function withMail(test) {
   await test({ run, json, client: cluster.client, cluster });
 }
 
-Deno.test("produce --job-id adds a job once, with its key and delay", () =>
-  withMail(async ({ run, json }) => {
+Deno.test("produce --job-id adds a job once, with its key and delay, or replaces it", () =>
+  withMail(async ({ run, json, client }) => {
     const line = "produce --topic mail --job-id a:1 --key anna --delay 1h";
     assert.equal((await run(`${line} first`)).out, "added 1 job\n");
     assert.equal(
@@ -54,6 +54,22 @@ Deno.test("produce --job-id adds a job once, with its key and delay", () =>
       );
     }
     assert.equal((await run("queues show mail --id b")).code, 1);
+
+    const due = "2040-01-31T09:00+01:00";
+    const move = `produce --topic mail --job-id a:1 --replace --due ${due}`;
+    assert.equal((await run(`${move} third`)).out, "added 1 job\n");
+    const moved = await client.queue("mail").get("a:1");
+    assert.equal(moved.dueMs, Date.parse(due));
+    await run("queues set plain");
+    assert.equal((await run(`produce --log plain --due ${due} x`)).out, "0\n");
+    const plain = await client.queues.job({
+      log: "plain",
+      queue: "workers",
+      offset: 0,
+    });
+    assert.equal(plain.dueMs, Date.parse(due));
+    assert.match((await run("produce --replace x")).err, /requires --job-id/);
+    assert.match((await run("produce --due 2040-01-31 x")).err, /with a zone/);
   }));
 
 Deno.test("produce --job-id-field adds each ID once, and does not round integers", () =>
@@ -107,6 +123,15 @@ Deno.test("transact adds jobs by ID", () =>
       state: "delayed",
       record: { value: '{"n":9007199254740993}' },
     });
+    const replacing = input.replace(
+      '"delay_ms": 3600000',
+      '"due_ms": 0, "replace": true',
+    );
+    assert.equal(
+      (await run("transact", { input: replacing })).out,
+      "job a added\njob 7 exists\n",
+    );
+    assert.equal((await json("queues show mail --id a")).state, "ready");
     const misspelt = await run("transact", {
       input: input.replace("delay_ms", "delay"),
     });

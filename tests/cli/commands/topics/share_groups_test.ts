@@ -152,6 +152,18 @@ Deno.test("a share group is a work queue", async (t) => {
     assert.deepEqual(await member.fetch(), [0]);
   });
 
+  await t.step("a delay is refused if no queue would apply it", async () => {
+    const { jobs } = await start("prompt");
+    await assert.rejects(jobs.add(1, { delayMs: HOUR_MS }), /ignores delays/);
+    const line = "produce --topic prompt --delay 1h x";
+    const { code, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 1);
+    assert.match(err, /"kafka\/prompt" .* ignores delays/);
+    assert.deepEqual(await cluster.values("prompt"), []);
+    await client.queue("prompt").open();
+    assert.match((await run(line)).err, /gets the records at once/);
+  });
+
   await t.step("proglog.order.by.key locks one job of a key", async () => {
     const { member, jobs } = await start("keys", "proglog.order.by.key=true");
     await jobs.addBulk(["a", "b", "a"].map((key) => ({ key, data: key })));

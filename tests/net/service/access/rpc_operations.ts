@@ -166,6 +166,14 @@ function transactOperations(): Operation[] {
       "leader",
       { setup: withTopic },
     ),
+    row(
+      rpc(Transactions.method.transactJobsWithOptions, {
+        appends: [{ topic, newJobs: [{ id: "a", replace: true, record }] }],
+      }),
+      allOf(has("produce", topic), has("consume", topic)),
+      "leader",
+      { setup: withTopic },
+    ),
     transact(
       "with a log and a topic",
       { appends: [{ log, records }, { topic, records }] },

@@ -259,6 +259,17 @@ const ROWS: Record<string, Row> = {
     absent: "NOT_FOUND",
     results: { compacted: INVALID, restoring: "UNAVAILABLE" },
   },
+  "Transactions.TransactJobsWithOptions without a key": {
+    request: ({ topic }) =>
+      rpc(Transactions.method.transactJobsWithOptions, {
+        appends: [{
+          topic,
+          newJobs: [{ id: "b", dueMs: 0, record: { value } }],
+        }],
+      }),
+    absent: "NOT_FOUND",
+    results: { compacted: INVALID, restoring: "UNAVAILABLE" },
+  },
   "TopicRecords.Fetch": {
     request: ({ topic }) => rpc(TopicRecords.method.fetch, { topic }),
     absent: "NOT_FOUND",

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file proglog/v1/transactions.proto.
  */
 export const file_proglog_v1_transactions: GenFile = /*@__PURE__*/
-  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSLbBwoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhpGCgZOZXdKb2ISCgoCaWQYASABKAkSEAoIZGVsYXlfbXMYAiABKAQSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZBqJAgoGQXBwZW5kEgsKA2xvZxgBIAEoCRINCgV0b3BpYxgCIAEoCRIfChJleHBlY3RfbmV4dF9vZmZzZXQYAyABKARIAIgBARIVCg1leHBlY3RfbG9nX2lkGAQgASgNEj0KC2V4cGVjdF9rZXlzGAUgAygLMigucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuS2V5Q29uZGl0aW9uEjQKCG5ld19qb2JzGAYgAygLMiIucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuTmV3Sm9iEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkQhUKE19leHBlY3RfbmV4dF9vZmZzZXQaZQoGQ29tbWl0EgsKA2xvZxgBIAEoCRIOCgZjdXJzb3IYAiABKAkSEQoEZnJvbRgDIAEoBEgAiAEBEhMKC25leHRfb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEQgcKBV9mcm9tGnAKA0pvYhILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEg4KBm9mZnNldBgEIAEoBBINCgVlcG9jaBgFIAEoBBITCgZyZXN1bHQYBiABKAxIAIgBAUIJCgdfcmVzdWx0QhIKEF9pZGVtcG90ZW5jeV9rZXlCFQoTX2lkZW1wb3RlbmN5X3R0bF9tcyJMChBUcmFuc2FjdFJlc3BvbnNlEg8KB29mZnNldHMYASADKAQSEQoJZHVwbGljYXRlGAIgASgIEhQKDGV4aXN0aW5nX2lkcxgDIAMoCSInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIvYDChRSZWxheVByb2R1Y2VyUmVxdWVzdBIKCgJpZBgBIAEoCRITCgtwcm9kdWNlcl9pZBgCIAEoCRINCgVlcG9jaBgDIAEoBRIMCgR0ZXJtGAQgASgEEhYKCWFkZF9ncm91cBgFIAEoCUgAiAEBEjkKB29mZnNldHMYBiABKAsyKC5wcm9nbG9nLnYxLlJlbGF5UHJvZHVjZXJSZXF1ZXN0Lk9mZnNldHMSEwoGY29tbWl0GAcgASgISAGIAQEarwEKB09mZnNldHMSEAoIZ3JvdXBfaWQYASABKAkSFQoNZ2VuZXJhdGlvbl9pZBgCIAEoBRIRCgltZW1iZXJfaWQYAyABKAkSGAoLaW5zdGFuY2VfaWQYBCABKAlIAIgBARI+CgpwYXJ0aXRpb25zGAUgAygLMioucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdC5QYXJ0aXRpb25CDgoMX2luc3RhbmNlX2lkGm0KCVBhcnRpdGlvbhINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKAUSDgoGb2Zmc2V0GAMgASgDEhAKCG1ldGFkYXRhGAQgASgJEhIKBWVwb2NoGAUgASgFSACIAQFCCAoGX2Vwb2NoQgwKCl9hZGRfZ3JvdXBCCQoHX2NvbW1pdCIoChVSZWxheVByb2R1Y2VyUmVzcG9uc2USDwoHYXBwbGllZBgBIAEoCDL9AwoMVHJhbnNhY3Rpb25zEkUKCFRyYW5zYWN0EhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USRwoKVHJhbnNhY3RJZhIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEkkKDFRyYW5zYWN0Sm9icxIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEl0KEExpc3RUcmFuc2FjdGlvbnMSIy5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXF1ZXN0GiQucHJvZ2xvZy52MS5MaXN0VHJhbnNhY3Rpb25zUmVzcG9uc2USXQoQQWJvcnRUcmFuc2FjdGlvbhIjLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlcXVlc3QaJC5wcm9nbG9nLnYxLkFib3J0VHJhbnNhY3Rpb25SZXNwb25zZRJUCg1SZWxheVByb2R1Y2VyEiAucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdBohLnByb2dsb2cudjEuUmVsYXlQcm9kdWNlclJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log, file_proglog_v1_plan]);
+  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSKrCAoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhqVAQoGTmV3Sm9iEgoKAmlkGAEgASgJEhAKCGRlbGF5X21zGAIgASgEEhMKBmR1ZV9tcxgDIAEoBEgAiAEBEg8KB3JlcGxhY2UYBCABKAgSDQoFdG9rZW4YBSABKAYSDQoFcXVldWUYBiABKAkSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZEIJCgdfZHVlX21zGokCCgZBcHBlbmQSCwoDbG9nGAEgASgJEg0KBXRvcGljGAIgASgJEh8KEmV4cGVjdF9uZXh0X29mZnNldBgDIAEoBEgAiAEBEhUKDWV4cGVjdF9sb2dfaWQYBCABKA0SPQoLZXhwZWN0X2tleXMYBSADKAsyKC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5LZXlDb25kaXRpb24SNAoIbmV3X2pvYnMYBiADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5OZXdKb2ISHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmRCFQoTX2V4cGVjdF9uZXh0X29mZnNldBplCgZDb21taXQSCwoDbG9nGAEgASgJEg4KBmN1cnNvchgCIAEoCRIRCgRmcm9tGAMgASgESACIAQESEwoLbmV4dF9vZmZzZXQYBCABKAQSDQoFZXBvY2gYBSABKARCBwoFX2Zyb20acAoDSm9iEgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIOCgZ3b3JrZXIYAyABKAkSDgoGb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEEhMKBnJlc3VsdBgGIAEoDEgAiAEBQgkKB19yZXN1bHRCEgoQX2lkZW1wb3RlbmN5X2tleUIVChNfaWRlbXBvdGVuY3lfdHRsX21zImIKEFRyYW5zYWN0UmVzcG9uc2USDwoHb2Zmc2V0cxgBIAMoBBIRCglkdXBsaWNhdGUYAiABKAgSFAoMZXhpc3RpbmdfaWRzGAMgAygJEhQKDHNraXBwZWRfam9icxgEIAMoDSInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIvYDChRSZWxheVByb2R1Y2VyUmVxdWVzdBIKCgJpZBgBIAEoCRITCgtwcm9kdWNlcl9pZBgCIAEoCRINCgVlcG9jaBgDIAEoBRIMCgR0ZXJtGAQgASgEEhYKCWFkZF9ncm91cBgFIAEoCUgAiAEBEjkKB29mZnNldHMYBiABKAsyKC5wcm9nbG9nLnYxLlJlbGF5UHJvZHVjZXJSZXF1ZXN0Lk9mZnNldHMSEwoGY29tbWl0GAcgASgISAGIAQEarwEKB09mZnNldHMSEAoIZ3JvdXBfaWQYASABKAkSFQoNZ2VuZXJhdGlvbl9pZBgCIAEoBRIRCgltZW1iZXJfaWQYAyABKAkSGAoLaW5zdGFuY2VfaWQYBCABKAlIAIgBARI+CgpwYXJ0aXRpb25zGAUgAygLMioucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdC5QYXJ0aXRpb25CDgoMX2luc3RhbmNlX2lkGm0KCVBhcnRpdGlvbhINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKAUSDgoGb2Zmc2V0GAMgASgDEhAKCG1ldGFkYXRhGAQgASgJEhIKBWVwb2NoGAUgASgFSACIAQFCCAoGX2Vwb2NoQgwKCl9hZGRfZ3JvdXBCCQoHX2NvbW1pdCIoChVSZWxheVByb2R1Y2VyUmVzcG9uc2USDwoHYXBwbGllZBgBIAEoCDLTBAoMVHJhbnNhY3Rpb25zEkUKCFRyYW5zYWN0EhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USRwoKVHJhbnNhY3RJZhIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEkkKDFRyYW5zYWN0Sm9icxIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlElQKF1RyYW5zYWN0Sm9ic1dpdGhPcHRpb25zEhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USXQoQTGlzdFRyYW5zYWN0aW9ucxIjLnByb2dsb2cudjEuTGlzdFRyYW5zYWN0aW9uc1JlcXVlc3QaJC5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRJdChBBYm9ydFRyYW5zYWN0aW9uEiMucHJvZ2xvZy52MS5BYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBokLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlc3BvbnNlElQKDVJlbGF5UHJvZHVjZXISIC5wcm9nbG9nLnYxLlJlbGF5UHJvZHVjZXJSZXF1ZXN0GiEucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_log_v1_log, file_proglog_v1_plan]);
 
 /**
  * @generated from message proglog.v1.TransactRequest
@@ -126,8 +126,8 @@ export const TransactRequest_KeyConditionSchema: GenMessage<TransactRequest_KeyC
   messageDesc(file_proglog_v1_transactions, 0, 0);
 
 /**
- * A job to add. If its topic already has a job with this ID, it is skipped, and the
- * rest of the request is applied.
+ * A job to add. If its topic already has a job with this ID, it is skipped unless it has
+ * `replace`, and the rest of the request is applied.
  *
  * @generated from message proglog.v1.TransactRequest.NewJob
  */
@@ -145,6 +145,40 @@ export type TransactRequest_NewJob = Message<"proglog.v1.TransactRequest.NewJob"
    * @generated from field: uint64 delay_ms = 2;
    */
   delayMs: bigint;
+
+  /**
+   * For TransactJobsWithOptions: the time at which the job is due, in milliseconds since
+   * the Unix epoch, instead of `delay_ms`. A job with a time in the past is due now.
+   *
+   * @generated from field: optional uint64 due_ms = 3;
+   */
+  dueMs?: bigint | undefined;
+
+  /**
+   * For TransactJobsWithOptions: adds the job even if its ID is known. The ID moves to the
+   * new job, and each queue cancels the previous job if it waits. A running job continues.
+   * It needs the permission to cancel jobs in every queue of the topic.
+   *
+   * @generated from field: bool replace = 4;
+   */
+  replace: boolean;
+
+  /**
+   * For TransactJobsWithOptions: a random number that identifies this job in a retry of
+   * the request. The retry then changes nothing, and reports that the job was added.
+   * 0 means none. A request with a producer needs none.
+   *
+   * @generated from field: fixed64 token = 5;
+   */
+  token: bigint;
+
+  /**
+   * The queue for which the job is delayed. The request fails with INVALID_ARGUMENT if
+   * that queue ignores delays. Empty: it fails if all queues of the topic ignore them.
+   *
+   * @generated from field: string queue = 6;
+   */
+  queue: string;
 
   /**
    * @generated from field: log.v1.Record record = 11;
@@ -347,12 +381,23 @@ export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
   duplicate: boolean;
 
   /**
-   * The IDs of `new_jobs` that were added earlier, possibly by another attempt of this request.
-   * A producer's retry gets all its IDs. Of equal IDs in one request, only the first counts.
+   * The IDs of the `new_jobs` that were skipped because another request had added them. Of
+   * equal IDs in one request, only the first counts. A retry also gets the IDs that it has
+   * added itself, unless the job has a `token`, or the request has a producer and the feature
+   * level is at least 15.
    *
    * @generated from field: repeated string existing_ids = 3;
    */
   existingIds: string[];
+
+  /**
+   * The positions of the jobs that this request has not added, among the `new_jobs` of all
+   * appends: those of `existing_ids`, those that repeat an ID without `replace`, and all after
+   * `duplicate`. Agents before 0.9.0 do not set it.
+   *
+   * @generated from field: repeated uint32 skipped_jobs = 4;
+   */
+  skippedJobs: number[];
 };
 
 /**
@@ -749,6 +794,18 @@ export const Transactions: GenService<{
    * @generated from rpc proglog.v1.Transactions.TransactJobs
    */
   transactJobs: {
+    methodKind: "unary";
+    input: typeof TransactRequestSchema;
+    output: typeof TransactResponseSchema;
+  },
+  /**
+   * Like TransactJobs, but requires a new job with `due_ms`, `replace` or `token`, which the
+   * other methods reject. Agents before 0.9.0 do not have it. A request that replaces a job
+   * is safe to repeat only with a `token` or a producer.
+   *
+   * @generated from rpc proglog.v1.Transactions.TransactJobsWithOptions
+   */
+  transactJobsWithOptions: {
     methodKind: "unary";
     input: typeof TransactRequestSchema;
     output: typeof TransactResponseSchema;

@@ -1,0 +1,145 @@
+/**
+ * Cancels the jobs that new ones have replaced, on the leader. The cancellation follows
+ * the write that moves the ID, so a failure can leave both jobs, but never neither.
+ *
+ * Invariants:
+ * 1. A job is canceled only if a committed ID entry names it as replaced. The plan of a
+ *    request is no such proof, because the replicas may discard its write as a repetition.
+ * 2. Before an entry is overwritten, the job that it names is canceled. A retry or the next
+ *    replacement therefore completes a cancellation that was interrupted.
+ */
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { quoteName } from "../../../core/names.ts";
+import type { TransactRequest } from "../../rpc/types.ts";
+import { authorizeCursor } from "../cursors/cursor_access.ts";
+import {
+  isJobOpen,
+  type RegisteredJob,
+} from "../queues/outcomes/job_entries.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
+import { findKnownJob } from "./job_selection.ts";
+
+/** The result that cancels a replaced job. */
+const CANCELLATION = {
+  attempt: 0,
+  epoch: 0,
+  outcome: "done",
+  isCanceled: true,
+  reason: "replaced by a newer job with its ID",
+} as const;
+
+/**
+ * Throws `permission_denied` unless the caller may cancel jobs in the queues of each topic
+ * for which a job has `replace`, whether or not its ID is known. Throws `conflict` if a job
+ * in `replaced` waits in a log without a queue, because a later queue would run it.
+ */
+export function authorizeReplacements(
+  raftGroup: RaftGroup,
+  { peer }: Call,
+  { request, replaced }: {
+    readonly request: TransactRequest;
+    readonly replaced: readonly RegisteredJob[];
+  },
+): void {
+  const { replica } = raftGroup;
+  const logIds = new Set(replaced.map(({ logId }) => logId));
+  for (const { topic, newJobs = [] } of request.appends) {
+    if (!newJobs.some(({ replace }) => replace)) continue;
+    const logId = replica.logs.findId(topic);
+    if (logId !== undefined) logIds.add(logId);
+  }
+  for (const logId of logIds) {
+    for (const cursor of listQueues(raftGroup, logId)) {
+      authorizeCursor(raftGroup, peer, { cursor, access: "manage" });
+    }
+  }
+  for (const job of replaced) {
+    const hasQueue = listQueues(raftGroup, job.logId).length > 0;
+    if (hasQueue || !isJobOpen(replica, job)) continue;
+    throw new ProglogError(
+      "conflict",
+      `Cannot replace job ${quoteName(job.id)}: log "${
+        replica.logs.name(job.logId)
+      }" has no queue that could cancel it. Create one with \`proglog queues set\``,
+    );
+  }
+}
+
+/** Returns the jobs that now have the IDs which an applied request has replaced. */
+export async function findSuccessors(
+  raftGroup: RaftGroup,
+  { appends }: TransactRequest,
+  term: AbortSignal,
+): Promise<RegisteredJob[]> {
+  const successors: RegisteredJob[] = [];
+  for (const { topic, newJobs = [] } of appends) {
+    for (const { id, replace } of newJobs) {
+      if (!replace) continue;
+      await raftGroup.timeSlicer.yieldIfDue();
+      const job = await findKnownJob(raftGroup, { topic, id }, term);
+      if (job !== undefined) successors.push(job);
+    }
+  }
+  return successors;
+}
+
+/**
+ * Cancels the jobs that `successors` have replaced, in each queue in which they are not
+ * running. Throws `unavailable`.
+ */
+export async function cancelReplacedJobs(
+  raftGroup: RaftGroup,
+  successors: readonly RegisteredJob[],
+  term: AbortSignal,
+): Promise<void> {
+  const offsetsByLog = new Map<LogId, Set<number>>();
+  for (const { logId: successorLogId, origin } of successors) {
+    if (origin?.replaces === undefined) continue;
+    const { partition, offset } = origin.replaces;
+    const found = raftGroup.replica.topics.findByLog(successorLogId);
+    const logId = found?.topic.logIds[partition];
+    if (logId === undefined) continue;
+    offsetsByLog.set(logId, (offsetsByLog.get(logId) ?? new Set()).add(offset));
+  }
+  const cancellations = [...offsetsByLog].flatMap(([logId, offsets]) =>
+    listQueues(raftGroup, logId).map((state) =>
+      cancelUnlessRunning(raftGroup, { state, offsets }, term)
+    )
+  );
+  await Promise.all(cancellations);
+}
+
+async function cancelUnlessRunning(
+  { consumers }: RaftGroup,
+  { state, offsets }: {
+    readonly state: QueueState;
+    readonly offsets: ReadonlySet<number>;
+  },
+  term: AbortSignal,
+): Promise<void> {
+  try {
+    term.throwIfAborted();
+    const queue = consumers.queues.open(state);
+    // No job can start between this check and the cancellation.
+    const results = [...offsets]
+      .filter((offset) => queue.describe(offset)?.state !== "running")
+      .map((offset) => ({ ...CANCELLATION, offset }));
+    await queue.applyOperatorResults(results);
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    throw new ProglogError(
+      "unavailable",
+      `Cannot cancel a replaced job in queue "${state.name}" now: ${cause.message}`,
+      { cause },
+    );
+  }
+}
+
+function listQueues({ replica }: RaftGroup, logId: LogId): QueueState[] {
+  const queues = replica.queues.listByLog(logId);
+  return queues.filter((queue) => !isInternalCursor(queue));
+}

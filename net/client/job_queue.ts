@@ -333,8 +333,11 @@ export class JobQueue<Data = unknown, Result = unknown> {
   }
 
   /** Adds one job of a schedule now, and returns the job's ID. See `Queues.runSchedule`. */
-  runSchedule(id: JobId): Promise<string> {
-    return this.#whenOpen(() => this.#queues.runSchedule(this.#topic, id));
+  async runSchedule(id: JobId): Promise<string> {
+    checkExtraArguments("queue.runSchedule()", arguments, ["id"]);
+    return await this.#whenOpen(() =>
+      this.#queues.runSchedule(this.#topic, id)
+    );
   }
 
   /** Returns the schedules, ordered by ID. */

@@ -27,6 +27,7 @@ import {
 } from "../service/requests/forward.ts";
 import { LedgerSweeper } from "../service/ledger/sweeper.ts";
 import { ENTRY_KINDS } from "../service/ledger/types.ts";
+import { getExpiredRemainder } from "../service/queues/erasure/redaction.ts";
 import { resolveIdEntry } from "../service/queues/outcomes/job_entries.ts";
 import { RaftGroup, type ServiceSettings } from "../service/raft_group.ts";
 import { ScheduleTimer } from "../service/schedules/schedule_timer.ts";
@@ -170,6 +171,7 @@ export class AgentNode implements Node, LeaderFinder {
       isInUse: async (entry, term) =>
         entry.key.startsWith(ENTRY_KINDS.jobId) &&
         await resolveIdEntry(this.raftGroup, entry, term) !== undefined,
+      getRemainder: getExpiredRemainder,
       fail: (cause) => host.fail(cause),
     });
     this.leaderChanged();

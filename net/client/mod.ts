@@ -46,8 +46,8 @@ export type {
   TopicProduceResult,
   TopicProducerSettings,
   TopicProduceSettings,
-  TopicTrimOptions,
 } from "./topic.ts";
+export type { TopicErasureOptions, TopicTrimOptions } from "./topic_trim.ts";
 export { TopicProducer } from "./topic_producer.ts";
 export type { TopicRange, TopicRecord } from "./topic_reader.ts";
 export { TopicSubscription } from "./topic_subscription.ts";

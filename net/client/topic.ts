@@ -6,15 +6,12 @@
 import {
   type Bytes,
   type Checks,
-  describeType,
-  invalidArgumentError,
   limit,
   optional,
   type WholeNumber,
 } from "../../core/text/arguments.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
-import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import {
   appendOnce,
   IDEMPOTENCY_CHECKS,
@@ -24,15 +21,7 @@ import {
 } from "./produce.ts";
 import { type FoundRecord, GET_CHECKS, type GetOptions } from "./get.ts";
 import type { JobBatcher } from "./job_batcher.ts";
-import {
-  checkMode,
-  checkOffsetOrDate,
-  fromWirePlan,
-  isDryRun,
-  type Mode,
-  type Plan,
-} from "./plan.ts";
-import { olderLeaderError } from "./topics.ts";
+import type { Plan } from "./plan.ts";
 import {
   createRecordTransform,
   RECORD_OPTION_CHECKS,
@@ -63,6 +52,11 @@ import {
   TopicWriter,
   type WriterDependencies,
 } from "./topic_writer.ts";
+import {
+  type TopicErasureOptions,
+  type TopicTrimOptions,
+  trimTopic,
+} from "./topic_trim.ts";
 import type { Transact } from "./transact.ts";
 import {
   type TopicTransformOptions,
@@ -71,7 +65,7 @@ import {
 } from "./transform.ts";
 import type { LeaderCall } from "./unary.ts";
 import { type TopicWorkOptions, Work } from "./work.ts";
-import { deletionTarget, rejectSurplusMode } from "./arguments.ts";
+import { rejectSurplusMode } from "./arguments.ts";
 
 /** The options of {@link TopicClient.produce}. */
 export interface TopicProduceSettings
@@ -105,14 +99,6 @@ export interface TopicProducerSettings {
   readonly inFlightBytesMax?: number;
 }
 
-/** The options of {@link TopicClient.trim}. */
-export interface TopicTrimOptions {
-  /** The records that were appended before this time are deleted; with "latest", all readable records. */
-  readonly before: Date | "latest";
-  /** Whether to apply or only preview the change. Defaults to "do". */
-  readonly mode?: Mode;
-}
-
 const PRODUCE_CHECKS = {
   partition: optional(checkPartition),
   ...RECORD_OPTION_CHECKS,
@@ -123,12 +109,6 @@ const PRODUCER_CHECKS = {
   partition: optional(checkPartition),
   inFlightBytesMax: optional(limit),
 } satisfies Checks<TopicProducerSettings>;
-
-const TRIM_CHECKS = {
-  before: (value: unknown, name: string): Date | "latest" =>
-    value === "latest" ? value : checkDate(value, name),
-  mode: checkMode,
-} satisfies Checks<TopicTrimOptions>;
 
 /**
  * The dependencies of a {@link TopicClient}.
@@ -340,32 +320,16 @@ export class TopicClient {
 
   /**
    * Deletes the records that were appended before a time, in all partitions. The
-   * remaining records keep their offsets.
+   * remaining records keep their offsets. The results and errors of jobs remain until
+   * they expire, unless an option erases them.
    *
    * @returns What the trim changed, or would change in a dry run.
-   * @throws {ProglogError} `invalid_argument` if the time is in the future.
+   * @throws {ProglogError} `invalid_argument` if the time is in the future. For
+   * `eraseResultOf`, `not_found` if the job is unknown, and `conflict` if it is open.
    */
-  async trim(options: TopicTrimOptions): Promise<Plan> {
+  async trim(options: TopicTrimOptions | TopicErasureOptions): Promise<Plan> {
     rejectSurplusMode(arguments[1], "topic.trim()");
-    const { before, mode } = readOptions(options, TRIM_CHECKS, {
-      call: "topic.trim()",
-      selectors: ["before"],
-      isDestructive: !isDryRun(options?.mode),
-    });
-    const { plan, beforeLatest } = await this.#deps.callLeader(
-      TopicRecords.method.trim,
-      {
-        topic: deletionTarget(this.name, "topic", mode),
-        ...before === "latest"
-          ? { beforeLatest: true }
-          : { beforeTimeMs: BigInt(before.getTime()) },
-        dryRun: isDryRun(mode),
-      },
-    );
-    if (before === "latest" && !beforeLatest) {
-      throw olderLeaderError(`empty topic "${this.name}"`, "0.7.0");
-    }
-    return fromWirePlan(plan);
+    return await trimTopic(this.#deps.callLeader, this.name, options);
   }
 }
 
@@ -381,13 +345,4 @@ async function* flattenPages(
       }
     }
   }
-}
-
-function checkDate(value: unknown, name: string): Date {
-  const position = checkOffsetOrDate(value, name);
-  if (typeof position !== "number") return position;
-  throw invalidArgumentError(name, {
-    actual: describeType(value),
-    expected: "a Date, because each partition has its own offsets",
-  });
 }

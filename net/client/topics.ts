@@ -49,6 +49,11 @@ export interface TopicInfo extends TopicDefinition {
   /** Approximate size of the records on one node's disk, in bytes. */
   readonly sizeBytes: number;
   /**
+   * Approximate size of its results, waiting jobs, job IDs, idempotency keys and
+   * schedules, in bytes. `sizeBytes` omits them. A leader before 0.9.0 reports 0.
+   */
+  readonly hiddenBytes: number;
+  /**
    * The time of the last append, in milliseconds since the Unix epoch; undefined
    * if there was none.
    */
@@ -337,6 +342,7 @@ function toTopicInfo(topic: WireTopic): TopicInfo {
     ...toDefinition(topic),
     recordCount: Number(topic.recordCount),
     sizeBytes: Number(topic.sizeBytes),
+    hiddenBytes: Number(topic.hiddenBytes),
     appendedMs: Number(topic.appendedMs) || undefined,
     partitions: topic.partitions.map(toPartitionInfo),
   };

@@ -13,6 +13,7 @@ import type {
   LogInfo,
   Plan,
   ProglogClient,
+  TopicTrimOptions,
   TrimOptions,
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -74,7 +75,7 @@ export function trimCommand(): AnyCommand {
       );
       await withClient(
         readClientOptions(cmd),
-        (client) => trimTopic(client, cmd, topic, before),
+        (client) => trimTopic(client, cmd, topic, { before }),
       );
     });
 }
@@ -125,14 +126,14 @@ export async function trimTopic(
   client: ProglogClient,
   command: PlanCommand,
   name: string,
-  before: Date | "latest",
+  options: Omit<TopicTrimOptions, "mode">,
 ): Promise<void> {
   const plan = await client.topic(name).trim({
-    before,
+    ...options,
     mode: readMode(command),
   });
   printPlan(plan, { json: command.opts().json, extraFields: { name } });
-  if (before !== "latest") return;
+  if (options.before !== "latest") return;
   const topic = await client.topics.describe(name, { partitions: true });
   warnOfWithheld(name, topic.partitions);
 }

@@ -46,6 +46,7 @@ import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkQueues } from "../../shared/queue_findings.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
+import { checkHiddenSpace } from "./hidden_space.ts";
 import {
   formatSubject,
   formatTableName,
@@ -182,6 +183,7 @@ async function checkCluster(
         ...checkListeners(snapshot, members),
         ...grpcDiagnoses,
         ...checkCredentials(snapshot),
+        ...await checkHiddenSpace(snapshot, options),
         ...notices,
       ],
       incidents: healthDiagnoses.length === 0

@@ -26,6 +26,7 @@ import {
   takeClusterSnapshot,
   withNodeAddresses,
 } from "../../shared/cluster_snapshot.ts";
+import { listHiddenSpace } from "../monitor/hidden_space.ts";
 import { findClusterStorage } from "../monitor/storage_findings.ts";
 import {
   formatExactDuration,
@@ -84,6 +85,11 @@ async function pack(options: ClientOptions): Promise<void> {
       ? "all disks"
       : `all nodes except ${pending.join(", ")}`;
     printEscaped(`deleted records are erased from ${scope}`);
+    if (await mayHaveResults(options)) {
+      printEscaped(
+        "the results and errors of deleted jobs remain until they expire, unless `proglog topics trim --erase-results` has erased them",
+      );
+    }
     if (storage.laggedLogCount > 0) {
       printEscaped(formatLaggedLogs(storage.laggedLogCount));
     }
@@ -106,6 +112,16 @@ async function pack(options: ClientOptions): Promise<void> {
     );
   }
   throw new ExitError(EXIT.needsAttention);
+}
+
+/** Reports whether a topic has hidden space, or the leader cannot tell. */
+async function mayHaveResults(options: ClientOptions): Promise<boolean> {
+  try {
+    return (await withClient(options, listHiddenSpace)).length > 0;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return error.details["kind"] !== "older_agent";
+  }
 }
 
 /** The arguments of `waitForErasure`. */

@@ -27,16 +27,26 @@ export function formatTopicTable(
   { nowMs, width }: View,
 ): string[] {
   if (topics.length === 0) return ["no topics"];
+  const hasHidden = topics.some(({ hiddenBytes }) => hiddenBytes > 0);
+  const ifHidden = (cell: string): string[] => hasHidden ? [cell] : [];
   return formatTable([
-    ["TOPIC", "PARTITIONS", "RECORDS", "SIZE", "LAST RECORD"],
+    [
+      "TOPIC",
+      "PARTITIONS",
+      "RECORDS",
+      "SIZE",
+      ...ifHidden("HIDDEN"),
+      "LAST RECORD",
+    ],
     ...topics.map((topic) => [
       topic.name,
       `${topic.partitionCount}`,
       formatCount(topic, topic.recordCount),
       formatSize(topic.sizeBytes),
+      ...ifHidden(formatSize(topic.hiddenBytes)),
       formatAge(topic.appendedMs, nowMs),
     ]),
-  ], { width, optional: ["LAST RECORD", "SIZE"] });
+  ], { width, optional: ["LAST RECORD", "HIDDEN", "SIZE"] });
 }
 
 /** Formats the totals, the configuration and the partitions of a topic. */
@@ -44,7 +54,7 @@ export function formatTopicDetails(
   topic: TopicInfo & Pick<LogInfo, "labels">,
   { nowMs, width }: View,
 ): string[] {
-  const { name, partitionCount, recordCount, sizeBytes } = topic;
+  const { name, partitionCount, recordCount, sizeBytes, hiddenBytes } = topic;
   const withheldCount = topic.partitions.reduce(
     (sum, partition) => sum + countWithheld(toLogEnds(partition)),
     0,
@@ -55,6 +65,12 @@ export function formatTopicDetails(
     ["topic", name],
     ["partitions", `${partitionCount}`],
     ["records", `${formatCount(topic, recordCount)}, ${formatSize(sizeBytes)}`],
+    ...(hiddenBytes > 0
+      ? [[
+        "hidden",
+        `${formatSize(hiddenBytes)} (results, waiting jobs, job IDs and keys)`,
+      ]]
+      : []),
     ...(withheldCount > 0
       ? [[
         "withheld",
@@ -122,6 +138,7 @@ export function topicToJson(topic: TopicInfo): Record<string, unknown> {
     ...definitionToJson(topic),
     record_count: topic.recordCount,
     size_bytes: topic.sizeBytes,
+    hidden_bytes: topic.hiddenBytes,
     appended_ms: topic.appendedMs ?? null,
   };
 }

@@ -10,10 +10,11 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { CommandWith, OptionsOf } from "../../options/commander.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { prefixOption } from "../../shared/topic_option.ts";
+import { findPartitionLog, prefixOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,
@@ -119,4 +120,17 @@ export async function reportDeadLetterLogs(
   if (remaining.size === 0) return;
   const command = formatCommand("topics delete", [...remaining]);
   printNotice(`dead jobs are kept; to delete them, run \`${command}\``);
+}
+
+/** Returns the log of a partition of the only topic that a command names. */
+export function findLog(
+  cmd: ClientCommand,
+  partition?: number,
+): Promise<string> {
+  if (cmd.args.length !== 1 || "prefix" in cmd.opts()) {
+    cmd.error("--partition and an offset require exactly one topic");
+  }
+  const find = (client: ProglogClient) =>
+    findPartitionLog(client, cmd.args[0]!, partition);
+  return withClient(readClientOptions(cmd), find);
 }

@@ -10,7 +10,6 @@ import {
 } from "../../options/commander.ts";
 import {
   addClientOptions,
-  type ClientCommand,
   commandLineOnly,
   defineCommand,
   listOption,
@@ -21,10 +20,7 @@ import {
   ifNotExistsOption,
   warnOfOtherSettings,
 } from "../../options/if_not_exists.ts";
-import {
-  findPartitionLog,
-  partitionOption,
-} from "../../shared/topic_option.ts";
+import { partitionOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,
@@ -42,10 +38,11 @@ import {
 } from "../logs/logs.ts";
 import { mayCompactMore } from "../logs/compaction_options.ts";
 import { releaseCommand } from "../logs/release.ts";
-import { beforeOption, trimLog, trimTopic } from "../logs/trim.ts";
+import { topicTrimCommand } from "./topic_trim.ts";
 import {
   changeTopics,
   defineChangeCommand,
+  findLog,
   reportDeadLetterLogs,
 } from "./topic_selection.ts";
 import {
@@ -84,7 +81,7 @@ export function topicsCommand(): AnyCommand {
     .addCommand(growCommand())
     .addCommand(renameCommand())
     .addCommand(releaseCommand())
-    .addCommand(trimCommand())
+    .addCommand(topicTrimCommand())
     .addCommand(deleteCommand());
 }
 
@@ -192,16 +189,6 @@ function describeCommand(): AnyCommand {
   });
 }
 
-/** Returns the log of a partition of the only topic that a command names. */
-function findLog(cmd: ClientCommand, partition?: number): Promise<string> {
-  if (cmd.args.length !== 1 || "prefix" in cmd.opts()) {
-    cmd.error("--partition and an offset require exactly one topic");
-  }
-  const find = (client: ProglogClient) =>
-    findPartitionLog(client, cmd.args[0]!, partition);
-  return withClient(readClientOptions(cmd), find);
-}
-
 function setCommand(): AnyCommand {
   const command = defineChangeCommand("set", {
     summary: "change the configuration and the labels of topics",
@@ -290,27 +277,6 @@ function growCommand(): AnyCommand {
       },
     })
   );
-}
-
-function trimCommand(): AnyCommand {
-  return defineChangeCommand("trim", {
-    summary: "empty topics, or delete their oldest records",
-    examples: [
-      "proglog topics trim orders payments --before 7d --dry-run",
-      "proglog topics trim orders --partition 3 --before 1000000",
-    ],
-  }).addOption(beforeOption()).addOption(partitionOption("only this partition"))
-    .action(async (_, { before, partition }, cmd) => {
-      const isTime = before === "latest" || before instanceof Date;
-      if (!isTime || partition !== undefined) {
-        return await trimLog(cmd, await findLog(cmd, partition), before);
-      }
-      await changeTopics(cmd, {
-        preview: (client, name) =>
-          client.topic(name).trim({ before, mode: "dry_run" }),
-        run: (client, name) => trimTopic(client, cmd, name, before),
-      });
-    });
 }
 
 function deleteCommand(): AnyCommand {

@@ -109,3 +109,11 @@ export function errorMessage(error: unknown): string {
 export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
+
+/** Formats the hidden space of a topic as a suffix of its size, or returns "" if it has none. */
+export function formatHiddenBytes(
+  { hiddenBytes }: { readonly hiddenBytes?: string | undefined },
+): string {
+  const sizeBytes = Number(hiddenBytes ?? 0);
+  return sizeBytes > 0 ? ` + ${formatBytes(sizeBytes)} hidden` : "";
+}

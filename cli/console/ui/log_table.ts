@@ -18,6 +18,7 @@ import {
   formatAge,
   formatBytes,
   formatCount,
+  formatHiddenBytes,
   formatShortCount,
   pluralize,
 } from "./format.ts";
@@ -174,7 +175,9 @@ function LogRow({ log, rates, defaults }: RowProps) {
         ${rates.some((value) => value > 0) &&
           html`<${Sparkline} values=${rates} />`}
       </td>
-      <td class="number">${formatBytes(Number(log.sizeBytes))}</td>
+      <td class="number">${formatBytes(
+        Number(log.sizeBytes),
+      )}<small>${formatHiddenBytes(log)}</small></td>
       <td class="number wide">${formatAge(Number(log.appendedMs))}</td>
       <td class="wide">${formatRetention(log, defaults)}</td>
     </tr>

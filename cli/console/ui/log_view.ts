@@ -23,6 +23,7 @@ import {
   formatBytes,
   formatCount,
   formatDuration,
+  formatHiddenBytes,
   pluralize,
 } from "./format.ts";
 
@@ -129,7 +130,9 @@ function describeLog(
   const bound = log.settings?.compaction && range !== "" ? "up to " : "";
   return `${bound}${pluralize(nextOffset - lowestOffset, "record")}${range}, ${
     formatBytes(Number(log.sizeBytes))
-  }; keeps ${formatRetention(log, defaults)}${describeCompaction(log)}`;
+  }${formatHiddenBytes(log)}; keeps ${formatRetention(log, defaults)}${
+    describeCompaction(log)
+  }`;
 }
 
 function describeCompaction({ settings }: LogInfo): string {

@@ -1,7 +1,13 @@
 /** The page of one topic: its records, partitions, consumer groups and settings. */
 import { useState } from "preact/hooks";
 import { call, OLDER_AGENT_MESSAGE } from "./api.ts";
-import { formatAge, formatBytes, formatCount, pluralize } from "./format.ts";
+import {
+  formatAge,
+  formatBytes,
+  formatCount,
+  formatHiddenBytes,
+  pluralize,
+} from "./format.ts";
 import { GroupTable } from "./groups_view.ts";
 import { formatPartitionLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
@@ -100,7 +106,7 @@ function describeTopic(state: TopicState, defaults: Props["defaults"]): string {
   const totals = [
     pluralize(partitionCount, "partition"),
     bound + pluralize(Number(recordCount), "record"),
-    formatBytes(Number(sizeBytes)),
+    formatBytes(Number(sizeBytes)) + formatHiddenBytes(state.topic),
   ].join(", ");
   return `${totals}; keeps ${formatTopicRetention(state, defaults)}`;
 }

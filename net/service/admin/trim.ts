@@ -23,6 +23,7 @@ import { parseLogName } from "../access/guard.ts";
 import { withCursors } from "../logs/log_plans.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
+import { addResultsRemark } from "../queues/erasure/result_erasure.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
@@ -88,7 +89,11 @@ async function trimOnLeader(
   });
   const deletions = [{ logId: state.id, startOffset }];
   const plan = planReport(
-    addTransactionRemarks(raftGroup, effect, deletions),
+    addResultsRemark(
+      raftGroup,
+      addTransactionRemarks(raftGroup, effect, deletions),
+      state.id,
+    ),
     request,
   );
   if (request.dryRun) return { plan };

@@ -3,6 +3,7 @@
  * another log, its owner. It stores the owner's idempotency keys, job IDs, results and
  * schedules, so that only the disk limits their number. Only the leader uses it.
  */
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 
@@ -53,6 +54,16 @@ export interface LedgerEntry extends LedgerKey {
 /** Returns the entry that writes a stored one again, with the same offsets and expiry. */
 export function toCopy({ ownerId, key, stored }: LedgerEntry): NewEntry {
   return { ownerId, key, value: stored, ttlMs: Infinity, stamp: "copy" };
+}
+
+/** Returns a stored entry with another value, and the same offsets and expiry. */
+export function withValue(entry: LedgerEntry, value: Uint8Array): LedgerEntry {
+  // The value is the last field of the stored one.
+  const head = entry.stored.subarray(
+    0,
+    entry.stored.length - entry.value.length,
+  );
+  return { ...entry, value, stored: concatBytes([head, value]) };
 }
 
 /** Returns the error for a write whose ledger does not exist. A retry creates it. */

@@ -17,6 +17,7 @@ import {
   mapCompactionDurations,
 } from "../../../core/cluster/logs/setting_table.ts";
 import type { GroupReplica } from "../replica.ts";
+import { sumHiddenBytes } from "./hidden_space.ts";
 import { isProducerChange } from "../../../core/cluster/logs/setting_rules.ts";
 
 /**
@@ -47,6 +48,8 @@ export interface LogInfo {
   /** The offset at which reads stop. It is set while an open transaction withholds records. */
   readonly stableOffset?: number | undefined;
   readonly sizeBytes: number;
+  /** The size of the hidden logs of its topic. It is set for partition 0, unless it is 0. */
+  readonly hiddenBytes?: number | undefined;
   /** The time of the latest append. */
   readonly appendedMs: number;
   readonly createdMs: number;
@@ -72,10 +75,15 @@ export function describeLog(
   // A row with the totals of a topic has no stable offset.
   const isWithholding = stableOffset < log.nextOffset &&
     log.nextOffset === logs.nextOffset(log.id);
-  const info = isWithholding
-    ? { ...describeState(log), stableOffset }
-    : describeState(log);
   const found = topics.findByLog(log.id);
+  const hiddenBytes = found?.partition === 0
+    ? sumHiddenBytes({ logs }, found.topic.logIds)
+    : 0;
+  const info = {
+    ...describeState(log),
+    ...(isWithholding && { stableOffset }),
+    ...(hiddenBytes > 0 && { hiddenBytes }),
+  };
   if (found === undefined || found.topic.logIds.length === 1) return info;
   const { topic: { name, logIds }, partition } = found;
   return { ...info, topic: name, partition, partitionCount: logIds.length };

@@ -22,6 +22,7 @@ import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 import { partitionsWithCursors } from "../logs/log_plans.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import { planReport } from "../plan_report.ts";
+import { ResultErasure } from "../queues/erasure/result_erasure.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
   type ApiOperation,
@@ -107,6 +108,10 @@ async function trimTopic(
   checkTrimTime(raftGroup, beforeTimeMs);
   const topic = findLiveTopic(raftGroup, name);
   if (topic === undefined) throw noSuchTopicError(name);
+  const erasure = await ResultErasure.prepare(raftGroup, call, {
+    topic,
+    request,
+  });
   const logs = topic.logIds.map((id) => replica.logById(id));
   const context = leaderContext(raftGroup, call);
   const offsets: Offset[] = [];
@@ -137,7 +142,9 @@ async function trimTopic(
     logId,
     startOffset: offsets[partition]!,
   }));
-  const plan = addTransactionRemarks(raftGroup, effect, deletions);
+  const plan = erasure.describe(
+    addTransactionRemarks(raftGroup, effect, deletions),
+  );
   if (!request.dryRun) {
     await forEachConcurrently(
       logs.entries(),
@@ -148,5 +155,9 @@ async function trimTopic(
       },
     );
   }
-  return { plan: planReport(plan, request), beforeLatest };
+  return {
+    plan: planReport(plan, request),
+    beforeLatest,
+    ...await erasure.run(),
+  };
 }

@@ -5,6 +5,7 @@ import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { sumHiddenBytes } from "../logs/hidden_space.ts";
 import { isPermitted, redactTopic, VIEW_ACTIONS } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
@@ -50,7 +51,11 @@ function* readPage(
       call.peer,
       describeTopic(raftGroup, topic),
     );
-    topics.push({ ...info, ...sumPartitions(partitionLogs(raftGroup, topic)) });
+    topics.push({
+      ...info,
+      ...sumPartitions(partitionLogs(raftGroup, topic)),
+      hiddenBytes: sumHiddenBytes(raftGroup.replica, topic.logIds),
+    });
     configCount += Object.keys(info.configs).length;
   }
   return { topics, nextPage: "" };
@@ -71,6 +76,7 @@ export function inspectTopic(
   return {
     ...redactTopic(raftGroup.guard, call.peer, describeTopic(raftGroup, topic)),
     ...sumPartitions(logs),
+    hiddenBytes: sumHiddenBytes(raftGroup.replica, topic.logIds),
     withheldCount,
     partitions: includePartitions
       ? logs.map((log, n) => describePartition(raftGroup, log, n))

@@ -56,12 +56,14 @@ const LONG_TEXT = convert(BYTES, {
 });
 
 const FAILURE_FIELDS = { attempts: varint, reason: text, stack: LONG_TEXT };
-const FAILURE = struct({
+/** The layout of the value of a failure entry. */
+export const FAILURE = struct({
   ...FAILURE_FIELDS,
   isDead: convert(u8, { toStored: Number, fromStored: (code) => code === 1 }),
 });
 
-const OUTCOME = struct({
+/** The layout of the value of an outcome entry. */
+export const OUTCOME = struct({
   attempts: varint,
   reason: text,
   finishedMs: varint,
@@ -76,7 +78,8 @@ const ORIGIN = struct({
   replaces: optional(struct({ partition: varint, offset: varint })),
 });
 
-const POSITION = struct({
+/** The layout of the value of an ID entry. */
+export const POSITION = struct({
   partition: varint,
   /** The log's queues at the add. They show whether a trim may have deleted the job. */
   queues: list(struct({ epoch: varint, deletedCount: varint })),

@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file proglog/v1/topic_records.proto.
  */
 export const file_proglog_v1_topic_records: GenFile = /*@__PURE__*/
-  fileDesc("Ch5wcm9nbG9nL3YxL3RvcGljX3JlY29yZHMucHJvdG8SCnByb2dsb2cudjEiNAoPUGFydGl0aW9uT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiwAEKFVByb2R1Y2VUb1RvcGljUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIfCgdyZWNvcmRzGAIgAygLMg4ubG9nLnYxLlJlY29yZBIWCglwYXJ0aXRpb24YAyABKA1IAIgBARITCgtwcm9kdWNlcl9pZBgEIAEoBhIQCghzZXF1ZW5jZRgFIAEoBBIXCg9wYXJ0aXRpb25fY291bnQYBiABKA0SEQoJZXhwZWN0X2lkGAcgASgNQgwKCl9wYXJ0aXRpb24iawoWUHJvZHVjZVRvVG9waWNSZXNwb25zZRIsCgdvZmZzZXRzGAEgAygLMhsucHJvZ2xvZy52MS5QYXJ0aXRpb25PZmZzZXQSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNItACChVGZXRjaEZyb21Ub3BpY1JlcXVlc3QSDQoFdG9waWMYASABKAkSHAoFc3RhcnQYAiABKA4yDS5sb2cudjEuU3RhcnQSDgoGb2Zmc2V0GAMgASgEEhAKCHBvc2l0aW9uGAQgASgJEhIKCnBhcnRpdGlvbnMYBSADKA0SDQoFbGltaXQYBiABKA0SDwoHd2FpdF9tcxgHIAEoDRIoCgtjb25zaXN0ZW5jeRgIIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeRIdCgZhdF9lbmQYCSABKA4yDS5sb2cudjEuQXRFbmQSLAoHb2Zmc2V0cxgKIAMoCzIbLnByb2dsb2cudjEuUGFydGl0aW9uT2Zmc2V0EhQKDHNraXBfZGVsZXRlZBgLIAEoCBIUCgxvZmZzZXRzX29ubHkYDCABKAgSEQoJZXhwZWN0X2lkGA0gASgNIoECChZGZXRjaEZyb21Ub3BpY1Jlc3BvbnNlEigKB3JlY29yZHMYASADKAsyFy5wcm9nbG9nLnYxLlRvcGljUmVjb3JkEhAKCHBvc2l0aW9uGAIgASgJEhEKCWlzX2F0X2VuZBgDIAEoCBIVCg1kZWxldGVkX2NvdW50GAQgASgEEiwKB29mZnNldHMYBSADKAsyGy5wcm9nbG9nLnYxLlBhcnRpdGlvbk9mZnNldBIKCgJpZBgGIAEoDRIXCg9wYXJ0aXRpb25fY291bnQYByABKA0SGwoOd2l0aGhlbGRfY291bnQYCCABKARIAIgBAUIRCg9fd2l0aGhlbGRfY291bnQiWAoLVG9waWNSZWNvcmQSEQoJcGFydGl0aW9uGAEgASgNEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSFgoOYXBwZW5kX3RpbWVfbXMYAyABKAQiYQoQVHJpbVRvcGljUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIWCg5iZWZvcmVfdGltZV9tcxgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhUKDWJlZm9yZV9sYXRlc3QYBCABKAgiSgoRVHJpbVRvcGljUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbhIVCg1iZWZvcmVfbGF0ZXN0GAIgASgIMvUBCgxUb3BpY1JlY29yZHMSUAoHUHJvZHVjZRIhLnByb2dsb2cudjEuUHJvZHVjZVRvVG9waWNSZXF1ZXN0GiIucHJvZ2xvZy52MS5Qcm9kdWNlVG9Ub3BpY1Jlc3BvbnNlEk4KBUZldGNoEiEucHJvZ2xvZy52MS5GZXRjaEZyb21Ub3BpY1JlcXVlc3QaIi5wcm9nbG9nLnYxLkZldGNoRnJvbVRvcGljUmVzcG9uc2USQwoEVHJpbRIcLnByb2dsb2cudjEuVHJpbVRvcGljUmVxdWVzdBodLnByb2dsb2cudjEuVHJpbVRvcGljUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_log_v1_log, file_proglog_v1_plan]);
+  fileDesc("Ch5wcm9nbG9nL3YxL3RvcGljX3JlY29yZHMucHJvdG8SCnByb2dsb2cudjEiNAoPUGFydGl0aW9uT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiwAEKFVByb2R1Y2VUb1RvcGljUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIfCgdyZWNvcmRzGAIgAygLMg4ubG9nLnYxLlJlY29yZBIWCglwYXJ0aXRpb24YAyABKA1IAIgBARITCgtwcm9kdWNlcl9pZBgEIAEoBhIQCghzZXF1ZW5jZRgFIAEoBBIXCg9wYXJ0aXRpb25fY291bnQYBiABKA0SEQoJZXhwZWN0X2lkGAcgASgNQgwKCl9wYXJ0aXRpb24iawoWUHJvZHVjZVRvVG9waWNSZXNwb25zZRIsCgdvZmZzZXRzGAEgAygLMhsucHJvZ2xvZy52MS5QYXJ0aXRpb25PZmZzZXQSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNItACChVGZXRjaEZyb21Ub3BpY1JlcXVlc3QSDQoFdG9waWMYASABKAkSHAoFc3RhcnQYAiABKA4yDS5sb2cudjEuU3RhcnQSDgoGb2Zmc2V0GAMgASgEEhAKCHBvc2l0aW9uGAQgASgJEhIKCnBhcnRpdGlvbnMYBSADKA0SDQoFbGltaXQYBiABKA0SDwoHd2FpdF9tcxgHIAEoDRIoCgtjb25zaXN0ZW5jeRgIIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeRIdCgZhdF9lbmQYCSABKA4yDS5sb2cudjEuQXRFbmQSLAoHb2Zmc2V0cxgKIAMoCzIbLnByb2dsb2cudjEuUGFydGl0aW9uT2Zmc2V0EhQKDHNraXBfZGVsZXRlZBgLIAEoCBIUCgxvZmZzZXRzX29ubHkYDCABKAgSEQoJZXhwZWN0X2lkGA0gASgNIoECChZGZXRjaEZyb21Ub3BpY1Jlc3BvbnNlEigKB3JlY29yZHMYASADKAsyFy5wcm9nbG9nLnYxLlRvcGljUmVjb3JkEhAKCHBvc2l0aW9uGAIgASgJEhEKCWlzX2F0X2VuZBgDIAEoCBIVCg1kZWxldGVkX2NvdW50GAQgASgEEiwKB29mZnNldHMYBSADKAsyGy5wcm9nbG9nLnYxLlBhcnRpdGlvbk9mZnNldBIKCgJpZBgGIAEoDRIXCg9wYXJ0aXRpb25fY291bnQYByABKA0SGwoOd2l0aGhlbGRfY291bnQYCCABKARIAIgBAUIRCg9fd2l0aGhlbGRfY291bnQiWAoLVG9waWNSZWNvcmQSEQoJcGFydGl0aW9uGAEgASgNEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSFgoOYXBwZW5kX3RpbWVfbXMYAyABKAQipwEKEFRyaW1Ub3BpY1JlcXVlc3QSDQoFdG9waWMYASABKAkSFgoOYmVmb3JlX3RpbWVfbXMYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCBIVCg1iZWZvcmVfbGF0ZXN0GAQgASgIEhUKDWVyYXNlX3Jlc3VsdHMYBSABKAgSFwoPZXJhc2VfcmVzdWx0X29mGAYgASgJEhQKDGVyYXN1cmVfcGFnZRgHIAEoBCJ9ChFUcmltVG9waWNSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuEhUKDWJlZm9yZV9sYXRlc3QYAiABKAgSFgoOZXJhc2VzX3Jlc3VsdHMYAyABKAgSGQoRbmV4dF9lcmFzdXJlX3BhZ2UYBCABKAQy9QEKDFRvcGljUmVjb3JkcxJQCgdQcm9kdWNlEiEucHJvZ2xvZy52MS5Qcm9kdWNlVG9Ub3BpY1JlcXVlc3QaIi5wcm9nbG9nLnYxLlByb2R1Y2VUb1RvcGljUmVzcG9uc2USTgoFRmV0Y2gSIS5wcm9nbG9nLnYxLkZldGNoRnJvbVRvcGljUmVxdWVzdBoiLnByb2dsb2cudjEuRmV0Y2hGcm9tVG9waWNSZXNwb25zZRJDCgRUcmltEhwucHJvZ2xvZy52MS5UcmltVG9waWNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5UcmltVG9waWNSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_log_v1_log, file_proglog_v1_plan]);
 
 /**
  * An offset in a partition.
@@ -369,6 +369,29 @@ export type TrimTopicRequest = Message<"proglog.v1.TrimTopicRequest"> & {
    * @generated from field: bool before_latest = 4;
    */
   beforeLatest: boolean;
+
+  /**
+   * Also erases the results and errors of the topic's deleted jobs, including those of
+   * earlier trims. The jobs keep their IDs and states.
+   *
+   * @generated from field: bool erase_results = 5;
+   */
+  eraseResults: boolean;
+
+  /**
+   * The ID of a job that has ended, or PARTITION:OFFSET for a job without one. Erases its
+   * result and errors.
+   *
+   * @generated from field: string erase_result_of = 6;
+   */
+  eraseResultOf: string;
+
+  /**
+   * The `next_erasure_page` of the previous response.
+   *
+   * @generated from field: uint64 erasure_page = 7;
+   */
+  erasurePage: bigint;
 };
 
 /**
@@ -393,6 +416,21 @@ export type TrimTopicResponse = Message<"proglog.v1.TrimTopicResponse"> & {
    * @generated from field: bool before_latest = 2;
    */
   beforeLatest: boolean;
+
+  /**
+   * Confirms `erase_results` or `erase_result_of`. An agent before 0.9.0 ignores them.
+   *
+   * @generated from field: bool erases_results = 3;
+   */
+  erasesResults: boolean;
+
+  /**
+   * If it is not 0, the erasure is incomplete. Repeat the request with this `erasure_page`,
+   * and without `before_time_ms` and `before_latest`.
+   *
+   * @generated from field: uint64 next_erasure_page = 4;
+   */
+  nextErasurePage: bigint;
 };
 
 /**

@@ -1,0 +1,97 @@
+/** `proglog topics trim`: deletes the oldest records of topics, and erases results of jobs. */
+import type {
+  Mode,
+  Plan,
+  ProglogClient,
+  TopicTrimOptions,
+} from "../../../net/client/mod.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
+import {
+  commandLineOnly,
+  readClientOptions,
+  valueOption,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  type PlanCommand,
+  printPlan,
+  readMode,
+  runPlan,
+} from "../../shared/plan.ts";
+import { partitionOption } from "../../shared/topic_option.ts";
+import { beforeOption, trimLog, trimTopic } from "../logs/trim.ts";
+import {
+  changeTopics,
+  defineChangeCommand,
+  findLog,
+} from "./topic_selection.ts";
+
+/** Creates the `proglog topics trim` command. */
+export function topicTrimCommand(): AnyCommand {
+  return defineChangeCommand("trim", {
+    summary: "empty topics, or delete their oldest records",
+    examples: [
+      "proglog topics trim orders payments --before 7d --dry-run",
+      "proglog topics trim orders --partition 3 --before 1000000",
+      "proglog topics trim mail --before 30d --erase-results",
+      "proglog topics trim mail --erase-result-of order-1",
+    ],
+  }).addOption(beforeOption().makeOptionMandatory(false))
+    .addOption(partitionOption("only this partition"))
+    .addOption(commandLineOnly(
+      new Option(
+        "--erase-results",
+        "also erase the results and errors of all deleted jobs, which otherwise remain until they expire",
+      ),
+    ))
+    .addOption(commandLineOnly(
+      valueOption(
+        "--erase-result-of <id>",
+        "instead of --before: erase the result and errors of one job that has ended; a job without an ID is PARTITION:OFFSET",
+        (value) => ({ ok: true, value }),
+      ).conflicts(["before", "partition", "prefix", "eraseResults"]),
+    ))
+    .action(async (names, values, cmd) => {
+      const { before, partition, eraseResults, eraseResultOf } = values;
+      if (eraseResultOf !== undefined) {
+        if (names.length !== 1) {
+          cmd.error("--erase-result-of requires exactly one topic");
+        }
+        const erase = (client: ProglogClient, mode: Mode): Promise<Plan> =>
+          client.topic(names[0]!).trim({ eraseResultOf, mode });
+        return await runPlan(cmd, erase, () => true);
+      }
+      if (before === undefined) {
+        return cmd.error("required option '--before <position>' not specified");
+      }
+      const isTime = before === "latest" || before instanceof Date;
+      if (!isTime || partition !== undefined) {
+        await trimLog(cmd, await findLog(cmd, partition), before);
+        if (eraseResults) await eraseDeletedResults(cmd, names[0]!);
+        return;
+      }
+      const options: TopicTrimOptions = { before, eraseResults };
+      await changeTopics(cmd, {
+        preview: async (client, name) => ({
+          ...await client.topic(name).trim({ ...options, mode: "dry_run" }),
+          isDestructive: eraseResults === true,
+        }),
+        run: (client, name) => trimTopic(client, cmd, name, options),
+      });
+    });
+}
+
+/** Erases the results of a topic's deleted jobs, after the trim of one partition. */
+async function eraseDeletedResults(
+  command: PlanCommand,
+  name: string,
+): Promise<void> {
+  const options = readClientOptions(command);
+  const request = { eraseResults: true, mode: readMode(command) };
+  const plan = await withClient(
+    options,
+    (client) => client.topic(name).trim(request),
+  );
+  // The JSON output is the one object that the trim has printed.
+  if (!options.json) printPlan(plan, options);
+}

@@ -1,0 +1,111 @@
+/** Trims a topic, and erases the results of its jobs, for `TopicClient.trim`. */
+import {
+  type Checks,
+  describeType,
+  flag,
+  invalidArgumentError,
+  optional,
+} from "../../core/text/arguments.ts";
+import { readOptions } from "../os/options.ts";
+import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
+import { deletionTarget } from "./arguments.ts";
+import { type JobId, jobId } from "./new_jobs.ts";
+import {
+  checkMode,
+  checkOffsetOrDate,
+  fromWirePlan,
+  isDryRun,
+  type Mode,
+  type Plan,
+} from "./plan.ts";
+import { olderLeaderError } from "./topics.ts";
+import type { LeaderCall } from "./unary.ts";
+
+/** The options of `TopicClient.trim` that erase results. Alone, they delete no records. */
+export interface TopicErasureOptions {
+  /**
+   * Whether to erase the results and errors of all deleted jobs, including those of
+   * earlier trims. The jobs keep their IDs and states.
+   */
+  readonly eraseResults?: boolean | undefined;
+  /**
+   * The ID of a job that has ended, or "PARTITION:OFFSET" for a job without one. Its
+   * result and errors are erased.
+   */
+  readonly eraseResultOf?: JobId | undefined;
+  /** Whether to apply or only preview the change. Defaults to "do". */
+  readonly mode?: Mode;
+}
+
+/** The options of `TopicClient.trim`. */
+export interface TopicTrimOptions extends TopicErasureOptions {
+  /** The records that were appended before this time are deleted; with "latest", all readable records. */
+  readonly before: Date | "latest";
+}
+
+const TRIM_CHECKS = {
+  before: optional(checkBefore),
+  eraseResults: optional(flag),
+  eraseResultOf: optional(jobId),
+  mode: checkMode,
+} satisfies Checks<Partial<TopicTrimOptions>>;
+
+/** Validates the options of a trim, sends its requests, and returns its plan. */
+export async function trimTopic(
+  callLeader: LeaderCall,
+  name: string,
+  options: TopicTrimOptions | TopicErasureOptions,
+): Promise<Plan> {
+  const checked = readOptions(options, TRIM_CHECKS, {
+    call: "topic.trim()",
+    selectors: ["before", "eraseResultOf"],
+    isDestructive: !isDryRun(options?.mode),
+  });
+  const { eraseResults = false, eraseResultOf = "", mode } = checked;
+  const isErasure = eraseResults || eraseResultOf !== "";
+  const before = isErasure
+    ? checked.before
+    : checkBefore(checked.before, "before");
+  const { trim } = TopicRecords.method;
+  const topic = deletionTarget(name, "topic", mode);
+  const erasure = { topic, eraseResults, eraseResultOf };
+  // An older leader would delete the records and keep the results.
+  if (isErasure) {
+    const { erasesResults } = await callLeader(trim, {
+      ...erasure,
+      dryRun: true,
+    });
+    if (!erasesResults) throw olderErasureError(name);
+  }
+  let response = await callLeader(trim, {
+    ...erasure,
+    ...before === "latest"
+      ? { beforeLatest: true }
+      : { beforeTimeMs: BigInt(before?.getTime() ?? 0) },
+    dryRun: isDryRun(mode),
+  });
+  if (before === "latest" && !response.beforeLatest) {
+    throw olderLeaderError(`empty topic "${name}"`, "0.7.0");
+  }
+  const plan = fromWirePlan(response.plan);
+  while (response.nextErasurePage > 0n) {
+    const erasurePage = response.nextErasurePage;
+    response = await callLeader(trim, { ...erasure, erasurePage });
+  }
+  if (isErasure && !response.erasesResults) throw olderErasureError(name);
+  return plan;
+}
+
+function olderErasureError(name: string): Error {
+  return olderLeaderError(`erase results in topic "${name}"`, "0.9.0");
+}
+
+function checkBefore(value: unknown, name: string): Date | "latest" {
+  if (value === "latest") return value;
+  const position = checkOffsetOrDate(value, name);
+  if (typeof position !== "number") return position;
+  throw invalidArgumentError(name, {
+    actual: describeType(value),
+    expected: "a Date, because each partition has its own offsets",
+  });
+}

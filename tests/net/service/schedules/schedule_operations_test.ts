@@ -1,6 +1,11 @@
 /** Tests the requests for schedules that the client cannot send. */
 import assert from "node:assert/strict";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { writeEntries } from "../../../../net/service/schedules/run_schedule.ts";
+import {
+  readSchedule,
+  toScheduleEntry,
+} from "../../../../net/service/schedules/schedule_entries.ts";
 import { AccessCluster } from "../access/cluster.ts";
 import { rpc } from "../access/requests.ts";
 
@@ -31,5 +36,31 @@ Deno.test("PutSchedule rejects a malformed request, and names the cause", async 
     assert.equal(status, "INVALID_ARGUMENT", body);
     assert.match(body, message);
   }
+  await cluster.stop();
+});
+
+Deno.test("PutSchedule accepts an ambiguous expression only if the schedule already has it", async () => {
+  const cluster = await AccessCluster.start();
+  const put = async (id, cron) => {
+    const request = { topic: "default", id, schedule: { cron } };
+    const { forms } = rpc(Queues.method.putSchedule, request);
+    const form = forms.find(({ name }) => name === "application/json");
+    return (await cluster.settled(form.send(cluster.leader, "bob"))).status;
+  };
+  const ambiguous = "0 10 * * ? *";
+  assert.equal(await put("a", cron), "OK");
+  assert.equal(await put("a", ambiguous), "INVALID_ARGUMENT");
+  // This stores the expression as an agent of 0.8.0 did.
+  const { group, replica } = cluster.leader;
+  const ref = { ownerId: replica.logs.findId("default"), id: "a" };
+  const { definition, progress } = await cluster.settled(
+    readSchedule(group.ledgers, ref, new AbortController().signal),
+  );
+  const schedule = { definition: { ...definition, cron: ambiguous }, progress };
+  await cluster.settled(
+    writeEntries(group, [], [toScheduleEntry(ref, schedule)]),
+  );
+  assert.equal(await put("a", ambiguous), "OK");
+  assert.equal(await put("b", ambiguous), "INVALID_ARGUMENT");
   await cluster.stop();
 });

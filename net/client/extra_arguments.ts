@@ -28,14 +28,23 @@ export function checkExtraArguments(
   names: readonly string[],
 ): void {
   const extras = Array.from(args).slice(names.length);
-  const isCallback = typeof args[1] === "number" && Array.isArray(args[2]);
-  if (isCallback || extras.every((extra) => extra === undefined)) return;
+  if (isArrayCallback(args) || extras.every((extra) => extra === undefined)) {
+    return;
+  }
   throw new ProglogError(
     "invalid_argument",
     `Cannot call ${call} with ${args.length} arguments: it takes (${
       names.join(", ")
     })`,
   );
+}
+
+/**
+ * Reports whether the arguments are those that `Array.prototype.map` passes to a callback.
+ * @internal
+ */
+export function isArrayCallback(args: IArguments): boolean {
+  return typeof args[1] === "number" && Array.isArray(args[2]);
 }
 
 /**

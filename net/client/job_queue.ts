@@ -9,18 +9,22 @@ import {
   abortSignal,
   callback,
   type CheckedOptions,
+  invalidArgumentError,
   listOf,
+  omittable,
   optional,
 } from "../../core/text/arguments.ts";
+import { sleep } from "../../core/timing/time.ts";
 import { readOptions } from "../os/options.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
 import {
   checkAddArguments,
   checkExtraArguments,
   checkNotLocal,
+  isArrayCallback,
 } from "./extra_arguments.ts";
 import type { Job, JobDoneOptions } from "./job.ts";
-import type { JobInfo, UnfinishedJobState } from "./jobs.ts";
+import type { JobChanges, JobInfo, UnfinishedJobState } from "./jobs.ts";
 import {
   ADD_CHECKS,
   type AddOptions,
@@ -43,6 +47,7 @@ import {
 import { decodeJson } from "./records.ts";
 import type { Schedule, ScheduleChange, ScheduleInfo } from "./schedules.ts";
 import type { TopicDependencies } from "./topic.ts";
+import type { WorkTopic } from "./topic_work_session.ts";
 import { encodeNewJob, NEW_JOB_CHECKS } from "./transact.ts";
 import {
   type CloseOptions,
@@ -53,6 +58,8 @@ import {
 
 /** Maximum time for which one request waits for a job to finish. */
 const WAIT_MAX_MS = 30_000;
+/** The delays before `cancel` or `retry` repeats a request that has skipped its job. */
+const SKIPPED_RETRY_DELAYS_MS = [20, 100, 500];
 
 /** The state of a job, as `JobQueue.get` returns it. */
 export interface JobStatus<Data = unknown, Result = unknown> {
@@ -78,6 +85,8 @@ export interface JobStatus<Data = unknown, Result = unknown> {
 export interface QueueJob<Data = unknown, Result = unknown> extends Job {
   /** The ID of the job, or "PARTITION:OFFSET" for a record that was produced without one. */
   readonly id: string;
+  /** The topic of the job's queue. */
+  readonly topic: string;
   /** The input of the job. */
   readonly data: Data;
   /** Like `Job.done`, but also stores `result` in place of the handler's return value. */
@@ -85,10 +94,30 @@ export interface QueueJob<Data = unknown, Result = unknown> extends Job {
 }
 
 /** The options of `JobQueue.work`. */
-export type QueueWorkOptions = Pick<
-  WorkOptions,
-  "concurrency" | "worker" | "leaseMs" | "jobTimeoutMs" | "signal" | "onWarning"
->;
+export interface QueueWorkOptions<Data = unknown, Result = unknown>
+  extends
+    Pick<
+      WorkOptions,
+      | "concurrency"
+      | "worker"
+      | "leaseMs"
+      | "jobTimeoutMs"
+      | "signal"
+      | "onWarning"
+    > {
+  /**
+   * Further queues of the same client, in order of preference. The worker takes a job from
+   * one of them only while the earlier queues have none that is ready. `concurrency`
+   * limits the jobs of all queues together.
+   */
+  readonly fallbackQueues?: readonly JobQueue<Data, Result>[];
+}
+
+/** The options of `JobQueue.retry`. */
+export interface QueueRetryOptions<Data = unknown> {
+  /** The corrected input of the job. It needs agents of version 0.9.0 or later. */
+  readonly data?: Data;
+}
 
 /** A running worker of a `JobQueue`. */
 export interface QueueWorker {
@@ -238,7 +267,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
       const job = await abandonOnAbort(this.#whenOpen(poll), signal);
       if (job?.state === "done") return job.result as Result;
       if (job?.state !== "dead" && job?.state !== "canceled") continue;
-      const reason = job.state === "dead" && job.error ? `: ${job.error}` : "";
+      const reason = job.error ? `: ${job.error}` : "";
       throw new ProglogError(
         "conflict",
         `Job ${quoteName(job.id)} is ${job.state}${reason}`,
@@ -251,24 +280,46 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * Cancels a job that has not finished, and reports whether it did. If the job is
    * running, its signal is aborted and its result is discarded. Like `retry`, it is not
    * repeated if the leader fails during the call: the error's outcome is then "unknown".
+   *
+   * @throws {ProglogError} `conflict` if the job is open but cannot be canceled.
    */
   async cancel(id: JobId): Promise<boolean> {
     checkExtraArguments("queue.cancel()", arguments, ["id"]);
     const selection = { ...this.#select(id), drop: true };
-    const { changed } = await this.#whenOpen(() =>
-      this.#queues.discardJobs(selection)
-    );
-    return changed.length > 0;
+    return await this.#changeJob(id, {
+      action: "cancel",
+      send: () => this.#queues.discardJobs(selection),
+      appliesTo: ({ state }) => !["done", "dead", "resolved"].includes(state),
+    });
   }
 
-  /** Runs a dead job again with new attempts, and reports whether the job was dead. */
-  async retry(id: JobId): Promise<boolean> {
-    checkExtraArguments("queue.retry()", arguments, ["id"]);
-    const selection = { ...this.#select(id), state: "dead" } as const;
-    const { changed } = await this.#whenOpen(() =>
-      this.#queues.retryJobs(selection)
+  /**
+   * Runs a dead job again with new attempts, and reports whether the job was dead.
+   *
+   * @throws {ProglogError} `conflict` if the job is dead but cannot run again, for example
+   *   because its record was deleted.
+   */
+  async retry(
+    id: JobId,
+    options: QueueRetryOptions<Data> = {},
+  ): Promise<boolean> {
+    checkExtraArguments("queue.retry()", arguments, ["id", "options"]);
+    const checks = { data: omittable(encodeJson) };
+    const { data: value } = readOptions(
+      isArrayCallback(arguments) ? {} : options,
+      checks,
+      strict("queue.retry()"),
     );
-    return changed.length > 0;
+    const selection = {
+      ...this.#select(id),
+      state: "dead",
+      ...(value && { value }),
+    } as const;
+    return await this.#changeJob(id, {
+      action: "retry",
+      send: () => this.#queues.retryJobs(selection),
+      appliesTo: ({ state }) => state === "dead",
+    });
   }
 
   /**
@@ -280,25 +331,28 @@ export class JobQueue<Data = unknown, Result = unknown> {
     handler: (
       job: QueueJob<Data, Result>,
     ) => Result | void | Promise<Result | void>,
-    options: QueueWorkOptions = {},
+    options: QueueWorkOptions<Data, Result> = {},
   ): QueueWorker {
     checkExtraArguments("queue.work()", arguments, ["handler", "options"]);
     callback()(handler, "handler");
     const { concurrency, worker, leaseMs, jobTimeoutMs, signal, onWarning } =
       WORK_CHECKS;
-    readOptions(options, {
+    const { fallbackQueues = [] } = readOptions(options, {
       concurrency,
       worker,
       leaseMs,
       jobTimeoutMs,
       signal,
       onWarning,
+      fallbackQueues: optional(
+        listOf((queue, name) => this.#readFallback(queue, name)),
+      ),
     }, strict("queue.work()"));
-    const { topics, queues } = this.#deps.client;
+    const { fallbackQueues: _, ...workOptions } = { ...options };
     const work = new Work(
       this.#deps,
-      { ...options, queue: this.#queue, encodeResult },
-      { name: this.#topic, topics, queues, open: () => this.open() },
+      { ...workOptions, queue: this.#queue, encodeResult },
+      [this.#toWorkTopic(), ...fallbackQueues],
     );
     const running: QueueWorker = {
       close: (options) => work.close(options),
@@ -309,7 +363,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
         }
         const id = readJobId(job) ?? `${job.partition}:${job.offset}`;
         // A copy would read `signal`, after which an aborted job counts as interrupted.
-        return handler(Object.assign(job, { id, data: data as Data }));
+        const fields = { id, topic: job.topic!, data: data as Data };
+        return handler(Object.assign(job, fields));
       }).finally(() => this.#workers.delete(running)),
     };
     this.#workers.add(running);
@@ -417,6 +472,54 @@ export class JobQueue<Data = unknown, Result = unknown> {
       }
       throw error;
     }
+  }
+
+  /**
+   * Sends a change, and returns false only if it does not apply to the job. A leader also
+   * skips a job that it cannot change, and one before 0.9.0 does so whenever the job's
+   * state is being written, so a skipped job is looked up.
+   */
+  async #changeJob(id: JobId, { action, send, appliesTo }: {
+    readonly action: "cancel" | "retry";
+    readonly send: () => Promise<JobChanges>;
+    readonly appliesTo: (job: JobInfo) => boolean;
+  }): Promise<boolean> {
+    const lookup = { log: this.#topic, queue: this.#queue, id };
+    for (let attempt = 0;; attempt++) {
+      const { skipped: [skipped] } = await this.#whenOpen(send);
+      if (skipped === undefined) return true;
+      const job = await this.#queues.job(lookup).catch((error) => {
+        if (!isUnknownJob(error)) throw error;
+      });
+      if (!job || !appliesTo(job)) return false;
+      const delayMs = SKIPPED_RETRY_DELAYS_MS[attempt];
+      if (delayMs === undefined) {
+        throw new ProglogError(
+          "conflict",
+          `Cannot ${action} job ${quoteName(`${id}`)}: ${skipped.reason}`,
+          { details: { state: job.state }, outcome: "not_done" },
+        );
+      }
+      await sleep(this.#deps.scheduler, delayMs);
+    }
+  }
+
+  #toWorkTopic(): WorkTopic {
+    const { topics, queues } = this.#deps.client;
+    const open = () => this.open();
+    return { name: this.#topic, queue: this.#queue, topics, queues, open };
+  }
+
+  /** Validates an element of `fallbackQueues`, and returns its topic. */
+  #readFallback(queue: unknown, name: string): WorkTopic {
+    const isQueue = queue instanceof JobQueue;
+    if (isQueue && queue.#queues === this.#queues) return queue.#toWorkTopic();
+    throw invalidArgumentError(name, {
+      actual: isQueue
+        ? "a queue of another client"
+        : `a value of type ${typeof queue}`,
+      expected: "a queue that client.queue() of the same client has returned",
+    });
   }
 
   #forgetOpening(): void {

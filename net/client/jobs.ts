@@ -6,6 +6,7 @@
  * job is called dead, and is copied as a dead letter to a separate log.
  */
 import {
+  bytes,
   type Checks,
   flag,
   listOf,
@@ -36,7 +37,7 @@ import { type JobId, jobId } from "./new_jobs.ts";
  * - "blocked": waiting for an earlier job with the same key.
  * - "running": held by a worker.
  * - "retrying": failed, and waiting for its next attempt.
- * - "dead": has a dead letter that was neither retried nor discarded.
+ * - "dead": failed permanently, and was neither retried nor discarded since.
  */
 export type UnfinishedJobState =
   | "ready"
@@ -47,8 +48,8 @@ export type UnfinishedJobState =
   | "dead";
 
 /**
- * The state of any job. "resolved" means that its dead letter was retried or
- * discarded.
+ * The state of any job. "resolved" means that it was dead, and no longer waits for an
+ * operator's decision.
  */
 export type JobState = UnfinishedJobState | "resolved" | "done";
 
@@ -60,7 +61,7 @@ export interface JobInfo {
   readonly state: JobState;
   /** The number of failed attempts. A job that is done retains it only with a result. */
   readonly attempts: number;
-  /** The reason for the last failure, if one is stored. */
+  /** The reason for the last failure or for the cancellation, if one is stored. */
   readonly reason: string | undefined;
   /**
    * The time at which a delayed or failed job is due, in milliseconds since the
@@ -75,7 +76,8 @@ export interface JobInfo {
    */
   readonly appendTimeMs: number;
   /**
-   * The offset of the job's dead letter in the dead-letter log, if it has one.
+   * The offset of the job's dead letter in the dead-letter log, if it has one. The dead
+   * jobs of a share group have none.
    */
   readonly letter: number | undefined;
   /**
@@ -98,7 +100,7 @@ export interface JobInfo {
   readonly stack?: string;
   /** The time of its result or cancellation, in milliseconds since the Unix epoch. */
   readonly finishedMs?: number;
-  /** Whether the job is done because it was canceled. */
+  /** Whether the job ended without a success: it was canceled, or skipped by a reset. */
   readonly isCanceled?: true;
 }
 
@@ -161,6 +163,15 @@ export interface JobSelection {
   readonly state?: UnfinishedJobState;
 }
 
+/** Selects jobs to retry. */
+export interface JobRetry extends JobSelection {
+  /**
+   * The value with which the job runs again. The selection must be one dead job. It needs
+   * agents of version 0.9.0 or later.
+   */
+  readonly value?: Uint8Array | string;
+}
+
 /** Selects jobs to discard, and specifies what happens to the open ones. */
 export interface JobDiscard extends JobSelection {
   /** The reason to store in their dead letters. Defaults to none. */
@@ -195,8 +206,8 @@ export interface JobChanges {
   /** The jobs that were left unchanged. */
   readonly skipped: readonly SkippedJob[];
   /**
-   * The names of the other queues on the same log. Retrying a dead job appends
-   * it to the log again, so those queues receive it too.
+   * The names of the log's other queues, if they also receive a retried dead job. That
+   * happens only below feature level 15.
    */
   readonly otherQueues: readonly string[];
 }
@@ -258,6 +269,12 @@ export const JOB_SELECTION_CHECKS = {
   ids: omittable(listOf(jobId)),
   isLetter: optional(flag),
 } satisfies Checks<JobSelection & ByIds<JobSelection>>;
+
+/** Validators for the fields of {@link JobRetry}. */
+export const JOB_RETRY_CHECKS = {
+  ...JOB_SELECTION_CHECKS,
+  value: omittable(bytes),
+} satisfies Checks<JobRetry & ByIds<JobRetry>>;
 
 /** Validators for the fields of {@link JobDiscard}. */
 export const JOB_DISCARD_CHECKS = {

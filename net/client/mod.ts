@@ -170,6 +170,7 @@ export type {
   JobIdLookup,
   JobInfo,
   JobLookup,
+  JobRetry,
   JobSelection,
   JobState,
   RequeuedLetters,
@@ -180,6 +181,7 @@ export { JobQueue } from "./job_queue.ts";
 export type {
   JobStatus,
   QueueJob,
+  QueueRetryOptions,
   QueueWorker,
   QueueWorkOptions,
 } from "./job_queue.ts";
@@ -192,7 +194,12 @@ export type {
 } from "./new_jobs.ts";
 export type { Schedule, ScheduleChange, ScheduleInfo } from "./schedules.ts";
 export { Work } from "./work.ts";
-export type { Job, JobDoneOptions, JobRetryOptions } from "./job.ts";
+export type {
+  Job,
+  JobDoneOptions,
+  JobPostponeOptions,
+  JobRetryOptions,
+} from "./job.ts";
 export type {
   KeyCondition,
   Transaction,

@@ -35,14 +35,15 @@ import {
   JOB_DISCARD_CHECKS,
   JOB_FILTER_CHECKS,
   JOB_LOOKUP_CHECKS,
-  JOB_SELECTION_CHECKS,
+  JOB_RETRY_CHECKS,
+  type JOB_SELECTION_CHECKS,
   type JobChanges,
   type JobDiscard,
   type JobFilter,
   type JobIdLookup,
   type JobInfo,
   type JobLookup,
-  type JobSelection,
+  type JobRetry,
   type RequeuedLetters,
   type SkippedJob,
 } from "./jobs.ts";
@@ -437,8 +438,8 @@ export class Queues {
   }
 
   /**
-   * Yields the open jobs of a queue, or the jobs in `filter.state`, oldest
-   * first.
+   * Yields the open jobs of a queue, or the jobs in `filter.state`. They are not
+   * ordered by offset.
    */
   async *jobs(filter: JobFilter): AsyncGenerator<JobInfo, void, undefined> {
     const { log = "", queue, state } = readOptions(filter, JOB_FILTER_CHECKS, {
@@ -485,24 +486,29 @@ export class Queues {
   }
 
   /**
-   * Makes open jobs due immediately, and appends dead jobs to their log again.
+   * Makes open jobs due immediately, and runs dead jobs again with new attempts.
    * A running job is taken away from its worker. Large selections are sent in
    * several requests, so the change is not atomic.
    *
    * @param mode Pass "dry_run" to preview the change without applying it.
    */
   async retryJobs(
-    selection: JobSelection | ByIds<JobSelection>,
+    selection: JobRetry | ByIds<JobRetry>,
     mode?: Mode,
   ): Promise<JobChanges> {
-    const checked = readOptions(selection, JOB_SELECTION_CHECKS, {
+    const checked = readOptions(selection, JOB_RETRY_CHECKS, {
       call: "queues.retryJobs()",
       keepsData: true,
-      critical: ["state", "isLetter"],
+      critical: ["state", "isLetter", "value"],
       selectors: ["log"],
       isDestructive: !isDryRun(mode),
     });
-    return await this.#changeJobs(QueueService.method.retryJobs, checked, mode);
+    const { retryJobs } = QueueService.method;
+    // An older agent would ignore the value, and run the job with its former one.
+    if (checked.value !== undefined && !isDryRun(mode)) {
+      await this.#changeJobs(retryJobs, checked, "dry_run");
+    }
+    return await this.#changeJobs(retryJobs, checked, mode);
   }
 
   /**
@@ -578,11 +584,12 @@ export class Queues {
     method: typeof QueueService.method.retryJobs,
     selection:
       & CheckedOptions<typeof JOB_SELECTION_CHECKS>
+      & Partial<CheckedOptions<typeof JOB_RETRY_CHECKS>>
       & Partial<CheckedOptions<typeof JOB_DISCARD_CHECKS>>,
     mode: Mode | undefined,
   ): Promise<JobChanges> {
     const { log = "", queue, isLetter = false } = selection;
-    const { reason = "", drop = false } = selection;
+    const { reason = "", drop = false, value } = selection;
     const dryRun = isDryRun(mode);
     const state = encodeJobState(selection.state);
     const request = { log, queue, isLetter, state, reason, drop, dryRun };
@@ -592,6 +599,12 @@ export class Queues {
     const ids = [...new Set(selection.ids)];
     if (!selection.ids) listOf(wholeNumber)(selection.offsets, "offsets");
     else if (selection.offsets) throw offsetAndIdError("offsets");
+    if (value !== undefined && offsets.length + ids.length !== 1) {
+      throw invalidArgumentError("selection", {
+        actual: `${offsets.length + ids.length} jobs`,
+        expected: "one job, because it has a value",
+      });
+    }
     const changed: ChangedJob[] = [];
     const skipped: SkippedJob[] = [];
     let otherQueues: readonly string[] = [];
@@ -604,6 +617,7 @@ export class Queues {
         method,
         {
           ...request,
+          ...(value && { value }),
           offsets: offsets.slice(start, start + JOBS_PER_REQUEST),
           ids: ids.slice(start, start + JOBS_PER_REQUEST),
         },
@@ -613,6 +627,11 @@ export class Queues {
         response.changed.length + response.skipped.length === 0
       ) {
         throw olderLeaderError("change jobs by their IDs", "0.8.0");
+      }
+      if (value !== undefined && !response.acceptsValue) {
+        throw ignoredValueError({
+          isRetried: !dryRun && response.changed.length > 0,
+        });
       }
       for (const job of response.changed) {
         const { offset, state, worker, letter, id, log } = decodeJobInfo(job);
@@ -653,6 +672,17 @@ export class Queues {
       `Cannot change job ${offset}: it is finished, or a worker has it`;
     throw new ProglogError("conflict", message, { details: { offset } });
   }
+}
+
+/** Returns the error for a leader that has ignored the value of a retry. */
+function ignoredValueError(
+  { isRetried }: { readonly isRetried: boolean },
+): ProglogError {
+  if (!isRetried) return olderLeaderError("retry a job with new data", "0.9.0");
+  return new ProglogError(
+    "conflict",
+    "The job was retried with its former data: an agent before 0.9.0 became the leader during the call",
+  );
 }
 
 function offsetAndIdError(name: string): ProglogError {

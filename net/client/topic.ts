@@ -276,7 +276,7 @@ export class TopicClient {
    */
   work(options: TopicWorkOptions): Work {
     const { topics, queues } = this.#deps.client;
-    return new Work(this.#deps, options, { name: this.name, topics, queues });
+    return new Work(this.#deps, options, [{ name: this.name, topics, queues }]);
   }
 
   /**

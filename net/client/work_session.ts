@@ -35,6 +35,7 @@ import { asProglogError } from "../rpc/error_status.ts";
 import { OutagePolicy } from "./outages.ts";
 import type { RetryEnvironment } from "./retry.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
+import { olderLeaderError } from "./topics.ts";
 import type { Transact, TransactionAppend } from "./transact.ts";
 
 const WORK_PATH = methodPath(Queues.method.work);
@@ -50,6 +51,8 @@ const LEGACY_LEASE_MAX_MS = 300_000;
 const RESULTS_PER_REQUEST = 64;
 /** The size of stored results and stack traces at which a request is full. */
 const RESULT_BYTES_PER_REQUEST = 256 * 1024;
+/** Matches the message with which an agent rejects an outcome that it does not know. */
+const UNKNOWN_OUTCOME = /its result has no outcome$/;
 
 /**
  * The dependencies of a worker.
@@ -79,13 +82,21 @@ export interface JobOutput extends Pick<AttemptResult, "result"> {
   readonly appends: readonly TransactionAppend[];
 }
 
+/** The partition from which a worker of topics has received a job. */
+export interface JobOrigin {
+  readonly topic: string;
+  readonly partition: number;
+  /** The position of the partition among those of all topics of the worker. */
+  readonly index: number;
+}
+
 /**
  * A job that the worker holds, from its arrival until its result is confirmed
  * or the job is lost.
  */
 export interface HeldJob {
   /** The job's partition; undefined unless the worker covers a topic. */
-  readonly partition: number | undefined;
+  readonly origin: JobOrigin | undefined;
   readonly offset: number;
   readonly attempt: number;
   /** The fencing epoch of the job's queue; 0 for agents older than 0.3.0. */
@@ -138,7 +149,7 @@ export interface WorkSessionOptions {
   /** Whether to wait for the end of an outage that precedes the first response. */
   readonly mayWaitAtStartup: boolean;
   /** Called for each job that arrives. Returns the object that tracks it. */
-  readonly onJob: (job: WireJob, partition?: number) => HeldJob;
+  readonly onJob: (job: WireJob, origin?: JobOrigin) => HeldJob;
   readonly onWarning: (warning: ProglogError) => void;
 }
 
@@ -167,6 +178,10 @@ export class WorkSession implements JobSource {
   #leaseMs: number;
   /** The send times of the heartbeats that are awaiting a response. */
   #heartbeatSendTimesMs: number[] = [];
+  /** The latest call of `ping`, until the leader has responded. */
+  #ping:
+    | { readonly timeMs: number; readonly onResponse: () => void }
+    | undefined;
   #cancelHeartbeat: () => void = () => undefined;
   #cancelLeaseTimer: () => void = () => undefined;
   /** The time at which the previous call failed. */
@@ -205,6 +220,7 @@ export class WorkSession implements JobSource {
         const failure = await this.#runCall();
         if (this.#isFinished) return;
         if (this.#shrinkRequests(failure)) continue;
+        this.#throwIfPostponingIsUnsupported(failure);
         await this.#retry.backOff(
           this.#wasDisplacedByOwnCall(failure)
             ? displacedError(failure)
@@ -275,6 +291,19 @@ export class WorkSession implements JobSource {
       if (isUnsent && this.#isJoined && !this.#isFinished) {
         this.#sendHeartbeat();
       }
+    });
+  }
+
+  /**
+   * Calls `onResponse` once the leader has responded to a request with the current
+   * capacity. It replaces the callback of an earlier call.
+   */
+  ping(onResponse: () => void): void {
+    this.#ping = { timeMs: this.#deps.clock.monotonicMs(), onResponse };
+    // The results of the current tick must precede it, because they free the capacity.
+    queueMicrotask(() => {
+      this.#flushResults();
+      if (this.#isJoined && !this.#isFinished) this.#sendHeartbeat();
     });
   }
 
@@ -349,6 +378,15 @@ export class WorkSession implements JobSource {
       this.#resultsPerRequest > 1;
     if (canShrink) this.#resultsPerRequest /= 2;
     return canShrink;
+  }
+
+  /** Explains the error with which an agent before 0.9.0 rejects a postponed job. */
+  #throwIfPostponingIsUnsupported({ code, message }: ProglogError): void {
+    if (code !== "invalid_argument" || !UNKNOWN_OUTCOME.test(message)) return;
+    for (const { offset, result } of this.#heldJobs.values()) {
+      if (result?.outcome !== Outcome.POSTPONED) continue;
+      throw olderLeaderError(`postpone job ${offset}`, "0.9.0");
+    }
   }
 
   /** Warns once about each outage. */
@@ -430,6 +468,7 @@ export class WorkSession implements JobSource {
       );
     }
     if (ready || jobs.length + settled.length + lost.length === 0) {
+      if (!ready) this.#completePing();
       this.#extendLease();
     }
     this.#endIfFinished();
@@ -451,7 +490,8 @@ export class WorkSession implements JobSource {
       { result },
     ) => result);
     this.#flushResults();
-    if (this.#capacity === 0 || this.#capacity !== this.#sentCapacity) {
+    const isUnsent = this.#capacity !== this.#sentCapacity;
+    if (this.#capacity === 0 || isUnsent || this.#ping !== undefined) {
       this.#sendHeartbeat();
     } else this.#scheduleHeartbeat();
   }
@@ -513,6 +553,15 @@ export class WorkSession implements JobSource {
       delayMs,
       () => this.#sendHeartbeat(),
     );
+  }
+
+  /** Completes the ping if the acknowledged heartbeat was sent after it. */
+  #completePing(): void {
+    const ping = this.#ping;
+    const [sentMs = -Infinity] = this.#heartbeatSendTimesMs;
+    if (ping === undefined || sentMs < ping.timeMs) return;
+    this.#ping = undefined;
+    ping.onResponse();
   }
 
   /**

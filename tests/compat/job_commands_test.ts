@@ -44,3 +44,41 @@ testWithRelease(
       assert.match((await run("queues show mail 0")).stdout, /^state +ready/m);
     }),
 );
+
+testWithRelease(
+  "0.8.0",
+  "postponing, correcting and running a schedule report that the agent is too old",
+  (released) =>
+    Workspace.use(async (workspace) => {
+      const { cluster } = await DocumentedUpgrade.start(workspace, {
+        released,
+        count: 1,
+      });
+      await using client = clusterClient(cluster);
+      const queue = client.queue("mail");
+      await queue.add("old", { id: "a" });
+      const worker = queue.work((job) => job.dead("bad"));
+      await assert.rejects(queue.waitFor("a"), /is dead/);
+      await worker.close();
+      await queue.schedule("s", { cron: "@yearly" });
+      await queue.add("later", { id: "b" });
+      for (
+        const args of [
+          ["queues", "retry", "mail", "--id", "a", "--value", "new"],
+          ["queues", "schedule", "mail", "s", "--run"],
+          ["work", "mail", "--postpone", "1h", "--exec", "exit 75"],
+        ]
+      ) {
+        const { code, stderr } = await workspace.run([
+          ...args,
+          ...cluster.addresses,
+        ]);
+        assert.equal(code, 1, stderr);
+        assert.match(stderr, /upgrade/i);
+      }
+      assert.partialDeepStrictEqual(await queue.get("a"), {
+        state: "dead",
+        data: "old",
+      });
+    }),
+);

@@ -9,14 +9,13 @@ import {
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { type ByIds, UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
+import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobChanges,
-  JobSelection,
   Mode,
   Plan,
   ProglogClient,
+  SkippedJob,
   UnfinishedJobState,
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -42,6 +41,13 @@ import {
   resolveQueues,
 } from "./queue_selection.ts";
 import { parseText } from "../../text/units.ts";
+import {
+  classifySkipped,
+  describeUnlisted,
+  type LogSelection,
+  selectsLetters,
+  throwIfAny,
+} from "./left_jobs.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
@@ -55,25 +61,41 @@ interface JobAction {
     mode: Mode,
   ): Promise<JobChanges>;
   /** Returns the lines of the plan that describe the effects of the change. */
-  describeEffects(changes: JobChanges, log: string): string[];
+  describeEffects(changes: JobChanges): string[];
 }
 
 /** Creates the `queues retry` command. */
 export function retryCommand(): AnyCommand {
+  const value = new Option(
+    "--value <text>",
+    "corrected value with which one dead job runs again",
+  ).conflicts("all");
   return defineChangeCommand("retry", {
     summary: "run delayed, failed, running or dead jobs again now",
     examples: [
       "proglog queues retry jobs 42",
       "proglog queues retry jobs --id order-42",
+      `proglog queues retry jobs 42 --value '{"to":"anna@example.net"}'`,
       "proglog queues retry jobs --all dead --dry-run",
       "proglog queues retry --topic orders --all dead",
     ],
-  }).action((_log, _offsets, _, cmd) =>
-    changeJobs(cmd, {
-      name: "retry",
-      apply: ({ queues }, selection, mode) => queues.retryJobs(selection, mode),
-      describeEffects: describeRetry,
-    })
+  }).addOption(commandLineOnly(value)).action(
+    (_log, _offsets, { value, id }, cmd) => {
+      const { offsets, ids } = readSelection(cmd, id);
+      const isCorrected = value !== undefined;
+      if (isCorrected && offsets.length + ids.length !== 1) {
+        cmd.error("--value requires the offset or the ID of exactly one job");
+      }
+      return changeJobs(cmd, {
+        name: "retry",
+        apply: ({ queues }, selection, mode) =>
+          queues.retryJobs(
+            { ...selection, ...(isCorrected && { value }) },
+            mode,
+          ),
+        describeEffects: (changes) => describeRetry(changes, { isCorrected }),
+      });
+    },
   );
 }
 
@@ -133,11 +155,6 @@ function defineChangeCommand(
 
 type ChangeCommand = CommandWith<OptionsOf<typeof defineChangeCommand>>;
 
-/** The selected jobs of one log, or of one topic if they have IDs. */
-type LogSelection = (JobSelection | ByIds<JobSelection>) & {
-  readonly log: string;
-};
-
 async function changeJobs(
   command: ChangeCommand,
   action: JobAction,
@@ -154,7 +171,8 @@ async function changeJobs(
     // Select the jobs only once, so that the change applies to exactly the jobs
     // that the user confirmed.
     const selections: LogSelection[] = [];
-    for (const { log, queue } of await resolveQueues(client, target)) {
+    const queues = await resolveQueues(client, target);
+    for (const { log, queue } of queues) {
       if (ids.length > 0) {
         // One request covers all partitions.
         selections.push({ log: target.name, queue, ids });
@@ -181,9 +199,17 @@ async function changeJobs(
       }
       return plans;
     });
+    // A job that is left in one partition must not keep the others from changing.
+    const problems: string[] = [];
     for (const selection of selections) {
-      await applyChange(client, { command, selection, action });
+      problems.push(
+        ...await applyChange(client, { command, selection, action }),
+      );
     }
+    if (all === "dead") {
+      problems.push(...describeUnlisted(queues, action.name));
+    }
+    throwIfAny(problems);
   });
 }
 
@@ -194,10 +220,11 @@ interface JobChange {
   readonly action: JobAction;
 }
 
+/** Applies and prints a change. Returns the messages about jobs that it failed to change. */
 async function applyChange(
   client: ProglogClient,
   change: JobChange,
-): Promise<void> {
+): Promise<string[]> {
   const { command, selection, action } = change;
   const { all, json, topic } = command.opts();
   const mode = readMode(command);
@@ -213,7 +240,15 @@ async function applyChange(
   if (json || changed.length > 0 || !isFailure) {
     printPlan(plan, { json, extraFields });
   }
-  reportSkipped(changes, { selection, action, isFailure });
+  const { failed = [], overtaken = [] } = await classifySkipped(
+    client,
+    selection,
+    skipped,
+  );
+  for (const message of describeSkipped(overtaken, change)) {
+    printNotice(message);
+  }
+  return describeSkipped(failed, change);
 }
 
 async function selectJobs(
@@ -227,12 +262,15 @@ async function selectJobs(
   if (state === undefined) {
     return { ...target, isLetter: values.letter };
   }
-  const isLetter = state === "dead";
-  const offsets = await Array.fromAsync(
-    client.queues.jobs({ log, queue, state }),
-    ({ offset, letter }) => letter ?? offset,
-  );
-  return { log, queue, offsets, isLetter, state };
+  const offsets: number[] = [];
+  const letters: number[] = [];
+  for await (const job of client.queues.jobs({ log, queue, state })) {
+    offsets.push(job.offset);
+    if (job.letter !== undefined) letters.push(job.letter);
+  }
+  // Agents before 0.9.0 find a dead job faster by its letter, but not every job has one.
+  const isLetter = state === "dead" && letters.length === offsets.length;
+  return { log, queue, offsets: isLetter ? letters : offsets, isLetter, state };
 }
 
 function toPlan(
@@ -248,11 +286,14 @@ function toPlan(
     ? `job ${id ? first.id : first.offset}`
     : formatCount(changes.changed.length, "job");
   const change = `${action.name} ${jobs} of queue ${queue}${place}`;
-  const remarks = action.describeEffects(changes, log);
+  const remarks = action.describeEffects(changes);
   return localPlan(change, done ? "do" : "dry_run", remarks);
 }
 
-function describeRetry(changes: JobChanges, log: string): string[] {
+function describeRetry(
+  changes: JobChanges,
+  { isCorrected }: { readonly isCorrected: boolean },
+): string[] {
   const { dead, running, waiting } = countByState(changes);
   const otherQueues = changes.otherQueues.join(", ");
   return [
@@ -260,9 +301,11 @@ function describeRetry(changes: JobChanges, log: string): string[] {
     running > 0 &&
     `${formatCount(running, "running job")}: aborted and started again`,
     dead > 0 &&
-    `${formatCount(dead, "dead job")}: appended to log ${log} at a new offset`,
+    `${formatCount(dead, "dead job")}: due now, with new attempts${
+      isCorrected ? " and the new value" : ""
+    }`,
     dead > 0 && otherQueues !== "" &&
-    `the log's other queues also run appended jobs: ${otherQueues}`,
+    `the log's other queues also run retried dead jobs: ${otherQueues}`,
   ].filter((effect) => effect !== false);
 }
 
@@ -271,9 +314,7 @@ function describeDiscard(
   { drop }: { readonly drop: boolean },
 ): string[] {
   const { dead, running, waiting } = countByState(changes);
-  const outcome = drop
-    ? "dropped without a dead letter"
-    : "moved to the dead letters";
+  const outcome = drop ? "canceled" : "moved to the dead letters";
   return [
     waiting > 0 && `${formatCount(waiting, "waiting job")}: ${outcome}`,
     running > 0 &&
@@ -289,28 +330,17 @@ function countByState({ changed }: JobChanges) {
   return { dead, running, waiting: changed.length - dead - running };
 }
 
-/**
- * Prints why jobs were skipped. If `isFailure` is set, the last message is
- * thrown as a `conflict` error.
- */
-function reportSkipped(
-  { skipped }: JobChanges,
-  { selection, action, isFailure }: {
-    readonly selection: LogSelection;
-    readonly action: JobAction;
-    readonly isFailure: boolean;
-  },
-): void {
-  const noun = "isLetter" in selection && selection.isLetter ? "letter" : "job";
+/** Returns the messages that say why jobs were skipped. */
+function describeSkipped(
+  skipped: readonly SkippedJob[],
+  { selection, action }: JobChange,
+): string[] {
+  const noun = selectsLetters(selection) ? "letter" : "job";
   const messages = skipped.slice(0, SKIPPED_SHOWN_MAX).map((job) =>
     `Cannot ${action.name} ${noun} ${job.id ?? job.offset}: ${job.reason}`
   );
   if (skipped.length > messages.length) {
     messages.push(`Skipped ${formatCount(skipped.length, noun)} in total`);
   }
-  const errorMessage = isFailure ? messages.pop() : undefined;
-  for (const message of messages) printNotice(message);
-  if (errorMessage !== undefined) {
-    throw new ProglogError("conflict", errorMessage);
-  }
+  return messages;
 }

@@ -105,7 +105,7 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   running: "running",
   retrying: "retrying: waits for its next attempt",
   dead: "dead",
-  resolved: "resolved: its dead letter was retried or discarded",
+  resolved: "resolved: it was dead, and was discarded or retried",
   done: "done",
 };
 
@@ -135,7 +135,7 @@ export function formatJobDetails(
     ): [string, string] => [n === 0 ? "stack" : "", line]),
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
-      letter === undefined ? "added" : "died",
+      state === "dead" || state === "resolved" ? "died" : "added",
       appendTimeMs > 0 && formatTime(appendTimeMs),
     ],
     ["finished", finishedMs !== undefined && formatTime(finishedMs)],

@@ -127,7 +127,7 @@ function jobsCommand(): AnyCommand {
     "only jobs in this state; done lists recent results, newest first (default: all open jobs)",
   ).choices([...UNFINISHED_JOB_STATES, "done"]);
   return defineJobCommand("jobs", {
-    summary: "list the jobs of a queue, oldest first",
+    summary: "list the jobs of a queue",
     examples: [
       "proglog queues jobs jobs",
       "proglog queues jobs jobs --queue mail --state running",

@@ -1,5 +1,5 @@
 /**
- * `proglog work LOG --requeue`: appends dead letters to their original logs.
+ * `proglog work LOG --requeue`: runs the dead jobs of a log's queues again.
  * The leader normally does this. Agents of version 0.2.0 cannot, so the client
  * then does it, and tracks its progress in the same cursor as the leader would.
  */
@@ -13,54 +13,99 @@ import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
 import type {
   Producer,
   ProglogClient,
+  QueueInfo,
   RequeuedLetters,
 } from "../../../net/client/mod.ts";
-import { printNotice } from "../../terminal/output.ts";
+import { formatCount } from "../../shared/queue_table.ts";
 import { formatRecordCount } from "../../text/units.ts";
+import { describeUnlisted } from "./left_jobs.ts";
+
+/** The result of requeuing. */
+export interface RequeueReport {
+  /** The number of jobs that run again, by log name. */
+  readonly counts: Map<string, number>;
+  /** The messages about records and jobs that were skipped. */
+  readonly problems: string[];
+}
 
 /**
- * Requeues all dead letters that have not been retried or discarded. `log`
- * names either the dead-letter log or the original log. Returns the number of
- * jobs appended, by log name.
+ * Requeues all dead jobs that have not been retried or discarded. Each of `logs` names
+ * either a dead-letter log or the original log.
  */
 export async function requeue(
   client: ProglogClient,
-  log: string,
-): Promise<ReadonlyMap<string, number>> {
-  const { requeued, skipped } = await client.queues.requeue(log).catch(
-    async (error) => {
-      const isOlderAgent = isProglogError(error) &&
-        error.details["kind"] === "older_agent";
-      if (!isOlderAgent) throw error;
-      return await requeueInClient(
-        client,
-        await findDeadLetterLog(client, log),
+  logs: readonly string[],
+): Promise<RequeueReport> {
+  const report: RequeueReport = { counts: new Map(), problems: [] };
+  for (const log of logs) {
+    const { requeued, skipped } = await requeueLetters(client, log);
+    for (const [target, count] of Object.entries(requeued)) {
+      addCount(report, target, count);
+    }
+    if (skipped > 0) {
+      report.problems.push(
+        `Requeuing log ${log} skipped ${
+          formatRecordCount(skipped)
+        }: not a dead letter, or the letter of a deleted job`,
       );
-    },
-  );
-  if (skipped > 0) {
-    printNotice(
-      `skipped ${
-        formatRecordCount(skipped)
-      }: not a dead letter, or the letter of a deleted job`,
-    );
+    }
   }
-  return new Map(Object.entries(requeued));
+  const names = new Set(logs);
+  const queues = (await Array.fromAsync(client.queues.list()))
+    .filter(({ log }) => names.has(log) || names.has(deadLetterLogName(log)));
+  for (const queue of queues) await retryWithoutLetters(client, queue, report);
+  report.problems.push(...describeUnlisted(queues, "requeue"));
+  return report;
 }
 
-/** Requeues the dead letters of all partitions of a topic, like {@link requeue}. */
+/** Requeues the dead jobs of all partitions of a topic, like {@link requeue}. */
 export async function requeueTopic(
   client: ProglogClient,
   topic: string,
-): Promise<ReadonlyMap<string, number>> {
+): Promise<RequeueReport> {
   const info = await client.topics.describe(topic, { partitions: true });
-  const counts = new Map<string, number>();
-  for (const { log } of info.partitions) {
-    for (const [target, count] of await requeue(client, log)) {
-      counts.set(target, (counts.get(target) ?? 0) + count);
-    }
+  return await requeue(client, info.partitions.map(({ log }) => log));
+}
+
+function addCount({ counts }: RequeueReport, log: string, count: number): void {
+  if (count > 0) counts.set(log, (counts.get(log) ?? 0) + count);
+}
+
+async function requeueLetters(
+  client: ProglogClient,
+  log: string,
+): Promise<RequeuedLetters> {
+  try {
+    return await client.queues.requeue(log);
+  } catch (error) {
+    const isOlderAgent = isProglogError(error) &&
+      error.details["kind"] === "older_agent";
+    if (!isOlderAgent) throw error;
+    return await requeueInClient(client, await findDeadLetterLog(client, log));
   }
-  return counts;
+}
+
+/** Retries the dead jobs that have no letter, such as those of a share group. */
+async function retryWithoutLetters(
+  { queues }: ProglogClient,
+  { log, queue, deadLetters }: QueueInfo,
+  report: RequeueReport,
+): Promise<void> {
+  if (!deadLetters) return;
+  const filter = { log, queue, state: "dead" } as const;
+  const offsets: number[] = [];
+  for await (const { offset, letter } of queues.jobs(filter)) {
+    if (letter === undefined) offsets.push(offset);
+  }
+  const { changed, skipped } = await queues.retryJobs({ ...filter, offsets });
+  addCount(report, log, changed.length);
+  const [first] = skipped;
+  if (first === undefined) return;
+  report.problems.push(
+    `Cannot requeue ${
+      formatCount(skipped.length, "job")
+    } of queue ${queue} in log ${log}; job ${first.offset}: ${first.reason}`,
+  );
 }
 
 async function findDeadLetterLog(

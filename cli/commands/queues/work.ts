@@ -1,6 +1,6 @@
 /**
  * `proglog work`: a worker that runs a command for each job of a log or a topic. With
- * --requeue, it returns dead letters to their log instead (see requeue.ts).
+ * --requeue, it retries the dead jobs instead (see requeue.ts).
  */
 import {
   addOptions,
@@ -22,13 +22,14 @@ import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { retryAtStartup } from "../../shared/outages.ts";
 import { findOutputTarget, outputOption } from "../records/exec_output.ts";
-import { JobRunner } from "./job_runner.ts";
+import { JobRunner, POSTPONE_EXIT_CODE } from "./job_runner.ts";
 import {
   addClientOptions,
   commandLineOnly,
   defineCommand,
   readClientOptions,
   readReconnectTimeoutMs,
+  repeatableOption,
   valueOption,
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
@@ -40,12 +41,14 @@ import {
   usePartitionLog,
   withTopicWarning,
 } from "../../shared/topic_option.ts";
+import { throwIfAny } from "./left_jobs.ts";
 import { settingOptions, toSettings } from "./queue_settings.ts";
 import { requeue, requeueTopic } from "./requeue.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
   type Parsed,
   parseDurationMs,
+  parseText,
   parseWholeNumber,
 } from "../../text/units.ts";
 
@@ -68,9 +71,9 @@ function declareWorkCommand() {
 Commands:
   --exec runs with \`sh -c\`, and the job ends when that shell exits. The last
   line of its stderr is the reason for a failure. In a topic, it also gets
-  PROGLOG_RECORD_PARTITION. Avoid the exit codes 126 and 127, which can mean
-  that the command cannot start: the worker then returns the job and exits with
-  1, as it does if a command fails after stdout was closed.
+  PROGLOG_RECORD_TOPIC and _PARTITION. Avoid the exit codes 126 and 127, which
+  can mean that the command cannot start: the worker then returns the job and
+  exits with 1, as it does if a command fails after stdout was closed.
 
 Signals:
   On its first SIGTERM or SIGINT, the worker waits for the running commands. On
@@ -82,6 +85,7 @@ Signals:
       "proglog work jobs --exec ./job.sh --workers 8 --by-key",
       "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
       "proglog work --topic orders --exec ./job.sh --workers 8",
+      "proglog work --topic urgent --fallback bulk --exec ./job.sh",
       "proglog work jobs --exec ./job.sh --to results",
       "proglog work jobs --exec ./job.sh --store-result",
       "proglog work jobs --requeue",
@@ -91,12 +95,23 @@ Signals:
     "--store-result",
     "store the stdout of a successful command, up to 256 KiB, as the job's result (see proglog queues show)",
   ).conflicts(["requeue", "to", "partition"]);
+  const fallback = repeatableOption(
+    "--fallback <topic>",
+    "take the jobs of this topic while the earlier ones have none ready; repeat it in order of preference",
+    parseText,
+  ).conflicts(["requeue", "partition"]);
+  const postpone = valueOption(
+    "--postpone <duration>",
+    `if a command exits with ${POSTPONE_EXIT_CODE}, run its job again after this time without using an attempt`,
+    parseDurationMs,
+  ).conflicts("requeue");
   return addOptions(addClientOptions(command), settingOptions())
     .addOption(commandLineOnly(logOption()))
     .addOption(
       topicOption("take the jobs of all partitions of this topic", []),
     )
     .addOption(partitionOption())
+    .addOption(commandLineOnly(fallback))
     .option(
       "--queue <name>",
       "name of the queue; its workers share the jobs",
@@ -110,6 +125,7 @@ Signals:
     )
     .addOption(outputOption().conflicts("requeue"))
     .addOption(commandLineOnly(storeResult))
+    .addOption(commandLineOnly(postpone))
     .addOption(
       valueOption(
         "--workers <n>",
@@ -133,7 +149,7 @@ Signals:
     )
     .option(
       "--requeue",
-      "append the unresolved dead letters of the log to it again, and exit",
+      "run the dead jobs of all queues of the log again, and exit",
       false,
     );
 }
@@ -148,12 +164,12 @@ function readSource(
   argument: string | undefined,
   command: WorkCommand,
 ): Source {
-  const { topic, log = argument } = command.opts();
+  const { topic, fallback, log = argument } = command.opts();
   if (log !== (argument ?? log)) {
     command.error("specify only one topic");
   }
   if (topic === undefined && log !== undefined) {
-    return { kind: "log", name: log };
+    return { kind: fallback === undefined ? "log" : "topic", name: log };
   }
   if (topic !== undefined && log === undefined) {
     return { kind: "topic", name: topic };
@@ -165,6 +181,7 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
   const options = command.opts();
   if (options.requeue) return await runRequeue(source, command);
   const { exec, to, queue, storeResult: storesResults = false } = options;
+  const { fallback: fallbackTopics = [] } = options;
   if (exec === undefined) {
     command.error("--exec is required: it is the command to run for each job");
   }
@@ -185,12 +202,18 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
     );
   const target = to === undefined
     ? undefined
-    : await prepare((client) =>
-      findOutputTarget(client, to, { [source.kind]: source.name })
-    );
+    : await prepare(async (client) => {
+      // Each call warns if the output would return to that source.
+      for (const topic of fallbackTopics) {
+        await findOutputTarget(client, to, { topic });
+      }
+      return await findOutputTarget(client, to, { [source.kind]: source.name });
+    });
   // This fails on an older agent, which would drop the results.
   if (storesResults) {
-    await prepare(({ queues }) => queues.open({ topic: source.name, queue }));
+    for (const topic of [source.name, ...fallbackTopics]) {
+      await prepare(({ queues }) => queues.open({ topic, queue }));
+    }
   }
   if (shutdown.stop.aborted) return;
   const runner = new JobRunner({
@@ -199,6 +222,7 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
     shutdown,
     target,
     storesResults,
+    postponeMs: options.postpone,
   });
   const workOptions: TopicWorkOptions = {
     ...toWorkOptions(options),
@@ -214,7 +238,7 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
       readClientOptions(command),
       (client) =>
         kind === "topic"
-          ? run(client.topic(name).work(workOptions))
+          ? run(client.topic(name).work({ ...workOptions, fallbackTopics }))
           : withTopicWarning(
             client,
             {
@@ -258,7 +282,7 @@ async function runRequeue(
   command: WorkCommand,
 ): Promise<void> {
   const options = readClientOptions(command);
-  const counts = await withClient(
+  const { counts, problems } = await withClient(
     options,
     (client) =>
       kind === "topic" ? requeueTopic(client, name) : withTopicWarning(
@@ -267,10 +291,11 @@ async function runRequeue(
           log: unlessPartition(command, name),
           command: `proglog work --topic ${name} --requeue`,
         },
-        () => requeue(client, name),
+        () => requeue(client, [name]),
       ),
   );
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
   else if (counts.size === 0) printLine("no dead letters to requeue");
   else for (const [log, count] of counts) printLine(`${count} to ${log}`);
+  throwIfAny(problems);
 }

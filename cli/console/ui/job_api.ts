@@ -1,4 +1,5 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
+import { encodeBase64 } from "../../text/record_to_json.ts";
 import { call } from "./api.ts";
 import type { Job, JobChanges, LogInfo, Queue, Schedule } from "./messages.ts";
 import { isUnsupportedCallError, type Tab } from "./queue_list.ts";
@@ -14,6 +15,8 @@ export const JOBS_PER_PAGE = 50;
  */
 const REQUESTS_PER_PAGE_MAX = 8;
 const JOBS_PER_REQUEST = 500;
+const RETRY_METHOD = "proglog.v1.Queues/RetryJobs";
+const DISCARD_METHOD = "proglog.v1.Queues/DiscardJobs";
 
 const JOB_STATE_BY_TAB: Readonly<Record<Tab, string>> = {
   open: "JOB_STATE_UNSPECIFIED",
@@ -95,8 +98,8 @@ export async function listJobs(
 }
 
 /**
- * Fetches a job with its complete record. A dead job is identified by `letter`,
- * its offset in the dead-letter log.
+ * Fetches a job with its complete record. A job that has a dead letter is identified
+ * by `letter`, its offset in the dead-letter log.
  */
 export function getJob(
   { log, name: queue }: QueueName,
@@ -165,6 +168,7 @@ export async function selectAllJobs(
   tab: Tab,
 ): Promise<JobSelection> {
   const offsets: string[] = [];
+  const letters: string[] = [];
   let page = "";
   do {
     const jobPage = await listJobs(queue, {
@@ -172,32 +176,61 @@ export async function selectAllJobs(
       page,
       limit: JOBS_PER_REQUEST,
     });
-    offsets.push(...jobPage.jobs.map(({ letter, offset }) => letter ?? offset));
+    for (const { offset, letter } of jobPage.jobs) {
+      offsets.push(offset);
+      if (letter !== undefined) letters.push(letter);
+    }
     page = jobPage.nextPage;
   } while (page !== "");
-  return { offsets, isLetter: tab === "dead", state: JOB_STATE_BY_TAB[tab] };
+  // Agents before 0.9.0 find a dead job faster by its letter, but not every job has one.
+  const isLetter = tab === "dead" && letters.length === offsets.length;
+  const state = JOB_STATE_BY_TAB[tab];
+  return { offsets: isLetter ? letters : offsets, isLetter, state };
+}
+
+/** Returns the log's other queues that would also run the selected dead jobs. */
+export async function listOtherQueues(
+  { log, name: queue }: QueueName,
+  selection: JobSelection,
+): Promise<readonly string[]> {
+  const offsets = selection.offsets.slice(0, 1);
+  const request = { log, queue, ...selection, offsets, dryRun: true };
+  return (await call<JobChanges>(RETRY_METHOD, request)).otherQueues;
 }
 
 /**
  * Retries or discards jobs. Returns the number of jobs changed and the reason
  * why each other job was skipped. If `drop` is set, discarded jobs are not
- * written to the dead-letter log.
+ * written to the dead-letter log. `value` is the corrected value of one dead job.
  */
 export async function changeJobs(
   { log, name: queue }: QueueName,
-  { action, selection, drop }: {
+  { action, selection, drop, value }: {
     readonly action: JobAction;
     readonly selection: JobSelection;
     readonly drop: boolean;
+    readonly value: string | undefined;
   },
 ): Promise<{ changed: number; skipped: string[] }> {
-  const method = action === "retry" ? "RetryJobs" : "DiscardJobs";
-  const request = { log, queue, drop, reason: "discarded in the console" };
+  const method = action === "retry" ? RETRY_METHOD : DISCARD_METHOD;
+  const request = {
+    ...{ log, queue, drop, reason: "discarded in the console" },
+    value: value && encodeBase64(new TextEncoder().encode(value)),
+  };
+  if (value !== undefined) {
+    // An older agent would ignore the value, and run the job with its former one.
+    const dryRun = { ...request, ...selection, dryRun: true };
+    if (!(await call<JobChanges>(method, dryRun)).acceptsValue) {
+      throw new Error(
+        "Cannot correct the value: the agent is older than 0.9.0",
+      );
+    }
+  }
   const { offsets } = selection;
   let changed = 0;
   const skipped: string[] = [];
   for (let start = 0; start < offsets.length; start += JOBS_PER_REQUEST) {
-    const response = await call<JobChanges>(`proglog.v1.Queues/${method}`, {
+    const response = await call<JobChanges>(method, {
       ...request,
       ...selection,
       offsets: offsets.slice(start, start + JOBS_PER_REQUEST),

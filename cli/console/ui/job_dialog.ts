@@ -3,15 +3,18 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import {
   changeJobs,
   formatJobState,
+  getJob,
   type JobAction,
   type JobSelection,
+  listOtherQueues,
   type QueueName,
   selectAllJobs,
   toJobSelection,
 } from "./job_api.ts";
 import type { Job } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
-import { html } from "./view.ts";
+import { decodeBase64 } from "./rows.ts";
+import { getInputValue, html } from "./view.ts";
 import { errorMessage, pluralize } from "./format.ts";
 
 /** An action on one job, or on all jobs of a tab. */
@@ -28,8 +31,6 @@ export interface ActionResult {
 
 interface Props extends JobRequest {
   readonly queue: QueueName;
-  /** The names of the other queues that consume the same log. */
-  readonly otherQueues: readonly string[];
   readonly onClose: (result: ActionResult | undefined) => void;
 }
 
@@ -37,7 +38,7 @@ interface Props extends JobRequest {
  * Describes the effect of a job action, and applies it when the user confirms.
  */
 export function JobDialog(props: Props) {
-  const { action, target, otherQueues, onClose } = props;
+  const { action, target, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const result = useRef<ActionResult | undefined>(undefined);
   const isWholeTab = typeof target === "string";
@@ -50,6 +51,9 @@ export function JobDialog(props: Props) {
     isWholeTab ? undefined : toJobSelection(target),
   );
   const [drop, setDrop] = useState(false);
+  /** The corrected value of a dead job, or undefined if the job keeps its value. */
+  const [value, setValue] = useState<string>();
+  const [otherQueues, setOtherQueues] = useState<readonly string[]>([]);
   const [failure, setFailure] = useState("");
   const [isBusy, setBusy] = useState(false);
   useEffect(() => {
@@ -58,6 +62,12 @@ export function JobDialog(props: Props) {
     selectAllJobs(queue, target)
       .then(setSelection, (error) => setFailure(errorMessage(error)));
   }, []);
+  const showFailure = (error: unknown) => setFailure(errorMessage(error));
+  const retriesDead = action === "retry" && state === "dead";
+  useEffect(() => {
+    if (!retriesDead || selection === undefined) return;
+    listOtherQueues(queue, selection).then(setOtherQueues, showFailure);
+  }, [selection]);
   const subject = !isWholeTab
     ? `job ${target.offset}`
     : selection === undefined
@@ -69,7 +79,12 @@ export function JobDialog(props: Props) {
     if (selection === undefined) return;
     setBusy(true);
     try {
-      const counts = await changeJobs(queue, { action, selection, drop });
+      const counts = await changeJobs(queue, {
+        action,
+        selection,
+        drop,
+        value,
+      });
       result.current = summarizeResult(props, counts);
       dialog.current?.close();
     } catch (error) {
@@ -82,13 +97,18 @@ export function JobDialog(props: Props) {
       onClose=${() => onClose(result.current)}>
       <form onSubmit=${handleSubmit}>
         <h2 id="job-title">${label} ${subject}</h2>
-        <p>${describeEffect({ action, state, drop, log: queue.log })}</p>
-        ${action === "retry" && state === "dead" && otherQueues.length > 0 &&
+        <p>${describeEffect({ action, state, drop })}</p>
+        ${otherQueues.length > 0 &&
           html`
             <p
-              class="warn">The log's other queues will also run the appended job: ${otherQueues
+              class="warn">The log's other queues will also run a retried job: ${otherQueues
                 .join(", ")}.</p>
           `}
+        ${retriesDead && !isWholeTab && html`
+          <${ValueEditor} value=${value} onChange=${setValue}
+            onEdit=${() =>
+              readValue(queue, target).then(setValue, showFailure)} />
+        `}
         ${action === "discard" && state !== "dead" && html`
           <label class="choice"><input type="checkbox" checked=${drop}
             onChange=${() =>
@@ -106,24 +126,50 @@ export function JobDialog(props: Props) {
   `;
 }
 
-function describeEffect({ action, state, drop, log }: {
+/** Renders a button that starts the correction of a value, and then the text field. */
+function ValueEditor({ value, onEdit, onChange }: {
+  readonly value: string | undefined;
+  readonly onEdit: () => void;
+  readonly onChange: (value: string) => void;
+}) {
+  if (value === undefined) {
+    return html`<p><button type="button" onClick=${onEdit}>Correct the value</button></p>`;
+  }
+  return html`
+    <label class="field">Value
+      <textarea rows="7" spellcheck="false" value=${value}
+        onInput=${(event: Event) => onChange(getInputValue(event))} /></label>
+  `;
+}
+
+/** Fetches the whole value of a job as text. Throws if it is not UTF-8. */
+async function readValue(queue: QueueName, job: Job): Promise<string> {
+  const { record } = await getJob(queue, job);
+  const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+  try {
+    return decoder.decode(decodeBase64(record?.value ?? ""));
+  } catch (cause) {
+    throw new Error("Cannot edit the value: it is not UTF-8 text", { cause });
+  }
+}
+
+function describeEffect({ action, state, drop }: {
   readonly action: JobAction;
   readonly state: string;
   readonly drop: boolean;
-  readonly log: string;
 }): string {
   if (state === "dead") {
     return action === "retry"
-      ? `A dead job is appended to ${log} at a new offset, and starts with no failed attempts.`
-      : "A discarded dead letter is removed from this list and can no longer be retried. It stays readable in the dead-letter log.";
+      ? "A retried dead job is due at once, and starts with no failed attempts."
+      : "A discarded dead job is removed from this list and can no longer be retried. If it has a dead letter, that stays readable.";
   }
   const abortNote = state === "running" ? "The worker aborts the job. " : "";
   if (action === "retry") {
     return `${abortNote}A retried job is due at once, and keeps its remaining attempts.`;
   }
   return drop
-    ? `${abortNote}A dropped job counts as done and cannot be retried.`
-    : `${abortNote}A discarded job becomes a dead letter, which you can still retry.`;
+    ? `${abortNote}A dropped job is canceled and cannot be retried.`
+    : `${abortNote}A discarded job is dead, and you can still retry it.`;
 }
 
 function summarizeResult(

@@ -56,6 +56,8 @@ function JobItem(
   const row = toRow(job);
   const result = toResultRow(job);
   const isFinished = state === "done" || state === "resolved";
+  // A retry makes a job due, which these already are.
+  const isDue = state === "ready" || state === "blocked";
   const renderActionButton = (action: JobRequest["action"], label: string) =>
     html`
       <button aria-label="${label} job ${job.offset}"
@@ -78,9 +80,9 @@ function JobItem(
             ? "The record was deleted."
             : renderPreview(row)}</button>
         ${!isFinished && !isReadOnly() &&
-          html`<p class="job-actions">${renderActionButton("retry", "Retry")}${
-            renderActionButton("discard", "Discard")
-          }</p>`}
+          html`<p class="job-actions">${
+            !isDue && renderActionButton("retry", "Retry")
+          }${renderActionButton("discard", "Discard")}</p>`}
       </div>
       ${isOpen &&
         (isExpanded
@@ -145,12 +147,13 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
 }
 
 function describeJob(job: Job, nowMs: number): string {
-  const { attempts, worker, letter } = job;
+  const { attempts, worker } = job;
+  const hasDied = ["dead", "resolved"].includes(formatJobState(job));
   const dueMs = Number(job.dueMs);
   const finishedMs = Number(job.finishedMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
-  let timeText = `${letter === undefined ? "added" : "died"} ${age} ago`;
+  let timeText = `${hasDied ? "died" : "added"} ${age} ago`;
   if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
   else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
   else if (dueMs > 0) timeText = `due for ${age}`;

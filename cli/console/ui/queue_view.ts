@@ -35,8 +35,9 @@ export function QueueView({ path }: { readonly path: string }) {
   const [request, setRequest] = useState<JobRequest>();
   const [dialogKind, setDialogKind] = useState<"reset" | "delete">();
   const { data: queues, failure } = useQueues(result);
-  const logQueues = queues?.filter((queue) => queue.log === log) ?? [];
-  const queue = logQueues.find((queue) => queue.name === name);
+  const queue = queues?.find((queue) =>
+    queue.log === log && queue.name === name
+  );
   const tab = isTab(target)
     ? target
     : id !== "" || /^\d+$/.test(target)
@@ -78,10 +79,7 @@ export function QueueView({ path }: { readonly path: string }) {
         offset=${target} id=${id}
         reloadKey=${result} onRequest=${setRequest} />
       ${request !== undefined && html`
-        <${JobDialog} ...${request} queue=${queue} onClose=${handleJobDialogClose}
-          otherQueues=${logQueues.filter((other) => other !== queue).map((
-            { name },
-          ) => name)} />
+        <${JobDialog} ...${request} queue=${queue} onClose=${handleJobDialogClose} />
       `}
       ${dialogKind !== undefined &&
         renderQueueDialog(dialogKind, queue, () => setDialogKind(undefined))}

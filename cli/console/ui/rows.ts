@@ -325,7 +325,8 @@ function stripColors(text: string): string {
   return text.replace(COLOR_PATTERN, "");
 }
 
-function decodeBase64(base64: string): Uint8Array {
+/** Decodes the bytes of a JSON message. */
+export function decodeBase64(base64: string): Uint8Array {
   const binary = atob(base64);
   const bytes = new Uint8Array(binary.length);
   for (let index = 0; index < bytes.length; index++) {

@@ -120,6 +120,7 @@ export function listCalls(archive = "file:///archive") {
     "Work.close": { args: [{}] },
     "Job.done": { args: [{ appends }] },
     "Job.retry": { args: [{}] },
+    "Job.postpone": { args: [{}] },
     "Job.dead": { args: ["reason"] },
     "Job.release": {},
     "Queues.put": { args: [queue] },
@@ -150,7 +151,7 @@ export function listCalls(archive = "file:///archive") {
     "JobQueue.tryAddBulk": { args: [[{ id: "b" }]] },
     "JobQueue.get": { args: ["a"] },
     "JobQueue.cancel": { args: ["a"] },
-    "JobQueue.retry": { args: ["a"] },
+    "JobQueue.retry": { args: ["a", {}] },
     "JobQueue.waitFor": { args: ["a", {}], fails: "conflict" },
     "JobQueue.work": { args: [() => {}, {}] },
     "JobQueue.schedule": {

@@ -4,8 +4,6 @@ import { SharedCapacity } from "../../../net/client/shared_capacity.ts";
 import { fc } from "../../support/property.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-const LATENCY_MS = 1;
-
 /** A worker, and a leader that has `backlogs[N]` jobs in partition N. */
 class Model {
   readonly time = new VirtualTime();
@@ -16,22 +14,30 @@ class Model {
   doneCount = 0;
   #runningCount = 0;
   readonly #jobMs: number;
+  readonly #latencyMs: number;
   readonly #queues: { ready: number; held: number; capacity: number }[];
   readonly #slots: SharedCapacity;
 
-  constructor(backlogs: number[], { limit = 1, jobMs = 10 }) {
+  constructor(
+    backlogs: number[],
+    { limit = 1, jobMs = 10, latencyMs = 1, ranks = backlogs.map(() => 0) },
+  ) {
+    this.#latencyMs = latencyMs;
     this.#jobMs = jobMs;
     this.#queues = backlogs.map(() => ({ ready: 0, held: 0, capacity: 1 }));
     this.#slots = new SharedCapacity({
       limit,
       scheduler: this.time,
-      countPartitions: () => backlogs.length,
+      lastRank: Math.max(...ranks),
+      ping: (partition, onResponse) =>
+        this.#send(partition, () => this.time.after(latencyMs, onResponse)),
       setCapacity: (partition, capacity) =>
         this.#send(
           partition,
           () => this.#queues[partition].capacity = capacity,
         ),
     });
+    for (const rank of ranks) this.#slots.addPartition(rank);
     backlogs.forEach((count, partition) => this.add(partition, count));
   }
 
@@ -41,12 +47,12 @@ class Model {
 
   /** Applies a change on the leader, which then sends the jobs that fit. */
   #send(partition: number, change: () => unknown): void {
-    this.time.after(LATENCY_MS, () => {
+    this.time.after(this.#latencyMs, () => {
       change();
       const queue = this.#queues[partition];
       for (; queue.ready > 0 && queue.held < queue.capacity; queue.ready--) {
         queue.held++;
-        this.time.after(LATENCY_MS, () => this.#receive(partition));
+        this.time.after(this.#latencyMs, () => this.#receive(partition));
       }
     });
   }
@@ -73,8 +79,10 @@ Deno.test("SharedCapacity runs every job, and never exceeds the limit", async ()
     fc.asyncProperty(
       fc.array(fc.nat(8), { minLength: 1, maxLength: 8 }),
       fc.record({ limit: fc.integer({ min: 1, max: 9 }), jobMs: fc.nat(80) }),
-      async (backlogs, options) => {
-        const model = new Model(backlogs, options);
+      fc.integer({ min: 1, max: 8 }),
+      async (backlogs, options, topicSize) => {
+        const ranks = backlogs.map((_, index) => Math.floor(index / topicSize));
+        const model = new Model(backlogs, { ...options, ranks });
         const total = backlogs.reduce((sum, count) => sum + count);
         await model.time.until(() => model.doneCount === total);
         // Every partition must still deliver after its backlog has drained.
@@ -117,8 +125,62 @@ Deno.test("SharedCapacity fetches short jobs in batches", async () => {
   for (const backlogs of [[640], [320, 320]]) {
     const model = new Model(backlogs, { limit: 64, jobMs: 0 });
     let isLate = false;
-    model.time.after(100 * LATENCY_MS, () => isLate = true);
+    model.time.after(100, () => isLate = true);
     await model.time.until(() => isLate || model.doneCount === 640);
     assert.equal(model.doneCount, 640);
   }
+});
+
+Deno.test("SharedCapacity starts a backlog in order of rank, whatever the latency", async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(fc.nat(12), { minLength: 2, maxLength: 8 }),
+      fc.record({
+        limit: fc.integer({ min: 1, max: 9 }),
+        jobMs: fc.nat(80),
+        latencyMs: fc.integer({ min: 1, max: 200 }),
+      }),
+      fc.integer({ min: 1, max: 3 }),
+      async (backlogs, options, topicSize) => {
+        const ranks = backlogs.map((_, index) => Math.floor(index / topicSize));
+        const model = new Model(backlogs, { ...options, ranks });
+        const total = backlogs.reduce((sum, count) => sum + count);
+        await model.time.until(() => model.doneCount === total, 100_000);
+        const started = model.started.map((partition) => ranks[partition]);
+        assert.deepEqual(started, started.toSorted());
+      },
+    ),
+    { numRuns: 60 },
+  );
+});
+
+Deno.test("SharedCapacity gives the next free slots to a preferred partition that gets jobs", async () => {
+  for (const limit of [1, 4]) {
+    const model = new Model([0, 1_000], { limit, jobMs: 100, ranks: [0, 1] });
+    await model.time.until(() => model.started.length === 3 * limit);
+    model.add(0, 20);
+    await model.time.until(() => model.started.length > 3 * limit + 20);
+    assert.deepEqual(
+      model.started.slice(3 * limit, 3 * limit + 21),
+      [...Array(20).fill(0), 1],
+    );
+  }
+});
+
+Deno.test("SharedCapacity does not starve a topic for a trickle of preferred jobs", async () => {
+  const ranks = [0, 0, 0, 0, 1];
+  const model = new Model([0, 0, 0, 0, 10_000], {
+    limit: 16,
+    jobMs: 50,
+    ranks,
+  });
+  // The preferred jobs arrive every 10 ms for 2 s, and need 5 of the 16 slots.
+  for (let n = 0; n < 200; n++) {
+    model.time.after(n * 10, () => model.add(n % 4, 1));
+  }
+  const countPreferred = () =>
+    model.started.filter((index) => index < 4).length;
+  await model.time.until(() => countPreferred() === 200);
+  // The other 11 slots have room for 440 jobs.
+  assert.ok(model.started.length - 200 > 220, `${model.started.length}`);
 });

@@ -77,3 +77,15 @@ Deno.test("JobRunner starts at most one command in each turn of the event loop",
   clearImmediate(ticker);
   assert.equal(startTurns.size, 10);
 });
+
+Deno.test("JobRunner postpones a job whose command exits with 75, if it has a delay", async () => {
+  const results = [];
+  const postpone = (options) => Promise.resolve(void results.push(options));
+  const job = (code) => newJob(`exit ${code}`, results, { postpone });
+  const options = { command: 'eval "$(cat)"', shutdown };
+  const runner = new JobRunner({ ...options, postponeMs: 500 });
+  await runner.run(job(75));
+  await runner.run(job(1));
+  await new JobRunner(options).run(job(75));
+  assert.deepEqual(results, [{ afterMs: 500 }, "retry", "retry"]);
+});

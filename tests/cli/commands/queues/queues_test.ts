@@ -118,8 +118,8 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     });
     await new TestWorker(client).kill(2);
     await produce(client, ["x", "y"], "jobs.dead");
-    const { out, err } = await run("work jobs --requeue");
-    assert.equal(out, "2 to jobs\n");
+    const { code, out, err } = await run("work jobs --requeue");
+    assert.deepEqual([code, out], [1, "2 to jobs\n"]);
     assert.match(err, /^[^\n]*skipped 2 records[^\n]*\n$/);
     assert.deepEqual(await readValues(client), ["a", "b", "c", "a", "b"]);
   }));

@@ -51,8 +51,8 @@ Deno.test("PutSchedule accepts an ambiguous expression only if the schedule alre
   assert.equal(await put("a", cron), "OK");
   assert.equal(await put("a", ambiguous), "INVALID_ARGUMENT");
   // This stores the expression as an agent of 0.8.0 did.
-  const { group, replica } = cluster.leader;
-  const ref = { ownerId: replica.logs.findId("default"), id: "a" };
+  const { group } = cluster.leader;
+  const ref = { ownerId: group.replica.logs.findId("default"), id: "a" };
   const { definition, progress } = await cluster.settled(
     readSchedule(group.ledgers, ref, new AbortController().signal),
   );

@@ -61,6 +61,8 @@ const HANG_CHECK_MS = 5_000;
 const LOG_DIRECTORY = "dist/test-logs";
 /** The time without a finished step after which the running steps are listed. */
 const SILENCE_MS_MAX = 60_000;
+/** The limits on the errors of one step that the summary repeats. */
+const EXCERPT_MAX = { errors: 10, lines: 5, columns: 300 };
 
 /**
  * Runs phases in order, prints a line for each finished step and a summary, and
@@ -263,15 +265,31 @@ export function summarize(
 }
 
 /**
- * Returns the lines that name a failed step and its failed tests, and the
- * commands that replay it. A step that prints lines "replay: COMMAND", as the
- * simulators do, supplies its own commands.
+ * Returns the lines that name a failed step, its failed tests and their errors,
+ * and the commands that replay it. A step that prints lines "replay: COMMAND", as
+ * the simulators do, supplies its own commands.
  */
 function describeFailure({ step, failed, output }: StepResult): string[] {
   const replays = output.match(/^replay: .*/gm) ??
     [`replay: ${formatCommand(step)}`];
-  const details = [...failed, ...replays].map((line) => `  ${line}`);
+  const errors = excerptErrors(output).map((line) => `  ${line}`);
+  const details = [...failed, ...errors, ...replays].map((line) => `  ${line}`);
   return [`FAILED: ${step.name}`, ...details];
+}
+
+/** Matches an error or its cause in Deno's output, up to the first stack frame. */
+const ERROR_PATTERN =
+  /^(?:error: (?!Test failed$)|Caused by: ).*(?:\n(?! +at |error: |replay: ).*)*/gm;
+
+/**
+ * Returns the first lines of each error in a step's output. The summary repeats
+ * them, because a CI service may keep only the end of a long log.
+ */
+function excerptErrors(output: string): string[] {
+  const { errors, lines, columns } = EXCERPT_MAX;
+  return (output.match(ERROR_PATTERN) ?? []).slice(0, errors)
+    .flatMap((error) => error.split("\n").filter(Boolean).slice(0, lines))
+    .map((line) => line.slice(0, columns));
 }
 
 function formatCommand({ args, env = {} }: Step): string {

@@ -51,9 +51,26 @@ Deno.test("a test that would pass on a second try fails the run", async () => {
   assert.equal(ok, false);
   assert.match(
     text,
-    /^FAILED: example\n {2}fails <once>\n {2}replay: TEST_NO_SKIP='' deno test -A .*a_test\.ts$/m,
+    /^FAILED: example\n {2}fails <once>\n( {4}.*\n)+ {2}replay: TEST_NO_SKIP='' deno test -A .*a_test\.ts$/m,
   );
   assert.match(text, /\n1 passed, 1 failed, 0 skipped$/);
+});
+
+Deno.test("the summary repeats the first lines of each error and of its cause", async () => {
+  const result = await run(
+    "test",
+    `
+    const long = ["a", "b", "c", "d", "e", "f"].join("\\n");
+    Deno.test("one", () => { throw new Error(long, { cause: new Error("why") }); });
+    Deno.test("two", () => { throw new Error("x".repeat(1000)); });
+  `,
+  );
+  const { text } = summarize([result], ALLOW_SKIPS);
+  assert.match(
+    text,
+    /^ {4}error: Error: a\n {4}b\n {4}c\n {4}d\n {4}e\n {4}Caused by: Error: why\n {4}error: Error: x{286}$/m,
+  );
+  assert.doesNotMatch(text, /Test failed| at /);
 });
 
 Deno.test("a leaked file or timer fails the run", async () => {

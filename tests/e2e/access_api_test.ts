@@ -228,6 +228,7 @@ Deno.test("access recover gives a working credential after root is revoked and d
     await run("access grant shop all:*", 0, {
       PROGLOG_AUTH_TOKEN: stdout.trim(),
     });
+    await agent.untilLogged("created user rescue");
     assert.match(agent.log, /Access\.Recover.*created user rescue/);
     Deno.removeSync(workspace.path("config/peer-key.pem"));
     assert.match((await run("access recover", 1)).stderr, /has neither/);

@@ -15,8 +15,12 @@ async function runKcat(args: string[], input = ""): Promise<string> {
     signal: AbortSignal.timeout(60_000),
   }).spawn();
   await new Blob([input]).stream().pipeTo(child.stdin);
-  const { success, stdout, stderr } = await child.output();
-  assert.ok(success, new TextDecoder().decode(stderr));
+  const { success, code, signal, stdout, stderr } = await child.output();
+  const errors = new TextDecoder().decode(stderr);
+  assert.ok(
+    success,
+    `kcat exited with code ${code}, signal ${signal}: ${errors}`,
+  );
   return new TextDecoder().decode(stdout);
 }
 
@@ -76,9 +80,10 @@ testWith(
         ),
         /0 changes/,
       );
-      const open = ["-b", addresses("open").join()];
-      const login = [
-        ...["-b", addresses("login").join(), "-X", "broker.address.family=v4"],
+      const open = (name: string) => ["-b", `127.0.0.1:${ports[name].open}`];
+      const login = (name: string) => [
+        ...["-b", `127.0.0.1:${ports[name].login}`],
+        ...["-X", "broker.address.family=v4"],
         ...[
           "-X",
           "security.protocol=sasl_plaintext",
@@ -88,20 +93,26 @@ testWith(
         ...["-X", "sasl.username=shop", "-X", `sasl.password=${token}`],
       ];
       const listBrokers = async (client: string[]) =>
-        JSON.parse(await runKcat([...client, "-LJ"])).brokers
+        JSON.parse(await runKcat([...client, "-LJ", "-m", "30"])).brokers
           .map(({ name }) => name).sort();
-      await until(
-        "gossip has spread",
-        async () => (await listBrokers(open)).length === 3,
-      );
-      assert.deepEqual(await listBrokers(open), addresses("open"));
+      for (const name of cluster.names) {
+        await until(
+          `gossip has reached ${name}`,
+          async () => (await listBrokers(open(name))).length === 3,
+        );
+        assert.deepEqual(await listBrokers(open(name)), addresses("open"));
+      }
+      const former = await cluster.leader();
+      // kcat exits if its first bootstrap broker refuses the connection before
+      // librdkafka has added the others, so it gets only a node that stays up.
+      const [follower] = cluster.others(former);
 
       assert.match(
         await cluster.run("status", "--check", "--wait"),
         /\*anonymous:\s+allow\s+all:group:\*,\s+allow\s+all:orders/,
       );
       assert.deepEqual(
-        await listBrokers(login),
+        await listBrokers(login(follower)),
         addresses("login", "localhost"),
       );
       const { nodes } = JSON.parse(await cluster.run("status", "--json"));
@@ -114,15 +125,14 @@ testWith(
 
       const produce = (client: string[], value: string) =>
         runKcat([...client, "-P", "-t", "orders"], value);
-      await produce(open, "a");
-      await produce(login, "b");
-      const former = await cluster.leader();
+      await produce(open(follower), "a");
+      await produce(login(follower), "b");
       await cluster.agent(former).stop("SIGTERM");
-      await produce(open, "c");
-      await produce(login, "d");
+      await produce(open(follower), "c");
+      await produce(login(follower), "d");
       assert.equal(
         await runKcat([
-          ...open,
+          ...open(follower),
           "-G",
           "billing",
           "-o",
@@ -137,22 +147,23 @@ testWith(
         "--kafka-addr",
         "login=sasl_plaintext://:0",
       ]);
+      for (const name of cluster.others(former)) {
+        await until(`${name} knows the new listener of ${former}`, async () => {
+          const brokers = await listBrokers(login(name));
+          return brokers.length === 3 &&
+            !brokers.includes(`localhost:${ports[former].login}`);
+        });
+      }
       await cluster.run("status", "--check", "--wait");
       await cluster.run("cluster", "transfer-leader", "--to", former);
       const doctor = await workspace.run(["doctor", ...cluster.addresses]);
-      assert.equal(doctor.code, 3);
+      assert.equal(doctor.code, 3, doctor.stdout + doctor.stderr);
       assert.match(
         doctor.stdout,
         new RegExp(`${former} lacks the Kafka listener open=`),
       );
-      const [follower] = cluster.others(former);
-      await runKcat([
-        "-b",
-        `127.0.0.1:${ports[follower].open}`,
-        "-L",
-        "-m",
-        "30",
-      ]);
+      await runKcat([...open(follower), "-L", "-m", "30"]);
+      await cluster.agent(follower).untilLogged("the leader has no listener");
       assert.match(
         cluster.agent(follower).log,
         /the leader has no listener \\?"open/,

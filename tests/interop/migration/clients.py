@@ -12,7 +12,6 @@ import time
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
-    ConsumerGroupTopicPartitions,
     IsolationLevel,
     KafkaError,
     KafkaException,
@@ -218,19 +217,26 @@ class Broker:
 
     @waits_for_leader
     def groups(self):
-        """Returns the offset and metadata of each group that has any, by "TOPIC/PARTITION"."""
+        """Returns the offset and metadata of each group that has any, by "TOPIC/PARTITION".
+
+        The listing can miss groups while their coordinator moves.
+        """
         listing = self.admin.list_consumer_groups().result(TIMEOUT_SECONDS)
         if listing.errors:
             raise KafkaException(listing.errors[0])
+        partitions = self._partitions(self.topics())
         groups = {}
         for group in [group.group_id for group in listing.valid]:
-            request = [ConsumerGroupTopicPartitions(group)]
-            result = wait_for_all(self.admin.list_consumer_group_offsets(request))[group]
-            for it in result.topic_partitions:
+            for it in self._committed(group, partitions):
                 if it.offset >= 0:
                     position = {"offset": it.offset, "metadata": it.metadata or ""}
                     groups.setdefault(group, {})[f"{it.topic}/{it.partition}"] = position
         return groups
+
+    @waits_for_leader
+    def committed(self, group, topic, partition=0):
+        """Returns the committed offset of a group, which is negative if it has none."""
+        return self._committed(group, [TopicPartition(topic, partition)])[0].offset
 
     @waits_for_leader
     def offsets(self, topics, at="latest", isolation="READ_UNCOMMITTED"):
@@ -271,6 +277,23 @@ class Broker:
                 raise KafkaException(message.error())
         consumer.close()
         return records
+
+    def _committed(self, group, partitions):
+        """Returns the committed offsets of a group, without joining it.
+
+        The admin client of librdkafka 2.14 cannot do this safely: if OffsetFetch fails with
+        NOT_COORDINATOR, it dereferences the group state that only a consumer has, and crashes.
+        """
+        # With read_committed, the request would wait for the offsets of open transactions.
+        consumer = self.consumer(group, {"isolation.level": "read_uncommitted"})
+        try:
+            positions = consumer.committed(partitions, TIMEOUT_SECONDS)
+        finally:
+            consumer.close()
+        for position in positions:
+            if position.error is not None:
+                raise KafkaException(position.error)
+        return positions
 
     def _partitions(self, topics):
         counts = self.topics()

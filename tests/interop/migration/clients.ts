@@ -28,7 +28,9 @@ export type Groups = Record<
 
 /** Returns the command line of a Python script in this directory. */
 export function scriptCommand(script: string, ...args: string[]): string[] {
-  return [KAFKA_PYTHON, "-B", join(import.meta.dirname!, script), ...args];
+  const path = join(import.meta.dirname!, script);
+  // The fault handler prints a traceback if librdkafka crashes.
+  return [KAFKA_PYTHON, "-B", "-X", "faulthandler", path, ...args];
 }
 
 /** The clients of one cluster. */
@@ -45,7 +47,13 @@ export class Clients {
     const [program, ...args] = scriptCommand("clients.py", command, json);
     const output = await new Deno.Command(program, { args }).output();
     const text = new TextDecoder();
-    assert.ok(output.success, `${command}: ${text.decode(output.stderr)}`);
+    const { success, code, signal, stderr } = output;
+    assert.ok(
+      success,
+      `clients.py ${command} exited with code ${code}, signal ${signal}: ${
+        text.decode(stderr)
+      }`,
+    );
     return JSON.parse(text.decode(output.stdout));
   }
 

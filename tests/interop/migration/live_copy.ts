@@ -259,8 +259,8 @@ async function moveGroupEarly(
   untilCopied: (what: string, condition: () => Promise<boolean>) => unknown,
 ): Promise<void> {
   const topic = EARLY_TOPIC;
-  const getOffset = async (group: string) =>
-    (await target.groups())[group]?.[`${topic}/0`]?.offset;
+  const getOffset = (group: string) =>
+    target.call("committed", { group, topic });
   await untilCopied(
     "the group is copied",
     async () => await getOffset("early") === 10,

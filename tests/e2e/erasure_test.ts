@@ -9,7 +9,7 @@ import { until, Workspace } from "./support/process.ts";
 import { readRetained } from "./support/read_node.ts";
 import { listFiles, runStorage } from "./support/storage.ts";
 
-const ZSTD_MAGIC = Buffer.of(0x28, 0xb5, 0x2f, 0xfd);
+const ZSTD_MAGIC = /\x28\xb5\x2f\xfd/g;
 const LOGS = ["kept", "trimmed", "deleted"];
 const PLACES = ["packed", "unpacked"];
 
@@ -69,22 +69,22 @@ Deno.test("storage pack erases trimmed and deleted records from every node, also
 
 /**
  * Returns the markers that occur in any file below a directory, or in any
- * Zstandard frame within such a file. It does not rely on the pack format.
+ * Zstandard frame within such a file. It does not rely on the pack format. It
+ * searches strings, because Deno's `Buffer.indexOf` is slow on large files.
  */
 function findMarkers(directory: string, markers: string[]): string[] {
   const contents = listFiles(directory).flatMap((path) => {
     const bytes = readIfExists(path);
     return [bytes, ...decompressFrames(bytes)];
-  });
+  }).map((bytes) => bytes.toString("latin1"));
   return markers.filter((text) =>
-    contents.some((bytes) => bytes.includes(text))
+    contents.some((content) => content.includes(text))
   );
 }
 
 function* decompressFrames(bytes: Buffer): Generator<Buffer> {
-  for (let at = bytes.indexOf(ZSTD_MAGIC); at >= 0;) {
-    yield zstdDecompressSync(bytes.subarray(at));
-    at = bytes.indexOf(ZSTD_MAGIC, at + 1);
+  for (const { index } of bytes.toString("latin1").matchAll(ZSTD_MAGIC)) {
+    yield zstdDecompressSync(bytes.subarray(index));
   }
 }
 

@@ -101,11 +101,20 @@ function writeEcho(path: string): void {
   Deno.writeFileSync(path, executable, { mode: 0o755 });
 }
 
+/** Writes the self-extracting proglog. It copies `PROGLOG_BIN` if that is one. */
+async function writeProgram(output: string): Promise<void> {
+  const path = Deno.env.get("PROGLOG_BIN");
+  const bytes = path ? Deno.readFileSync(path) : new Uint8Array(0);
+  if (new TextDecoder().decode(bytes.subarray(0, 2)) === "#!") {
+    Deno.writeFileSync(output, bytes, { mode: 0o755 });
+  } else await compile({ output, kind: "self-extracting" });
+}
+
 const ECHOED = { code: 7, out: '[[],""]\n', err: "" };
 
 Deno.test("the executable unpacks once, passes on exit codes, and creates certificates", () =>
   withExecutable(
-    (output) => compile({ output, kind: "self-extracting" }),
+    writeProgram,
     async (installation) => {
       const first = await start(installation, "--version");
       assert.deepEqual(first, { code: 0, out: `${VERSION}\n`, err: "" });

@@ -13,6 +13,7 @@ import {
   encodeConsumeRequest,
 } from "../../../net/rpc/log_messages.ts";
 import { callNode, type NodeAddress } from "./node_link.ts";
+import { until } from "./process.ts";
 
 const MIB = 1024 * 1024;
 /** The period of the random bytes. It is twice the size of a pack. */
@@ -162,14 +163,18 @@ export class GeneratedLog {
         if (offset === to) return;
       }
     };
-    const outcome = await callNode(
-      node,
-      (client) =>
-        compare(client.serverStream("/log.v1.Log/ConsumeStream", request))
-          .then(() => ({ error: undefined }), (error) => ({ error })),
-    );
-    if (outcome === undefined) throw new Error(`Cannot connect: ${where}`);
-    const { error: cause } = outcome;
+    let outcome: { error: unknown } | undefined;
+    // Only the connection is repeated, because its timeout is short for a busy machine.
+    await until(`the reader of ${where} connects`, async () => {
+      outcome = await callNode(
+        node,
+        (client) =>
+          compare(client.serverStream("/log.v1.Log/ConsumeStream", request))
+            .then(() => ({ error: undefined }), (error) => ({ error })),
+      );
+      return outcome !== undefined;
+    });
+    const cause = outcome?.error;
     if (cause instanceof assert.AssertionError) throw cause;
     if (cause !== undefined) {
       throw new Error(`Cannot read offset ${offset} of ${where}: ${cause}`, {

@@ -8,9 +8,10 @@ import { VERSION } from "../../net/version.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { program, Workspace } from "../e2e/support/process.ts";
+import { scale } from "../support/scale.ts";
 import { testWithEachRelease } from "./support/released_program.ts";
 
-for (const count of [1, 2]) {
+for (const count of scale({ small: [1], full: [1, 2] })) {
   testWithEachRelease(
     `--bootstrap-expect 3 forms one cluster when ${count} of the agents run a released version`,
     (released) =>

@@ -12,6 +12,7 @@ import {
   Workspace,
 } from "../e2e/support/process.ts";
 import { readRetained } from "../e2e/support/read_node.ts";
+import { IS_FULL_SIZE } from "../support/scale.ts";
 import { testWithEachRelease } from "./support/released_program.ts";
 import { runCommands } from "./support/run_commands.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
@@ -63,48 +64,51 @@ testWithEachRelease(
     }),
 );
 
-testWithEachRelease(
-  "each version restores the other's backup",
-  (released) =>
-    Workspace.use(async (workspace) => {
-      const versions = [
-        {
-          name: "released",
-          program: released.program,
-          sources: released.sources,
-        },
-        { name: "current", program: program(), sources: CURRENT_SOURCES },
-      ];
-      const backup = (name: string) => workspace.path(`${name}.backup`);
-      for (const { name, program, sources } of versions) {
-        const start = { name, program, args: ["--bootstrap"] };
-        const agent = await workspace.agent(start);
-        await runAgainst(workspace, sources, agent, [
-          ["produce", "--key", "k", "--header", "h=v", "one", "two"],
-          ["consume", "--cursor", "billing", "-n", "1"],
-          ["backup", "take", backup(name)],
-        ]);
-      }
-      for (const [n, { name, program, sources }] of versions.entries()) {
-        const start = { name: `new-${name}`, program, args: ["--bootstrap"] };
-        const agent = await workspace.agent(start);
-        const other = versions[1 - n]?.name ?? assert.fail();
-        const [, records, cursors] = await runAgainst(
-          workspace,
-          sources,
-          agent,
-          [
-            ["restore", backup(other)],
-            ["consume", "--format", "%o %k %h %v\\n"],
-            ["cursors", "list", "--json"],
-          ],
-        );
-        assert.equal(records, "0 k h=v one\n1 k h=v two\n");
-        const [cursor] = JSON.parse(cursors ?? "").cursors;
-        assert.deepEqual([cursor.cursor, cursor.next_offset], ["billing", 1]);
-      }
-    }),
-);
+// At the small size, backup_test.ts and tests/formats restore the backups of a release.
+if (IS_FULL_SIZE) {
+  testWithEachRelease(
+    "each version restores the other's backup",
+    (released) =>
+      Workspace.use(async (workspace) => {
+        const versions = [
+          {
+            name: "released",
+            program: released.program,
+            sources: released.sources,
+          },
+          { name: "current", program: program(), sources: CURRENT_SOURCES },
+        ];
+        const backup = (name: string) => workspace.path(`${name}.backup`);
+        for (const { name, program, sources } of versions) {
+          const start = { name, program, args: ["--bootstrap"] };
+          const agent = await workspace.agent(start);
+          await runAgainst(workspace, sources, agent, [
+            ["produce", "--key", "k", "--header", "h=v", "one", "two"],
+            ["consume", "--cursor", "billing", "-n", "1"],
+            ["backup", "take", backup(name)],
+          ]);
+        }
+        for (const [n, { name, program, sources }] of versions.entries()) {
+          const start = { name: `new-${name}`, program, args: ["--bootstrap"] };
+          const agent = await workspace.agent(start);
+          const other = versions[1 - n]?.name ?? assert.fail();
+          const [, records, cursors] = await runAgainst(
+            workspace,
+            sources,
+            agent,
+            [
+              ["restore", backup(other)],
+              ["consume", "--format", "%o %k %h %v\\n"],
+              ["cursors", "list", "--json"],
+            ],
+          );
+          assert.equal(records, "0 k h=v one\n1 k h=v two\n");
+          const [cursor] = JSON.parse(cursors ?? "").cursors;
+          assert.deepEqual([cursor.cursor, cursor.next_offset], ["billing", 1]);
+        }
+      }),
+  );
+}
 
 /**
  * Asserts that a node has the retained records and never received the trimmed

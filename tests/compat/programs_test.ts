@@ -1,12 +1,13 @@
 /**
  * Runs the programs and scripts written for each release against the current
- * agent, using both the current and the released library and CLI.
+ * agent, using the current library and CLI, and at full size the released ones.
  * record_release.ts recorded the expected output with the release itself.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { program, Workspace } from "../e2e/support/process.ts";
 import { stepWith, succeeds } from "../support/requirements.ts";
+import { IS_FULL_SIZE } from "../support/scale.ts";
 import {
   outputFile,
   PROGRAM_FILES,
@@ -37,7 +38,8 @@ testWithEachRelease(
     Workspace.use(async (workspace) => {
       const clients = {
         current: { sources: CURRENT_SOURCES, program: program() },
-        release,
+        // upgrade_test.ts also runs the released client against current agents.
+        ...IS_FULL_SIZE && { release },
       };
       for (const [name, client] of Object.entries(clients)) {
         for (const file of PROGRAM_FILES) {

@@ -1,7 +1,8 @@
 /**
  * Upgrades a released cluster node by node under load, rolls it back, and
  * upgrades it again, with the steps of CHANGELOG.md and runbook.md. In between,
- * the CLI and client of each version run against agents of the other.
+ * the CLI and client of each version run against agents of the other. At the
+ * small size, only one node is rolled back.
  */
 import assert from "node:assert/strict";
 import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
@@ -12,6 +13,7 @@ import type { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { Ledger } from "../e2e/support/ledger.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
+import { scale } from "../support/scale.ts";
 import { checkCommonCalls } from "./support/common_calls.ts";
 import {
   DocumentedUpgrade,
@@ -53,13 +55,20 @@ testWithEachRelease(
         assert.equal((await leader.status()).featureLevel?.pinnedLevel, level);
         if (level === 1) await rejectsQueues(leader, /pinned at level 1/);
       };
-      const roll = async (to: Version) => {
+      const rolledBack = scale({
+        small: cluster.names.slice(1, 2),
+        full: cluster.names,
+      });
+      const roll = async (to: Version, names: readonly string[]) => {
         const finishTransfer = await ledger?.open();
-        for (const [n, name] of cluster.names.entries()) {
+        for (const name of names) {
+          const client = name === cluster.names[1]
+            ? releasedClient
+            : currentClient;
           await mixed.change(name, to, load, currentClient);
           if (to === "current") await checkPin(name);
-          if (level > 1) await runJob(n === 1 ? releasedClient : currentClient);
-          await checkCommonCalls(n === 1 ? releasedClient : currentClient);
+          if (level > 1) await runJob(client);
+          await checkCommonCalls(client);
         }
         if (finishTransfer) assert.ok(await finishTransfer());
       };
@@ -89,7 +98,7 @@ testWithEachRelease(
           ["the cluster upgrades under load", async () => {
             if (level >= 9) ledger = stack.use(await Ledger.start(cluster));
             await mixed.upgrade.pin();
-            await roll("current");
+            await roll("current", cluster.names);
           }],
           ["the released CLI and client work with current agents", async () => {
             const found = await collectCliSurface(cluster, released.sources);
@@ -99,12 +108,15 @@ testWithEachRelease(
             const versions = members.map(({ tags }) => tags["version"]);
             assert.deepEqual(versions, cluster.names.map(() => VERSION));
           }],
-          ["the cluster rolls back to the release", () => roll("released")],
+          [
+            "the cluster rolls back to the release",
+            () => roll("released", rolledBack),
+          ],
           // The single-node test finishes the upgrade from the earlier releases.
           ...released.version === RELEASES.at(-1)?.version
             ? [
               ["the cluster upgrades for good", async () => {
-                for (const name of cluster.names) {
+                for (const name of rolledBack) {
                   await mixed.upgrade.install(name, "current");
                 }
                 await mixed.upgrade.finish();

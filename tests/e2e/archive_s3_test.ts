@@ -1,6 +1,7 @@
 /** Runs the acceptance scenario of the archive at a small scale, with S3. */
 import { MINIO, startMinio } from "../support/minio.ts";
 import { testWith } from "../support/requirements.ts";
+import { IS_FULL_SIZE, scale } from "../support/scale.ts";
 import { runArchiveScenario, stepsOf } from "./support/archive_scenario.ts";
 import { Workspace } from "./support/process.ts";
 import { minioArchive } from "./support/storage.ts";
@@ -15,10 +16,11 @@ testWith(
       await using minio = await startMinio();
       await runArchiveScenario(workspace, {
         archive: minioArchive(minio),
-        totalBytes: 12 * MIB,
+        totalBytes: scale({ small: 6, full: 12 }) * MIB,
         diskBytes: 4 * MIB,
         limit: "flag",
         freezeMs: 1_000,
+        hasExtraPhases: IS_FULL_SIZE,
         step: stepsOf(test),
       });
     }),

@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { testWith } from "../support/requirements.ts";
+import { IS_FULL_SIZE } from "../support/scale.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { isolatedNetwork, Network } from "./support/network.ts";
@@ -40,34 +41,37 @@ partitionTest(
   },
 );
 
-partitionTest(
-  "a follower cut off from the leader or from all nodes does not raise its term, and catches up",
-  async (cluster, network) => {
-    const load = new Load(cluster);
-    await load.untilAcknowledged(20);
-    const leader = await cluster.leader();
-    const [cutOff = "", third = ""] = cluster.others(leader);
-    network.cut(leader, cutOff);
-    await load.untilAcknowledged(200);
-    network.cut(third, cutOff);
-    await load.untilAcknowledged(200);
-    // Without pre-vote, the isolated node's term would exceed the majority's.
-    // The terms need not be equal, because the majority may hold an election on
-    // a busy machine.
-    const isolatedTerm = await fetchTerm(cluster, cutOff);
-    const majorityTerm = await fetchTerm(
-      cluster,
-      await cluster.leader([leader, third]),
-    );
-    assert.ok(
-      isolatedTerm <= majorityTerm,
-      `${isolatedTerm} > ${majorityTerm}`,
-    );
-    network.heal();
-    await load.untilAcknowledged(50);
-    await load.check();
-  },
-);
+// The simulators inject the same faults at every size.
+if (IS_FULL_SIZE) {
+  partitionTest(
+    "a follower cut off from the leader or from all nodes does not raise its term, and catches up",
+    async (cluster, network) => {
+      const load = new Load(cluster);
+      await load.untilAcknowledged(20);
+      const leader = await cluster.leader();
+      const [cutOff = "", third = ""] = cluster.others(leader);
+      network.cut(leader, cutOff);
+      await load.untilAcknowledged(200);
+      network.cut(third, cutOff);
+      await load.untilAcknowledged(200);
+      // Without pre-vote, the isolated node's term would exceed the majority's.
+      // The terms need not be equal, because the majority may hold an election on
+      // a busy machine.
+      const isolatedTerm = await fetchTerm(cluster, cutOff);
+      const majorityTerm = await fetchTerm(
+        cluster,
+        await cluster.leader([leader, third]),
+      );
+      assert.ok(
+        isolatedTerm <= majorityTerm,
+        `${isolatedTerm} > ${majorityTerm}`,
+      );
+      network.heal();
+      await load.untilAcknowledged(50);
+      await load.check();
+    },
+  );
+}
 
 async function fetchTerm(cluster: Cluster, name: string): Promise<number> {
   let term: string | undefined;
@@ -78,16 +82,19 @@ async function fetchTerm(cluster: Cluster, name: string): Promise<number> {
   return Number(term);
 }
 
-partitionTest(
-  "packet loss causes no lost records or client errors",
-  async (cluster, network) => {
-    for (const name of NAMES) network.dropOutgoing(name, LOSS_PERCENT);
-    const load = new Load(cluster);
-    await load.untilAcknowledged(100);
-    network.heal();
-    await load.check();
-  },
-);
+// The simulators also lose messages.
+if (IS_FULL_SIZE) {
+  partitionTest(
+    "packet loss causes no lost records or client errors",
+    async (cluster, network) => {
+      for (const name of NAMES) network.dropOutgoing(name, LOSS_PERCENT);
+      const load = new Load(cluster);
+      await load.untilAcknowledged(100);
+      network.heal();
+      await load.check();
+    },
+  );
+}
 
 /**
  * Produces a record from inside a node's namespace, where only that node is

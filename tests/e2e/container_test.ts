@@ -7,6 +7,7 @@ import { existsSync } from "node:fs";
 import { parse } from "yaml";
 import { kafkaJs, kcat, netcat } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { IS_FULL_SIZE } from "../support/scale.ts";
 import { Compose } from "./support/compose.ts";
 import { Image } from "./support/kubernetes/image.ts";
 import { isolatedNetwork, Network } from "./support/network.ts";
@@ -88,7 +89,10 @@ const STEPS = {
   "a service for Confluent's image keeps its volume, user and health checks":
     confluentService,
   "an unusable service fails with the cause": unusableServices,
-  "three-nodes.yaml keeps its records when a node is recreated": threeNodes,
+  ...IS_FULL_SIZE &&
+    {
+      "three-nodes.yaml keeps its records when a node is recreated": threeNodes,
+    },
 };
 
 async function oneNode(createProject): Promise<void> {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { LINUX, testWith } from "../support/requirements.ts";
+import { scale } from "../support/scale.ts";
 import { bundle } from "../../scripts/release/compile.ts";
 import { RUN_ARGUMENTS } from "../../scripts/release/self_extracting.ts";
 import { type RunOptions, Workspace } from "./support/process.ts";
@@ -101,7 +102,7 @@ async function startProxy(agentPort: number, policy: "allow" | "deny") {
   return { ...server, url: `http://user:secret@${server.address}`, targets };
 }
 
-for (const security of ["TLS", "--insecure"]) {
+for (const security of scale({ small: ["TLS"], full: ["TLS", "--insecure"] })) {
   Deno.test(`doctor checks a stock gRPC client against an agent with ${security}`, (t) =>
     Workspace.use(async (workspace) => {
       const args = security === "TLS" ? [] : ["--insecure"];

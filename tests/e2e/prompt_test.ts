@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
 import { TestCluster } from "../cli/support/cluster.ts";
 import { allOf, LINUX, succeeds, testWith } from "../support/requirements.ts";
+import { scale } from "../support/scale.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
 const REQUIREMENTS = allOf(
@@ -61,7 +62,7 @@ const CASES: Record<string, Case[]> = {
     ["deno task clean", "deletes"],
   ],
   "sh -i": [
-    ...COMMON_CASES,
+    ...scale({ small: COMMON_CASES.slice(0, 1), full: COMMON_CASES }),
     ["sh direct.sh", "deletes"],
     ["./npx.sh", "deletes"],
     ["npm run clean", "deletes"],

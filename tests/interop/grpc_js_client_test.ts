@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { testWith } from "../support/requirements.ts";
+import { scale } from "../support/scale.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
 import {
@@ -14,7 +15,12 @@ import {
   runChecks,
 } from "./programs.ts";
 
-for (const responseCompression of ["identity", "gzip"] as const) {
+for (
+  const responseCompression of scale({
+    small: ["gzip"],
+    full: ["identity", "gzip"],
+  })
+) {
   testWith(
     nodeGrpcJs(),
     `grpc-js calls every kind of method with ${responseCompression} responses`,

@@ -22,6 +22,7 @@ import {
 } from "../support/kubernetes/chart.ts";
 import { ControlPlane } from "../support/kubernetes/control_plane.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { scale } from "../support/scale.ts";
 import {
   curl,
   etcd,
@@ -325,7 +326,12 @@ const POD_NETWORKS = [
 ];
 const START_TIMEOUT_MS = 60_000;
 
-for (const { family, address, command } of POD_NETWORKS) {
+for (
+  const { family, address, command } of scale({
+    small: POD_NETWORKS.slice(0, 1),
+    full: POD_NETWORKS,
+  })
+) {
   testWith(
     allOf(helmProgram(), namespaces(), pythonSeccomp(), curl()),
     `a pod with ${family} passes its readiness probe and supports kubectl exec`,

@@ -2,6 +2,7 @@
 import { isolatedNetwork, Network } from "../e2e/support/network.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { IS_FULL_SIZE, scale } from "../support/scale.ts";
 import {
   javaLibrary,
   kafkaJsLibrary,
@@ -10,7 +11,7 @@ import {
 import { assertRecovered, runRestarts } from "./restarts/scenario.ts";
 
 const libraries = [
-  javaLibrary(),
+  ...IS_FULL_SIZE ? [javaLibrary()] : [],
   librdkafkaLibrary(),
   // On a loaded machine, a TLS handshake can exceed the default of one second.
   kafkaJsLibrary({ "socket.connection.setup.timeout.ms": "30000" }),
@@ -18,7 +19,7 @@ const libraries = [
 
 testWith(
   allOf(isolatedNetwork(), ...libraries.map(({ requirement }) => requirement)),
-  "the producers of Java, librdkafka and KafkaJS find the leader, whatever happens to the former one",
+  "the producers of each Kafka library find the leader, whatever happens to the former one",
   () =>
     Network.use(
       ["node-1", "node-2", "node-3"],
@@ -28,7 +29,7 @@ testWith(
             libraries,
             network,
             transferCount: 2,
-            intervalMs: 150,
+            intervalMs: scale({ small: 400, full: 150 }),
             onResult: assertRecovered,
           })
         ),

@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import { testWith } from "../support/requirements.ts";
+import { IS_FULL_SIZE } from "../support/scale.ts";
 import { postgresql, PostgresServer } from "./postgres_server.ts";
 
 function readExample(name: string): Promise<string> {
@@ -172,37 +173,46 @@ testWith(
     }),
 );
 
-testWith(
-  postgresql(),
-  "examples/postgresql: the loader skips no record when the database, the log or the stored position is replaced",
-  () =>
-    LoaderFixture.use(async (fixture) => {
-      const { server } = fixture;
-      await fixture.produce(0, 10);
-      await fixture.untilRows(10);
-      await server.backUp();
-      const running = fixture.start();
-      await fixture.produce(10, 20);
-      await until("20 rows are loaded", async () => await server.rows() === 20);
-      // Simulate a failover to a lagging standby.
-      await server.restore();
-      await fixture.produce(20, 30);
-      const { code, stderr } = await running.output();
-      assert.equal(code, 1);
-      assert.match(new TextDecoder().decode(stderr), /"next_offset".*not-null/);
-      await fixture.untilRows(30);
-      assert.equal(await fixture.rows(), expectedRows(30));
+// The small size runs only the crashes above.
+if (IS_FULL_SIZE) {
+  testWith(
+    postgresql(),
+    "examples/postgresql: the loader skips no record when the database, the log or the stored position is replaced",
+    () =>
+      LoaderFixture.use(async (fixture) => {
+        const { server } = fixture;
+        await fixture.produce(0, 10);
+        await fixture.untilRows(10);
+        await server.backUp();
+        const running = fixture.start();
+        await fixture.produce(10, 20);
+        await until(
+          "20 rows are loaded",
+          async () => await server.rows() === 20,
+        );
+        // Simulate a failover to a lagging standby.
+        await server.restore();
+        await fixture.produce(20, 30);
+        const { code, stderr } = await running.output();
+        assert.equal(code, 1);
+        assert.match(
+          new TextDecoder().decode(stderr),
+          /"next_offset".*not-null/,
+        );
+        await fixture.untilRows(30);
+        assert.equal(await fixture.rows(), expectedRows(30));
 
-      await server.run("DELETE FROM positions; DELETE FROM orders");
-      await fixture.untilRows(30);
-      assert.equal(await fixture.rows(), expectedRows(30));
+        await server.run("DELETE FROM positions; DELETE FROM orders");
+        await fixture.untilRows(30);
+        assert.equal(await fixture.rows(), expectedRows(30));
 
-      // The new log is longer than the old one, so the old position would still
-      // be valid.
-      await fixture.proglog(["logs", "delete", "orders"]);
-      await fixture.proglog(["logs", "create", "orders"]);
-      await fixture.produce(100, 140);
-      await fixture.untilRows(70);
-      assert.equal(await fixture.rows(), expectedRows(40, 100));
-    }),
-);
+        // The new log is longer than the old one, so the old position would still
+        // be valid.
+        await fixture.proglog(["logs", "delete", "orders"]);
+        await fixture.proglog(["logs", "create", "orders"]);
+        await fixture.produce(100, 140);
+        await fixture.untilRows(70);
+        assert.equal(await fixture.rows(), expectedRows(40, 100));
+      }),
+  );
+}

@@ -11,6 +11,7 @@ import { packProgram } from "../../scripts/release/pack_program.ts";
 import { runProgram } from "../../scripts/tools/run_program.ts";
 import { readCodeBlocks } from "../support/code_blocks.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { scale } from "../support/scale.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
 import { Transcript } from "../support/transcript.ts";
 import {
@@ -57,7 +58,10 @@ testWith(
       await user.runUntil("program");
       await browse(user, directory);
       await user.runRest();
-      for (const { id: name } of servers.filter(({ id }) => id !== leader)) {
+      const others = servers.filter(({ id }) => id !== leader);
+      for (
+        const { id: name } of scale({ small: others.slice(0, 1), full: others })
+      ) {
         await t.step(`kill ${name}`, async () => {
           await user.stopJobs();
           await user.run("dev");

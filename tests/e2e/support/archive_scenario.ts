@@ -42,6 +42,8 @@ export interface ScenarioOptions {
   readonly limit: "tmpfs" | "flag";
   /** The duration of each freeze. Only MinIO is frozen. */
   readonly freezeMs: number;
+  /** Whether to start with two more phases: a kill, and a freeze. Defaults to true. */
+  readonly hasExtraPhases?: boolean;
   /** Runs one named step. Throws if the step fails. */
   readonly step: (name: string, run: () => Promise<void>) => Promise<void>;
 }
@@ -107,14 +109,17 @@ class Scenario {
     await this.#jobs.append(client, JOB_COUNT * JOB_BYTES);
     await this.#finishJobs(client, { from: 0, to: JOB_COUNT / 2 });
     await client.cursors.put(CURSOR);
-    const phaseBytes = this.#options.totalBytes / 4;
+    const { totalBytes, hasExtraPhases = true } = this.#options;
+    const phaseBytes = totalBytes / (hasExtraPhases ? 4 : 2);
     const load = () => this.#append(client, phaseBytes);
     const loadAndKill = async () => {
       const halfway = this.#writtenBytes + phaseBytes / 2;
       await Promise.all([load(), this.#killLeaderAt(halfway)]);
     };
-    await loadAndKill();
-    await this.#duringFreeze(client, load);
+    if (hasExtraPhases) {
+      await loadAndKill();
+      await this.#duringFreeze(client, load);
+    }
     await this.#duringFreeze(client, loadAndKill);
     await loadAndKill();
     this.#cursorOffset = Math.floor(this.#bulk[0]!.count / 3);

@@ -9,13 +9,15 @@ import {
   KafkaError,
   TransactionalProducer,
 } from "../../support/transactional_producer.ts";
+import { scale } from "../../support/scale.ts";
 import type { Cluster } from "./cluster.ts";
 import { until } from "./process.ts";
 import { ReconnectingKafka } from "./reconnecting_kafka.ts";
 
 /** The logs of the ledger. Both hold the name of each committed transfer. */
 export const [DEBITS, CREDITS] = ["debits", "credits"];
-const PAUSE_MS = 150;
+/** The pause before each transfer. */
+const PAUSE_MS = scale({ small: 400, full: 150 });
 
 /** The parts of a cluster that the ledger uses. See `ClusterOptions.hasKafka`. */
 export type LedgerTarget = Pick<Cluster, "workspace" | "kafkaPorts" | "run">;

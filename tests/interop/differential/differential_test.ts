@@ -14,6 +14,7 @@ import {
 } from "../../support/agent_in_process.ts";
 import { KAFKA_LOOPBACK } from "../../support/kafka_client.ts";
 import { testWith } from "../../support/requirements.ts";
+import { IS_FULL_SIZE } from "../../support/scale.ts";
 import { REPLAY_HINT } from "../../support/seed.ts";
 import { startKafkaBroker } from "../jvm/kafka_broker.ts";
 import { KAFKA_VERSION, kafkaJars } from "../jvm/maven.ts";
@@ -44,11 +45,11 @@ import {
   type Target,
 } from "./session.ts";
 
+const SHARE_SCENARIOS = [...SHARE_GROUP_SCENARIOS, ...SHARE_RECORD_SCENARIOS];
 const SCENARIOS = [
   ...CONSUMER_SCENARIOS,
   ...GROUP_SCENARIOS,
-  ...SHARE_GROUP_SCENARIOS,
-  ...SHARE_RECORD_SCENARIOS,
+  ...SHARE_SCENARIOS,
   ...TRANSACTION_SCENARIOS,
   ...RECORD_SCENARIOS,
   ...FETCH_SESSION_SCENARIOS,
@@ -174,10 +175,8 @@ async function runScenarios(
     const counts = scenario.apis.filter(isSelected).map((api) =>
       targets[0]!.versions.get(api)?.length ?? 0
     );
-    return Array.from(
-      { length: Math.max(0, ...counts) },
-      (_, round) => ({ scenario, round }),
-    );
+    return listRounds(scenario, Math.max(0, ...counts))
+      .map((round) => ({ scenario, round }));
   }).values();
   const comparisons: Comparison[] = [];
   const failures = new Map<Scenario, string>();
@@ -210,6 +209,16 @@ async function runScenarios(
     comparisons: comparisons.filter(({ api }) => isSelected(api)),
     failures: [...failures.values()],
   };
+}
+
+/**
+ * Returns the rounds to run out of `count`. The small size has the first and the
+ * last, except in the scenarios of share groups, whose APIs have few versions.
+ */
+function listRounds(scenario: Scenario, count: number): number[] {
+  const rounds = Array.from({ length: count }, (_, round) => round);
+  if (IS_FULL_SIZE || SHARE_SCENARIOS.includes(scenario)) return rounds;
+  return rounds.filter((round) => round === 0 || round === count - 1);
 }
 
 async function observe(
@@ -250,7 +259,7 @@ function summarize(comparisons: readonly Comparison[]): string {
   return `${comparisons.length} requests of ${apis.size} APIs: ${differing.length} responses differ, ${inCode.length} in an error code. The table has ${DIFFERENCES.length} rows.`;
 }
 
-/** Lists the advertised versions that no case has used. */
+/** Lists the advertised versions that no case has used. The small size needs only the newest. */
 function checkCoverage(
   versions: Target["versions"],
   comparisons: readonly Comparison[],
@@ -260,7 +269,8 @@ function checkCoverage(
   );
   return [...versions].filter(([api]) => isSelected(api)).flatMap(
     ([api, all]) => {
-      const missing = all.filter((version) =>
+      const required = IS_FULL_SIZE ? all : [Math.max(...all)];
+      const missing = required.filter((version) =>
         !covered.has(`${api} ${version}`)
       );
       return missing.length > 0 ? [`No case for ${api} v${missing}`] : [];
@@ -268,7 +278,10 @@ function checkCoverage(
   );
 }
 
-/** Lists the differences without a row, and the parts of rows without a difference. */
+/**
+ * Lists the differences without a row. At full size, it also lists the parts of rows
+ * without a difference.
+ */
 function checkTable(differences: readonly Difference[]): string[] {
   const unexplained = new Set(differences);
   const staleRows = DIFFERENCES.flatMap((row) => {
@@ -279,7 +292,7 @@ function checkTable(differences: readonly Difference[]): string[] {
         unexplained.delete(difference);
       }
     }
-    return stale.size > 0 && row.apis.every(isSelected)
+    return IS_FULL_SIZE && stale.size > 0 && row.apis.every(isSelected)
       ? [
         `Stale in the row "${row.reason.slice(0, 50)}": ${
           [...stale].join("; ")

@@ -15,6 +15,7 @@ import {
   type Workspace,
 } from "../../e2e/support/process.ts";
 import { KafkaClient } from "../../support/kafka_client.ts";
+import { scale } from "../../support/scale.ts";
 import { KafkaCluster } from "../kafka/cluster.ts";
 import {
   cutOffLeader,
@@ -28,7 +29,7 @@ import { ClientDriver, MODES, type Observation } from "./client_driver.ts";
 import type { Library } from "./libraries.ts";
 
 /** The time between two records of a producer without transactions. */
-const RECORD_INTERVAL_MS = 40;
+const RECORD_INTERVAL_MS = scale({ small: 150, full: 40 });
 
 /** The event in which the former leader leads again at once. */
 const RETURN_EVENT = "return of the leader";

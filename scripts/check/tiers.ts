@@ -73,6 +73,19 @@ const SLOW_UNIT_TESTS: readonly string[] = [
   "tests/sim/node/kafka_retries_test.ts",
 ];
 
+/** The other files of the tier "ci" that take over a minute, with the slowest first. */
+const SLOW_PROCESS_TESTS: readonly string[] = [
+  "tests/formats/formats_test.ts",
+  "tests/compat/upgrade_test.ts",
+  "tests/interop/{kafka_restarts,tutorial}_test.ts",
+  "tests/e2e/{console,invite,runbook}_test.ts",
+  "tests/{combinations/combinations,loops/table}_test.ts",
+  "tests/interop/differential/differential_test.ts",
+  "tests/e2e/{command_line,ledger_recovery,runbook_{recovery,routine},work_queue}_test.ts",
+  // It starts well after the tutorial, so that `deno pack` finds its type check cached.
+  "tests/interop/npm_package_test.ts",
+];
+
 /**
  * The test files that each run in a process of their own, by tier. A file
  * belongs to the first entry that matches it, and the files of a tier start in
@@ -96,12 +109,52 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // The tier "ci" runs invitations, repairs and upgrades in separate tests.
   { tier: "soak", pattern: "tests/e2e/three_machines_test.ts" },
   // Further faults of real agents. The simulators inject the same faults, and the
-  // earlier tiers kill, pause and partition real agents.
+  // earlier tiers kill, pause and partition real agents: see cluster_kill_test.ts,
+  // kafka_restarts_test.ts and cluster_partition_test.ts.
   {
     tier: "soak",
     pattern:
       "tests/e2e/{cluster_{degraded_disk,identity,moves,restart},five_node_kill,full_cluster,many_logs}_test.ts",
   },
+  {
+    tier: "soak",
+    pattern: "tests/{e2e/{cluster_pause,crash},interop/kafka_pressure}_test.ts",
+  },
+  // Membership and health. e2e/runbook_test.ts transfers leadership, checks health,
+  // and removes and replaces a node. sim/node/{identity,membership}_test.ts copy,
+  // wipe and move nodes, and the replica simulator resets lagging followers.
+  {
+    tier: "soak",
+    pattern: "tests/e2e/cluster_{health,members,recipes,reference}_test.ts",
+  },
+  // compat/bootstrap_test.ts and net/agent/cluster/cluster_bootstrap_test.ts form
+  // clusters with --bootstrap-expect.
+  { tier: "soak", pattern: "tests/e2e/bootstrap_expect_test.ts" },
+  // e2e/invite_test.ts joins separate machines, and
+  // net/agent/choose_addresses_test.ts covers the choice of addresses.
+  { tier: "soak", pattern: "tests/e2e/join_test.ts" },
+  // Recoveries. e2e/runbook{,_recovery}_test.ts repair damage, recover a lost majority
+  // and restore a backup, and core/replica/{blocked,forced}_election_test.ts force
+  // elections.
+  {
+    tier: "soak",
+    pattern: "tests/e2e/{damage,disaster_recovery,forced_election}_test.ts",
+  },
+  // e2e/{archive_copy,restore_procedure}_test.ts follow the procedures for a copy and
+  // a restore, and core/archive/inspection_test.ts frees a full store.
+  { tier: "soak", pattern: "tests/e2e/archive_procedures_test.ts" },
+  // e2e/disk_full_test.ts fills a real disk, and core/replica/full_disk_recovery_test.ts
+  // and core/membership/disk_health_test.ts cover clusters.
+  { tier: "soak", pattern: "tests/e2e/{cluster_disk_full,low_disk}_test.ts" },
+  // A defect of 0.2.0. core/replica/health/missing_records_test.ts covers the recovery.
+  { tier: "soak", pattern: "tests/compat/local_deletion_test.ts" },
+  // tests/combinations and tests/loops restart the same commands, and
+  // cli/commands/copy/*_test.ts resume a copy.
+  { tier: "soak", pattern: "tests/e2e/{copy,cursors}_test.ts" },
+  // interop/tutorial_test.ts runs `proglog dev`, and kills its agents.
+  { tier: "soak", pattern: "tests/e2e/dev_test.ts" },
+  // net/protocol/grpc/stalled_streams_test.ts bounds the memory of stalled readers.
+  { tier: "soak", pattern: "tests/e2e/reader_memory_test.ts" },
   // Less common networks. The tier "ci" follows the invitations of the manual.
   { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
   // The chart on Kubernetes controllers. The tier "ci" tests its templates.
@@ -121,17 +174,20 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern:
       "tests/interop/{clients_page,kafka_consumer_protocol,mirror_maker,transfers}_test.ts",
   },
+  // A migration from Apache Kafka. cli/commands/copy/kafka and tests/loops copy from
+  // the Kafka port of a second cluster, which the tier "ci" compares with Apache Kafka.
+  { tier: "ecosystem", pattern: "tests/interop/kafka_migration_test.ts" },
+  // Kafka's authorizer. net/gateway/kafka/acls_test.ts manages ACLs, and
+  // net/service/access/operations_test.ts checks the permissions of every API.
+  { tier: "ecosystem", pattern: "tests/interop/differential/acls_test.ts" },
+  // Kills at a high rate of records. interop/kafka_restarts_test.ts checks the records
+  // of the same library through a kill, and the group simulator crashes consumers.
+  { tier: "ecosystem", pattern: "tests/interop/kafka_failover_test.ts" },
   // The slowest files start first, so that no core is idle at the end.
-  ...SLOW_UNIT_TESTS.map((pattern) => ({ tier: "ci" as const, pattern })),
-  {
-    tier: "ci",
-    pattern: "tests/{interop/kafka_migration,loops/table}_test.ts",
-  },
-  {
-    tier: "ci",
-    pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_restarts,invite,join,upgrade,formats,console,runbook}_test.ts",
-  },
+  ...[...SLOW_PROCESS_TESTS, ...SLOW_UNIT_TESTS].map((pattern) => ({
+    tier: "ci" as const,
+    pattern,
+  })),
   {
     tier: "ci",
     pattern:

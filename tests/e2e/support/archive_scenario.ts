@@ -105,7 +105,7 @@ class Scenario {
   /** Writes all records in phases, each of which has a fault. */
   async write(): Promise<void> {
     await using client = this.#connect();
-    for (const { name } of this.#logs) await client.logs.create(name);
+    for (const { name } of this.#logs) await client.logs.ensure(name);
     await this.#jobs.append(client, JOB_COUNT * JOB_BYTES);
     await this.#finishJobs(client, { from: 0, to: JOB_COUNT / 2 });
     await client.cursors.put(CURSOR);

@@ -21,7 +21,7 @@ import type { Scheduler } from "../../core/env.ts";
 
 /** How long slots stay reserved for a partition that sends no job. */
 const GRANT_TIMEOUT_MS = 50;
-/** How long a preferred partition keeps its grant after the leader has learned of it. */
+/** How long a preferred partition keeps its grant after the leader has applied it. */
 const PREFERRED_GRACE_MS = 20;
 /** How long a preferred partition keeps its grant if the leader does not respond. */
 const PREFERRED_TIMEOUT_MS = 2_000;
@@ -35,7 +35,7 @@ export interface SharedCapacityOptions {
   readonly scheduler: Scheduler;
   /** Sets the number of jobs of a partition that the worker can hold. */
   readonly setCapacity: (partition: number, capacity: number) => void;
-  /** Calls `onResponse` once the leader has received the capacity of a partition. */
+  /** Calls `onResponse` once the leader has applied the capacity of a partition. */
   readonly ping: (partition: number, onResponse: () => void) => void;
 }
 

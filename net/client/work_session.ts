@@ -153,6 +153,15 @@ export interface WorkSessionOptions {
   readonly onWarning: (warning: ProglogError) => void;
 }
 
+/** A wait for the leader to apply a capacity. */
+interface Ping {
+  readonly onResponse: () => void;
+  /** The jobs whose results must be confirmed first; undefined until the end of the tick. */
+  jobs: readonly HeldJob[] | undefined;
+  /** The number of responses up to that of its heartbeat; undefined until that is sent. */
+  responseCount: number | undefined;
+}
+
 /** A worker's connection to a queue, which spans any number of Work calls. */
 export class WorkSession implements JobSource {
   readonly #deps: WorkDependencies;
@@ -179,9 +188,7 @@ export class WorkSession implements JobSource {
   /** The send times of the heartbeats that are awaiting a response. */
   #heartbeatSendTimesMs: number[] = [];
   /** The latest call of `ping`, until the leader has responded. */
-  #ping:
-    | { readonly timeMs: number; readonly onResponse: () => void }
-    | undefined;
+  #ping: Ping | undefined;
   #cancelHeartbeat: () => void = () => undefined;
   #cancelLeaseTimer: () => void = () => undefined;
   /** The time at which the previous call failed. */
@@ -295,15 +302,20 @@ export class WorkSession implements JobSource {
   }
 
   /**
-   * Calls `onResponse` once the leader has responded to a request with the current
-   * capacity. It replaces the callback of an earlier call.
+   * Calls `onResponse` once the leader has applied the current capacity. It replaces the
+   * callback of an earlier call.
    */
   ping(onResponse: () => void): void {
-    this.#ping = { timeMs: this.#deps.clock.monotonicMs(), onResponse };
-    // The results of the current tick must precede it, because they free the capacity.
+    const ping: Ping = {
+      onResponse,
+      jobs: undefined,
+      responseCount: undefined,
+    };
+    this.#ping = ping;
+    // The job whose end has caused the ping gets its result later in this tick.
     queueMicrotask(() => {
-      this.#flushResults();
-      if (this.#isJoined && !this.#isFinished) this.#sendHeartbeat();
+      ping.jobs = [...this.#heldJobs.values()].filter(({ result }) => result);
+      this.#sendPing();
     });
   }
 
@@ -419,6 +431,7 @@ export class WorkSession implements JobSource {
   #sendOpen(): void {
     const { queue, worker, capacity, leaseMs = 0 } = this.#options;
     this.#heartbeatSendTimesMs = [this.#deps.clock.monotonicMs()];
+    if (this.#ping !== undefined) this.#ping.responseCount = undefined;
     const holding = [...this.#heldJobs.values()].map((job) => ({
       ...toJobId(job),
       outcome: job.result?.outcome ?? Outcome.UNSPECIFIED,
@@ -468,9 +481,10 @@ export class WorkSession implements JobSource {
       );
     }
     if (ready || jobs.length + settled.length + lost.length === 0) {
-      if (!ready) this.#completePing();
       this.#extendLease();
+      this.#countPingResponse();
     }
+    this.#sendPing();
     this.#endIfFinished();
   }
 
@@ -490,8 +504,7 @@ export class WorkSession implements JobSource {
       { result },
     ) => result);
     this.#flushResults();
-    const isUnsent = this.#capacity !== this.#sentCapacity;
-    if (this.#capacity === 0 || isUnsent || this.#ping !== undefined) {
+    if (this.#capacity === 0 || this.#capacity !== this.#sentCapacity) {
       this.#sendHeartbeat();
     } else this.#scheduleHeartbeat();
   }
@@ -555,11 +568,23 @@ export class WorkSession implements JobSource {
     );
   }
 
-  /** Completes the ping if the acknowledged heartbeat was sent after it. */
-  #completePing(): void {
+  /**
+   * Sends the heartbeat of a ping once the earlier results are confirmed, because the
+   * leader raises a capacity only then.
+   */
+  #sendPing(): void {
     const ping = this.#ping;
-    const [sentMs = -Infinity] = this.#heartbeatSendTimesMs;
-    if (ping === undefined || sentMs < ping.timeMs) return;
+    if (ping?.jobs === undefined || ping.responseCount !== undefined) return;
+    if (!this.#isJoined || this.#isFinished) return;
+    if (ping.jobs.some((job) => this.#heldJobs.get(job.offset) === job)) return;
+    this.#sendHeartbeat();
+    ping.responseCount = this.#heartbeatSendTimesMs.length;
+  }
+
+  /** Counts the response to a heartbeat, and completes the ping if it was the last one. */
+  #countPingResponse(): void {
+    const ping = this.#ping;
+    if (ping?.responseCount === undefined || --ping.responseCount > 0) return;
     this.#ping = undefined;
     ping.onResponse();
   }

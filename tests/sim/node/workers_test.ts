@@ -4,12 +4,13 @@ import { sleep } from "../../../core/timing/time.ts";
 import { runFor, runUntilSettled, startCluster } from "./scenario.ts";
 
 async function start() {
-  const { world, machine: { client } } = await startCluster(1);
+  const { world, machine: { client }, leader } = await startCluster(1);
   const scheduler = {
     after: (delayMs, action) => world.events.after(delayMs, action),
   };
   return {
     client,
+    leader,
     run: (promise) => runUntilSettled(world, promise, 60_000),
     wait: (durationMs) => runFor(world, durationMs),
     sleep: (durationMs) => sleep(scheduler, durationMs),
@@ -50,6 +51,23 @@ Deno.test("JobQueue.work() serves its queues in order of preference, within one 
     attempts: 1,
     result: "n8",
   });
+  await run(worker.close());
+});
+
+Deno.test("JobQueue.work() keeps the order of preference while results commit slowly", async () => {
+  const { client, leader, run } = await start();
+  const urgent = client.queue("urgent");
+  const bulk = client.queue("bulk");
+  await run(bulk.addBulk(listJobs("b", 4)));
+  await run(urgent.addBulk(listJobs("u", 8)));
+  leader.syncMaxMs = 150;
+  let started = "";
+  const worker = urgent.work(({ topic }) => started += topic[0], {
+    concurrency: 2,
+    fallbackQueues: [bulk],
+  });
+  await run(bulk.waitFor("b3"));
+  assert.equal(started, "uuuuuuuubbbb");
   await run(worker.close());
 });
 

@@ -336,6 +336,9 @@ async function findJob({ page, cluster, workspace }) {
   await page.getByText("at most 1 running").waitFor();
   await page.getByRole("row", { name: /^digest .*Asia\/Tokyo\) never \d{4}/ })
     .waitFor();
+  await page.getByRole("button", { name: "Run now: digest" }).click();
+  await page.getByText(/^Added job digest@/).waitFor();
+  await page.getByRole("row", { name: /^digest/ }).getByRole("link").waitFor();
   await page.getByRole("link", { name: "Recent Results" }).click();
   await page.getByText('Result: {"total":12}').waitFor();
   await page.getByRole("button", { name: '"good"' }).click();

@@ -3,7 +3,14 @@
  * its expiry, the job's ID, its attempts and how it ended, so no answer becomes false.
  */
 import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
-import { decode, encode } from "../../../../core/bytes/layout.ts";
+import {
+  decode,
+  encode,
+  remainingBytes,
+  struct,
+  text,
+  varint,
+} from "../../../../core/bytes/layout.ts";
 import {
   ENTRY_KINDS,
   type LedgerEntry,
@@ -21,6 +28,12 @@ import {
 const ERASED_REASON = "(erased)";
 /** The start of the key of an outcome or a failure: its mark, partition and offset. */
 const OUTCOME_KEY = /^o(\D?)(\d+) (\d+) /;
+/** The fields that every entry with such a key starts with, whatever its mark. */
+const OUTCOME_HEAD = struct({
+  attempts: varint,
+  reason: text,
+  rest: remainingBytes,
+});
 
 /** The place of a job in its topic. */
 export interface JobPosition {
@@ -69,7 +82,11 @@ function redactValue(entry: LedgerEntry): Uint8Array {
   }
   const mark = OUTCOME_KEY.exec(entry.key)?.[1];
   if (mark === "!") return encode(FAILURE, redactFailure(decodeFailure(entry)));
-  if (mark !== "") return entry.value;
+  if (mark === undefined) return entry.value;
+  if (mark !== "") {
+    const head = decode(OUTCOME_HEAD, entry.value, "the ending of a job");
+    return encode(OUTCOME_HEAD, redactReason(head));
+  }
   const outcome = decodeOutcome(entry);
   // An absent result means a cancellation, and an empty one a job that returned nothing.
   const result = outcome.result && EMPTY_BYTES;

@@ -143,7 +143,7 @@ export class ResultErasure {
       }
       count += 1;
       sizeBytes += entry.stored.length;
-      if (this.#redactIfSelected(entry) !== undefined) keys.add(entry.key);
+      if (await this.#redactIfSelected(entry)) keys.add(entry.key);
       if (keys.size < BATCH_ENTRIES_MAX) continue;
       await this.#replace([...keys]);
       keys.clear();
@@ -161,7 +161,7 @@ export class ResultErasure {
       for (const key of keys) {
         await timeSlicer.yieldIfDue();
         const newest = await ledgers.get(key, this.#call.signal);
-        const redacted = newest && this.#redactIfSelected(newest);
+        const redacted = newest && await this.#redactIfSelected(newest);
         if (redacted !== undefined) copies.push(toCopy(redacted));
       }
       if (copies.length === 0) return;
@@ -182,20 +182,31 @@ export class ResultErasure {
     );
   }
 
-  #redactIfSelected(entry: LedgerEntry): LedgerEntry | undefined {
+  /** Returns an entry without its result and errors, if it has any and its job is selected. */
+  async #redactIfSelected(
+    entry: LedgerEntry,
+  ): Promise<LedgerEntry | undefined> {
     const job = findEntryJob(entry);
-    return job && this.#isSelected(job) ? redactEntry(entry) : undefined;
+    if (job === undefined) return undefined;
+    const { partition, offset } = job;
+    if (partition === this.#job?.partition && offset === this.#job.offset) {
+      return redactEntry(entry);
+    }
+    const logId = this.#topic.logIds[partition];
+    if (!this.#request.eraseResults || logId === undefined) return undefined;
+    const startOffset = this.#raftGroup.replica.logs.startOffset(logId) ?? 0;
+    const redacted = offset < startOffset ? redactEntry(entry) : undefined;
+    return redacted && !await this.#isOpen(logId, offset)
+      ? redacted
+      : undefined;
   }
 
-  #isSelected({ partition, offset }: JobPosition): boolean {
-    if (partition === this.#job?.partition && offset === this.#job.offset) {
-      return true;
-    }
+  /** Reports whether a queue has yet to finish a job. */
+  async #isOpen(logId: LogId, offset: number): Promise<boolean> {
     const { replica } = this.#raftGroup;
-    const logId = this.#topic.logIds[partition];
-    return this.#request.eraseResults && logId !== undefined &&
-      offset < (replica.logs.startOffset(logId) ?? 0) &&
-      !isJobOpen(replica, { logId, offset });
+    // Without a queue, no job counts as finished, and none can get a result.
+    return replica.queues.listByLog(logId).length > 0 &&
+      await isJobOpen(replica, { logId, offset });
   }
 
   /** Returns the job with an ID, even an expired one, or else the job at "PARTITION:OFFSET". */
@@ -214,9 +225,7 @@ export class ResultErasure {
         { details: { kind: "unknown_job" } },
       );
     }
-    // Without a queue, no job counts as finished, and none can get a result.
-    const hasQueue = replica.queues.listByLog(logId).length > 0;
-    if (hasQueue && isJobOpen(replica, { logId, offset: job.offset })) {
+    if (await this.#isOpen(logId, job.offset)) {
       throw new ProglogError(
         "conflict",
         `Cannot erase the result of job ${

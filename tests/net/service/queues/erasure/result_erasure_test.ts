@@ -1,8 +1,12 @@
 /** Tests the erasure of results and errors, on three replicas in virtual time. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { trimTopic } from "../../../../../net/client/topic_trim.ts";
-import { getExpiredRemainder } from "../../../../../net/service/queues/erasure/redaction.ts";
+import {
+  getExpiredRemainder,
+  redactEntry,
+} from "../../../../../net/service/queues/erasure/redaction.ts";
 import { decodeOutcome } from "../../../../../net/service/queues/outcomes/job_entries.ts";
 import { text, withClient } from "../../atomic_writes/fixture.ts";
 import { withSmallDisks } from "../../ledger/full_disk_fixture.ts";
@@ -169,3 +173,15 @@ Deno.test("getExpiredRemainder() keeps how a job ended, without its result", () 
     }
     assert.deepEqual(results, [0, 0, undefined]);
   }));
+
+Deno.test("redactEntry() replaces the reason of a death, and keeps its other fields", () => {
+  const toValue = (reason) => [5, reason.length, ...Buffer.from(reason), 1];
+  const [head, value] = [[9, 1, 42], toValue("secret")];
+  const redacted = redactEntry({
+    key: "o+0 7 1 workers",
+    value: Uint8Array.from(value),
+    stored: Uint8Array.from([...head, ...value]),
+  });
+  assert.deepEqual([...redacted.stored], [...head, ...toValue("(erased)")]);
+  assert.equal(redactEntry(redacted), undefined);
+});

@@ -25,6 +25,7 @@ import {
 } from "../../core/outcomes.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { timeoutError } from "./retry.ts";
+import { toSharedError } from "./shared_rejections.ts";
 
 /**
  * The fraction of the timeout by which a call may fail early. A request has the deadline
@@ -64,8 +65,11 @@ export interface CallQueueOptions<Input, Result> extends CallTiming {
   readonly requestSizeMax: CallSize;
   /** Whether a call may be sent again after an unknown outcome. */
   readonly isRepeatable: Repeatable;
-  /** Reports whether a call may be the last of a request of this size. Defaults to yes. */
-  readonly canJoin?: (input: Input, request: CallSize) => boolean;
+  /**
+   * Reports whether a call may be the last of a request of this size that starts with
+   * `first`. Defaults to yes.
+   */
+  readonly canJoin?: (input: Input, request: CallSize, first: Input) => boolean;
   /**
    * Sends calls as one request, with retries, and returns the result of each.
    * The timeout counts from `startedMs` on the monotonic clock.
@@ -159,7 +163,8 @@ export class CallQueue<Input extends CallInput, Result> {
       sizeBytes += input.sizeBytes;
       const fits = count <= requestSizeMax.count &&
         sizeBytes <= requestSizeMax.sizeBytes;
-      if (!fits || canJoin?.(input, { count, sizeBytes }) === false) break;
+      if (!fits) break;
+      if (canJoin?.(input, { count, sizeBytes }, first.input) === false) break;
     }
     return this.#calls.slice(0, end);
   }
@@ -192,7 +197,7 @@ export class CallQueue<Input extends CallInput, Result> {
         for (const call of calls) call.mayBeApplied ||= mayBeApplied;
         return undefined;
       }
-      this.#reject(calls.length, error);
+      this.#reject(calls.length, toSharedError(error, calls.length));
       return isProglogError(error) && isOutage(error) ? error : undefined;
     }
   }

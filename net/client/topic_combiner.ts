@@ -13,6 +13,11 @@ import {
   type CallTiming,
 } from "./call_queue.ts";
 import type { KeptRecords } from "./records.ts";
+import {
+  type ClassifiedBatch,
+  fitsCompactedTopic,
+  KeySeparation,
+} from "./shared_rejections.ts";
 import type { TopicAccepted, TopicWriter } from "./topic_writer.ts";
 
 /** The destination of an append. Appends keep their order within one destination. */
@@ -23,7 +28,7 @@ interface Destination {
 }
 
 /** An append that waits for its request. */
-interface Append extends CallInput {
+interface Append extends CallInput, ClassifiedBatch {
   readonly records: Uint8Array;
   readonly writer: TopicWriter;
   /** Whether it has keyless records that a larger request could spread over partitions. */
@@ -46,14 +51,23 @@ export class TopicCombiner {
   /** Appends records once. A request uses the writer of its first append. */
   append(
     destination: Destination,
-    { records, count, isCombinable }: KeptRecords,
+    batch: KeptRecords,
     writer: TopicWriter,
   ): Promise<TopicAccepted> {
+    const { records, count, isCombinable } = batch;
     const sizeBytes = records.length;
     const needsOneRun = isCombinable && destination.partition === undefined &&
       sizeBytes <= KEYLESS_RUN_BYTES && countKeyless(records) > 1;
     return this.#getQueue(destination)
-      .add({ records, count, sizeBytes, isCombinable, writer, needsOneRun });
+      .add({
+        records,
+        count,
+        sizeBytes,
+        isCombinable,
+        writer,
+        needsOneRun,
+        fitsCompactedTopic: fitsCompactedTopic(batch),
+      });
   }
 
   /** Runs a write that needs its own request, in order with the other appends. */
@@ -68,14 +82,22 @@ export class TopicCombiner {
     { topic, partition }: Destination,
   ): CallQueue<Append, TopicAccepted> {
     const key = `${partition ?? ""}:${topic}`;
-    const queue = this.#queues.get(key) ?? new CallQueue({
+    const existing = this.#queues.get(key);
+    if (existing !== undefined) return existing;
+    const separation = new KeySeparation();
+    const queue = new CallQueue<Append, TopicAccepted>({
       clock: this.#timing.clock,
       timeoutMs: this.#timing.timeoutMs,
       requestSizeMax: REQUEST_SIZE_MAX,
       // The writer retries a request, but a smaller one has a new sequence number.
       isRepeatable: "no",
-      canJoin,
-      send: (appends, startedMs) => send(appends, partition, startedMs),
+      canJoin: (append, request, first) =>
+        separation.canCombine(first, append) && staysAtomic(append, request),
+      send: async (appends, startedMs) => {
+        const results = await send(appends, partition, startedMs);
+        separation.recordAccepted(appends);
+        return results;
+      },
       onIdle: () => this.#queues.delete(key),
     });
     this.#queues.set(key, queue);
@@ -84,7 +106,10 @@ export class TopicCombiner {
 }
 
 /** Reports whether an append stays as atomic in a request of this size as it is alone. */
-function canJoin({ needsOneRun, writer }: Append, request: CallSize): boolean {
+function staysAtomic(
+  { needsOneRun, writer }: Append,
+  request: CallSize,
+): boolean {
   return !needsOneRun || request.sizeBytes <= KEYLESS_RUN_BYTES ||
     writer.partitionCount === 1;
 }

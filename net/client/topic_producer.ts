@@ -17,6 +17,12 @@ import {
   encodeBatchToKeep,
   type KeptRecords,
 } from "./records.ts";
+import {
+  type ClassifiedBatch,
+  fitsCompactedTopic,
+  KeySeparation,
+  toSharedError,
+} from "./shared_rejections.ts";
 import type { TopicAccepted, TopicWriter } from "./topic_writer.ts";
 
 /** The limits up to which batches are combined into one request. */
@@ -37,7 +43,7 @@ export interface TopicProducerOptions {
 }
 
 /** A batch that has not been acknowledged. */
-interface PendingBatch extends KeptRecords {
+interface PendingBatch extends KeptRecords, ClassifiedBatch {
   readonly result: PromiseWithResolvers<TopicAccepted>;
 }
 
@@ -54,6 +60,7 @@ export class TopicProducer {
   /** The unacknowledged batches in order. The first ones may be in flight. */
   #pending: PendingBatch[] = [];
   #pendingBytes = 0;
+  readonly #separation = new KeySeparation();
   /**
    * The size up to which batches are combined. It shrinks if an agent has a lower limit,
    * and to isolate an invalid batch, so that the batches before it are appended.
@@ -98,7 +105,11 @@ export class TopicProducer {
       );
     }
     const result = deferred<TopicAccepted>();
-    this.#pending.push({ ...encoded, result });
+    this.#pending.push({
+      ...encoded,
+      fitsCompactedTopic: fitsCompactedTopic(encoded),
+      result,
+    });
     this.#pendingBytes += encoded.records.length;
     this.#inFlight ??= this.#sendRequest();
     return await result.promise;
@@ -140,6 +151,7 @@ export class TopicProducer {
     const records = joinRecords(batches.map(({ records }) => records));
     try {
       const { offsets } = await writer.write(records, partition);
+      this.#separation.recordAccepted(batches);
       this.#pending.splice(0, batches.length);
       this.#pendingBytes -= records.length;
       let start = 0;
@@ -151,7 +163,7 @@ export class TopicProducer {
     } catch (error) {
       const canSplit = batches.length > 1 && isInvalidRequest(error);
       if (canSplit) this.#requestBytesMax = records.length / 2;
-      else this.#fail(error, batches.length);
+      else this.#fail(toSharedError(error, batches.length), batches.length);
     }
     this.#inFlight = this.#pending.length > 0 ? this.#sendRequest() : undefined;
   }
@@ -163,12 +175,15 @@ export class TopicProducer {
     let sizeBytes = 0;
     let recordCount = 0;
     const end = this.#pending.findIndex(
-      ({ records, count, isCombinable }, index) => {
+      (batch, index) => {
+        const { records, count, isCombinable } = batch;
         sizeBytes += records.length;
         recordCount += count;
         const isFull = sizeBytes > this.#requestBytesMax ||
           recordCount > REQUEST_RECORDS_MAX;
-        return index > 0 && (isFull || !isCombinable);
+        return index > 0 &&
+          (isFull || !isCombinable ||
+            !this.#separation.canCombine(first, batch));
       },
     );
     return this.#pending.slice(0, end === -1 ? undefined : end);

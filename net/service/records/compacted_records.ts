@@ -1,6 +1,7 @@
 /** The rules for records that are appended to a compacted log. */
 import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { isCompactable } from "../../../core/log/record/key_rules.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { GroupReplica } from "../replica.ts";
 
@@ -27,9 +28,8 @@ export function checkRecordKeys(
 ): ProglogError | undefined {
   const cursor = new RecordCursor(records);
   for (let number = 1; cursor.next(); number++) {
+    if (isCompactable(cursor)) continue;
     const { hasKey } = cursor;
-    const hasValue = cursor.valueEnd > cursor.valueStart;
-    if (hasKey && !(cursor.isTombstone && hasValue)) continue;
     const problem = hasKey ? "is a tombstone with a value" : "has no key";
     const kind = hasKey ? "tombstone_value" : "missing_key";
     return new ProglogError(

@@ -56,7 +56,7 @@ Deno.test("CallQueue splits a request with an unknown outcome only if it is repe
   const run = (isRepeatable) =>
     Promise.all(range(2).map(createQueue(respond, isRepeatable).add));
   assert.deepEqual(await run("yes"), [0, "too_large unknown"]);
-  assert.deepEqual(await run("no"), Array(2).fill("too_large unknown"));
+  assert.deepEqual(await run("no"), Array(2).fill("unavailable unknown"));
 });
 
 Deno.test("CallQueue fails an expired call unsent, and keeps the deadlines of others apart", async () => {

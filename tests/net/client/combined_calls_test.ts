@@ -368,3 +368,31 @@ Deno.test("Producer.send() acknowledges the batches before a request that is too
     rejected,
   ]);
 });
+
+Deno.test("TopicClient.produce() fails only the call without a key after an unknown outcome", async () => {
+  const { world, machine: { client }, settle } = await start();
+  await settle(client.topics.create("state", { configs: COMPACTED }));
+  const topic = client.topic("state");
+  await settle(topic.produce({ key: "k", value: "first" }));
+  const leader = [...world.nodes.values()].find(({ replica }) =>
+    replica.isLeader
+  );
+  world.hosts.get(leader.name).pause();
+  const outcomes = await settle(Promise.all(
+    ["a", "b", undefined, "c"].map((key) =>
+      toOutcome(topic.produce({ key, value: `${key}` }))
+    ),
+  ));
+  assert.deepEqual(outcomes.map(({ code = "ok" }) => code), [
+    "ok",
+    "ok",
+    "invalid_argument",
+    "ok",
+  ]);
+  assert.deepEqual(await settle(readValues(client, "state")), [
+    "first",
+    "a",
+    "b",
+    "c",
+  ]);
+});

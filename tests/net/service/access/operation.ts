@@ -90,6 +90,16 @@ export const withKey: Setup = async (cluster) => {
   await run(cluster, rpc(Log.method.produce, { log: name, record }));
 };
 
+/** Adds the schedule "report" to the topic "orders". */
+export const withSchedule: Setup = async (cluster) => {
+  const request = {
+    topic: "orders",
+    id: "report",
+    schedule: { cron: "@yearly" },
+  };
+  await run(cluster, rpc(Queues.method.putSchedule, request));
+};
+
 /** Adds the topic "orders-topic", which has two partitions. */
 export const withTopic: Setup = async (cluster) => {
   const topic = { name: "orders-topic", partitionCount: 2 };

@@ -23,6 +23,7 @@ import {
   withKey,
   withPartitionLogs,
   withQueues,
+  withSchedule,
   withTopic,
 } from "./operation.ts";
 import {
@@ -489,6 +490,7 @@ function scheduleOperations(): Operation[] {
       rpc(method.runSchedule, { topic: log, id: "report" }),
       PRODUCE,
       "leader",
+      { setup: withSchedule },
     ),
     row(rpc(method.listSchedules, { topic: log }), CONSUME, "leader"),
   ];

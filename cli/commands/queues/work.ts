@@ -96,7 +96,7 @@ Signals:
     "store the stdout of a successful command, up to 256 KiB, as the job's result (see proglog queues show)",
   ).conflicts(["requeue", "to", "partition"]);
   const fallback = repeatableOption(
-    "--fallback <topic>",
+    "--fallback <name>",
     "take the jobs of this topic while the earlier ones have none ready; repeat it in order of preference",
     parseText,
   ).conflicts(["requeue", "partition"]);

@@ -66,7 +66,7 @@ Deno.test("queues retry and discard print a plan, and fail for a job that they s
     );
     assert.equal((await worker.info()).running, 1);
     const retried = await run("queues retry jobs 0 1");
-    assert.match(retried.out, /^retried job 1 of queue mail\n1 dead job: app/);
+    assert.match(retried.out, /^retried job 1 of queue mail\n1 dead job: due/);
     assert.match(retried.err, /Cannot retry job 0: it is finished/);
     assert.equal(retried.code, 1);
     await run("queues discard jobs 2 4 --reason cancelled");

@@ -236,6 +236,8 @@ export const QUEUE_DEFERRED_JOBS_MAX = 10_000_000;
  * unfinished.
  */
 export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
+/** The time without a worker or progress after which a queue counts as abandoned. */
+export const QUEUE_IDLE_MAX_MS = 7 * DAY_MS;
 /** Maximum time for which a queue keeps the result of a job. */
 export const QUEUE_RESULT_TTL_MAX_MS = 30 * DAY_MS;
 /** Maximum number of names with stored settings, such as queues with limits. */

@@ -26,9 +26,9 @@ import {
   LOCAL_LEADER,
 } from "../service/requests/forward.ts";
 import { LedgerSweeper } from "../service/ledger/sweeper.ts";
-import { ENTRY_KINDS } from "../service/ledger/types.ts";
 import { getExpiredRemainder } from "../service/queues/erasure/redaction.ts";
-import { resolveIdEntry } from "../service/queues/outcomes/job_entries.ts";
+import { isEntryInUse } from "../service/queues/jobs/entry_use.ts";
+import { StoreSweeper } from "../service/queues/store_sweeper.ts";
 import { RaftGroup, type ServiceSettings } from "../service/raft_group.ts";
 import { ScheduleTimer } from "../service/schedules/schedule_timer.ts";
 import { TransactionExpiry } from "../service/kafka/transactions/expiry.ts";
@@ -118,6 +118,7 @@ export class AgentNode implements Node, LeaderFinder {
   readonly #transactionExpiry: TransactionExpiry;
   readonly #scheduleTimer: ScheduleTimer;
   readonly #ledgerSweeper: LedgerSweeper;
+  readonly #storeSweeper: StoreSweeper;
   readonly #options: AgentNodeOptions;
   /** The replica of group 0, which holds the membership and all logs. */
   readonly #replica: Replica;
@@ -168,12 +169,14 @@ export class AgentNode implements Node, LeaderFinder {
     );
     this.#ledgerSweeper = new LedgerSweeper({
       raftGroup: this.raftGroup,
-      isInUse: async (entry, term) =>
-        entry.key.startsWith(ENTRY_KINDS.jobId) &&
-        await resolveIdEntry(this.raftGroup, entry, term) !== undefined,
+      isInUse: (entry, term) => isEntryInUse(this.raftGroup, entry, term),
       getRemainder: getExpiredRemainder,
       fail: (cause) => host.fail(cause),
     });
+    this.#storeSweeper = new StoreSweeper(
+      this.raftGroup,
+      (cause) => host.fail(cause),
+    );
     this.leaderChanged();
   }
 
@@ -200,6 +203,7 @@ export class AgentNode implements Node, LeaderFinder {
     this.#transactionExpiry.stop();
     this.#scheduleTimer.stop();
     this.#ledgerSweeper.stop();
+    this.#storeSweeper.stop();
     this.raftGroup.close();
   }
 

@@ -46,7 +46,7 @@ export interface PageRange {
 
 /** Returns one record, undefined if it is lost or not in the log, or `Cold`. */
 export function readRecord(
-  log: ServedLog,
+  log: Pick<ServedLog, "read">,
   offset: number,
 ): ScannedRecord | undefined | Cold {
   const batch = readUnlessLost(() => readSingleRecord(log, offset));

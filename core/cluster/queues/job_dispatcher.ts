@@ -12,11 +12,17 @@
  *    becomes a "suspect", because it may have crashed the worker. A worker runs
  *    one suspect at a time, and a job that was lost twice runs alone. A loss
  *    counts as a failed attempt only if a suspect was running alone.
+ * 5. A job never overtakes a stored one with the same key. It joins the jobs of its key
+ *    only when the store has been checked, and when the earlier timers have been taken.
+ *
+ * job_states.ts lists the states of a job, and their transitions.
  */
 import { assert } from "../../assert.ts";
 import { Heap, type HeapItem } from "../../collections/heap.ts";
 import type { OffsetRange } from "../../pack/run.ts";
+import { assertTransition, isPassing, type JobState } from "./job_states.ts";
 import { KeyedLists, type ListItem } from "./keyed_lists.ts";
+import { isEarlier, type Timer } from "./store_state.ts";
 
 /** An unfinished job, as described by the log and the replicated state. */
 export interface UnfinishedJob {
@@ -30,23 +36,37 @@ export interface UnfinishedJob {
    * immediately.
    */
   readonly dueMs: number;
+  /** The reason for the last failure, if it is known. */
+  readonly reason?: string;
+  /**
+   * Whether it has started before, and so keeps its place among the jobs of its key while
+   * it waits. By default, that is a job with a failed attempt.
+   */
+  readonly isRetry?: boolean;
+  /** Whether it is on the main line, which is the default, or how it has returned. */
+  readonly origin?: "log" | "timer" | "chain";
+  /** Whether a worker of an earlier leader may be running it. */
+  readonly isInherited?: boolean;
 }
 
-/**
- * The state of an unfinished job. A "delayed" or "retrying" job waits for its
- * due time, a "blocked" job for an earlier job with the same key, a "ready" job
- * for a worker, and a "settling" job for its outcome to be committed.
- */
-export type JobState =
-  | "delayed"
-  | "retrying"
-  | "blocked"
-  | "ready"
-  | "running"
-  | "settling";
+/** The store of a queue, as its dispatcher sees it. */
+export interface StoreView {
+  /** Whether some keys may have jobs in the store. */
+  readonly hasChains: boolean;
+  /** The earliest timer of a job that is in the store, or on its way to or from it. */
+  readonly firstTimer: Timer | undefined;
+  /** Reports whether a job that begins to wait for its due time belongs into the store. */
+  isLongWait(job: JobStatus): boolean;
+}
+
+const NO_STORE: StoreView = {
+  hasChains: false,
+  firstTimer: undefined,
+  isLongWait: () => false,
+};
 
 /** The current status of a job. */
-export interface JobStatus extends Omit<UnfinishedJob, "key"> {
+export interface JobStatus extends Required<UnfinishedJob> {
   readonly state: JobState;
   /** The registered worker that holds the job, if any. */
   readonly worker: string | undefined;
@@ -82,9 +102,7 @@ export interface LostJob {
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-interface Job extends Mutable<JobStatus>, HeapItem, ListItem<Job> {
-  readonly key: string | undefined;
-}
+interface Job extends Mutable<JobStatus>, HeapItem, ListItem<Job> {}
 
 interface Worker {
   readonly name: string;
@@ -115,14 +133,70 @@ export class JobDispatcher {
   readonly #suspects = new Heap<Job>(hasLowerOffset);
   /** The ready jobs that were lost repeatedly and must run alone. */
   readonly #isolated = new Heap<Job>(hasLowerOffset);
-  readonly #delayed = new Heap<Job>(isDueEarlier);
-  readonly #retrying = new Heap<Job>(isDueEarlier);
+  readonly #held = new Heap<Job>(hasLowerOffset);
+  readonly #delayed = new Heap<Job>(isEarlier);
+  readonly #retrying = new Heap<Job>(isEarlier);
+  /** The delayed and retrying jobs that belong into the store. */
+  readonly #longWaits = new Set<Job>();
+  readonly #blocked = new Set<Job>();
+  /** The arriving jobs in order. One that is moving keeps its place. */
+  #arrivals = new Set<Job>();
   /**
    * The keyed jobs that have become due. All but the first of each key are
    * blocked.
    */
   readonly #jobsByKey = new KeyedLists<Job>();
+  readonly #getStore: () => StoreView;
   #runningCount = 0;
+  #returnedReadyCount = 0;
+  /** Whether inherited jobs are held when they become due. */
+  #isHolding = true;
+
+  /** Creates a dispatcher. The store is looked up late, because it uses the dispatcher. */
+  constructor(getStore: () => StoreView = () => NO_STORE) {
+    this.#getStore = getStore;
+  }
+
+  /** The jobs that belong into the store because of their due time, oldest first. */
+  get longWaits(): ReadonlySet<JobStatus> {
+    return this.#longWaits;
+  }
+
+  /** The jobs that wait for an earlier job of their key. */
+  get blocked(): ReadonlySet<JobStatus> {
+    return this.#blocked;
+  }
+
+  /** The jobs that wait for `admit`, in the order in which they must get it. */
+  get arrivals(): ReadonlySet<JobStatus> {
+    return this.#arrivals;
+  }
+
+  /** Number of delayed and retrying jobs that stay in memory. */
+  get shortWaitCount(): number {
+    return this.#delayed.size + this.#retrying.size - this.#longWaits.size;
+  }
+
+  /** Number of ready jobs that have returned from the store. */
+  get returnedReadyCount(): number {
+    return this.#returnedReadyCount;
+  }
+
+  /** Number of jobs that a worker of an earlier leader may be running. */
+  get heldCount(): number {
+    return this.#held.size;
+  }
+
+  /** The held job with the lowest offset. */
+  get firstHeld(): JobStatus | undefined {
+    return this.#held.first;
+  }
+
+  /** Number of jobs that the registered workers can run at a time. */
+  get capacity(): number {
+    return this.#workers.values()
+      .reduce((sum, { capacity, credit }) => sum + capacity + credit, 0);
+  }
 
   /** Number of jobs that were added and are not finished. */
   get unfinishedCount(): number {
@@ -153,7 +227,7 @@ export class JobDispatcher {
    */
   get nextDueMs(): number {
     return Math.min(
-      this.#delayed.first?.dueMs ?? Infinity,
+      this.#findNextDelayed()?.dueMs ?? Infinity,
       this.#retrying.first?.dueMs ?? Infinity,
     );
   }
@@ -225,12 +299,18 @@ export class JobDispatcher {
   }
 
   /** Adds an unfinished job. Each must be added once, and the due ones in offset order. */
-  add({ offset, key, attempts, dueMs }: UnfinishedJob, nowMs: number): void {
+  add(unfinished: UnfinishedJob, nowMs: number): void {
+    const { offset, key, attempts, dueMs } = unfinished;
+    assert(!this.#jobs.has(offset), "A job is added twice");
     const job: Job = {
       offset,
       key,
       attempts,
       dueMs,
+      reason: unfinished.reason ?? "",
+      isRetry: unfinished.isRetry ?? attempts > 0,
+      origin: unfinished.origin ?? "log",
+      isInherited: unfinished.isInherited ?? false,
       state: "settling",
       worker: undefined,
       lease: undefined,
@@ -243,24 +323,89 @@ export class JobDispatcher {
       next: undefined,
     };
     this.#jobs.set(offset, job);
-    if (dueMs <= nowMs) return this.#markDue(job);
-    // A failed job keeps its position ahead of later jobs with the same key.
-    if (attempts > 0) this.#enqueueByKey(job);
-    this.#setState(job, attempts > 0 ? "retrying" : "delayed");
+    this.#place(job, nowMs);
   }
 
   /** Activates up to `countMax` delayed or retrying jobs that are due. */
   activateDueJobs(nowMs: number, countMax: number): void {
-    let remaining = countMax;
-    for (const heap of [this.#retrying, this.#delayed]) {
-      for (
-        ;
-        remaining > 0 && heap.first && heap.first.dueMs <= nowMs;
-        remaining--
-      ) {
-        this.#markDue(heap.first);
-      }
+    for (let count = 0; count < countMax; count++) {
+      const retry = this.#retrying.first;
+      const job = retry && retry.dueMs <= nowMs
+        ? retry
+        : this.#findNextDelayed();
+      if (job === undefined || job.dueMs > nowMs) return;
+      this.#markDue(job);
     }
+  }
+
+  /** Stops holding inherited jobs, and makes up to `countMax` of the held ones ready. */
+  releaseHeldJobs(countMax: number): void {
+    this.#isHolding = false;
+    for (let count = 0; count < countMax && this.#held.first; count++) {
+      this.#markDue(this.#held.first);
+    }
+  }
+
+  /** Lets an arriving job join the jobs of its key, none of which is in the store. */
+  admit(offset: number, nowMs: number): void {
+    const job = this.#jobs.get(offset);
+    assert(job?.state === "arriving", "A job is admitted twice");
+    this.#enqueueByKey(job);
+    if (job.isRetry && job.dueMs > nowMs) this.#setState(job, "retrying");
+    else this.#markDue(job);
+  }
+
+  /** Returns the first job of a key, among those that have been admitted. */
+  findFirstOfKey(key: string): JobStatus | undefined {
+    return this.#jobsByKey.first(key);
+  }
+
+  /** Reports whether a job has a place among the jobs of its key. */
+  isAdmitted(offset: number): boolean {
+    return this.#jobs.get(offset)?.list !== undefined;
+  }
+
+  /** Returns the jobs that follow a job among those of its key. */
+  listFollowers(offset: number): JobStatus[] {
+    const followers: Job[] = [];
+    for (let job = this.#jobs.get(offset)?.next; job; job = job.next) {
+      followers.push(job);
+    }
+    return followers;
+  }
+
+  /** Makes waiting jobs arrive again, in order and ahead of all other arrivals. */
+  demote(offsets: readonly number[]): void {
+    if (offsets.length === 0) return;
+    const later = this.#arrivals;
+    this.#arrivals = new Set();
+    for (const offset of offsets) {
+      const job = this.#jobs.get(offset)!;
+      this.#setState(job, "settling");
+      this.#jobsByKey.remove(job);
+      this.#setState(job, "arriving");
+    }
+    for (const job of later) this.#arrivals.add(job);
+  }
+
+  /** Withholds a waiting job while it is parked. `finish` or `abortMove` must follow. */
+  beginMove(offset: number): void {
+    this.#setState(this.#jobs.get(offset)!, "moving");
+  }
+
+  /** Lets a job wait as before, if it is still moving. */
+  abortMove(offset: number, nowMs: number): void {
+    const job = this.#jobs.get(offset);
+    if (job?.state !== "moving") return;
+    if (this.#arrivals.has(job)) return this.#setState(job, "arriving");
+    this.#setState(job, "settling");
+    this.#place(job, nowMs);
+  }
+
+  /** Removes a job from `longWaits`, because it cannot be parked. */
+  keepInMemory(offset: number): void {
+    const job = this.#jobs.get(offset);
+    if (job !== undefined) this.#longWaits.delete(job);
   }
 
   /** Returns the job that `assignNext` would assign, without assigning it. */
@@ -301,7 +446,7 @@ export class JobDispatcher {
 
   /**
    * Reassigns a job to a worker that reports it is still running the job.
-   * Returns false if the job is unknown or settling, or if it or another job
+   * Returns false if the job is unknown or in a passing state, or if it or another job
    * with the same key has started elsewhere.
    */
   claim(
@@ -311,17 +456,19 @@ export class JobDispatcher {
     const job = this.#jobs.get(offset);
     const worker = this.#workers.get(name);
     assert(worker !== undefined, `Worker ${name} has not joined`);
-    if (job === undefined || job.state === "settling") return false;
+    if (job === undefined || isPassing(job.state)) return false;
     if (job.state === "running") return job.worker === name;
     const first = job.key === undefined ? job : this.#jobsByKey.first(job.key);
     if (job.key !== undefined && first !== job) {
-      if (first !== undefined && first.state !== "ready") return false;
+      const isIdle = first?.state === "ready" || first?.state === "held";
+      if (first !== undefined && !isIdle) return false;
       if (first !== undefined) this.#setState(first, "blocked");
       this.#jobsByKey.remove(job);
       this.#jobsByKey.prepend(job.key, job);
     }
     this.#setState(job, "settling");
     job.lossCount = 0;
+    job.isInherited = false;
     this.#startJob(job, worker);
     job.attempt = attempt;
     return true;
@@ -344,6 +491,7 @@ export class JobDispatcher {
     if (job === undefined) return;
     this.#setState(job, "settling");
     job.lossCount = 0;
+    job.isInherited = false;
   }
 
   /**
@@ -371,16 +519,21 @@ export class JobDispatcher {
   /** Schedules the next attempt of a settling job. */
   retry(
     offset: number,
-    { attempts, dueMs }: Pick<UnfinishedJob, "attempts" | "dueMs">,
+    { attempts, dueMs, reason }: Pick<
+      UnfinishedJob,
+      "attempts" | "dueMs" | "reason"
+    >,
   ): void {
     const job = this.#jobs.get(offset);
     if (job?.state !== "settling") return;
     job.attempts = attempts;
     job.dueMs = dueMs;
+    job.reason = reason ?? job.reason;
+    job.isRetry = job.key === undefined || job.list !== undefined;
     this.#setState(job, "retrying");
   }
 
-  /** Removes a finished job and unblocks the next job with the same key. */
+  /** Removes a job that has ended or is parked, and unblocks the next job with the same key. */
   finish(offset: number): void {
     const job = this.#jobs.get(offset);
     if (job === undefined) return;
@@ -388,15 +541,48 @@ export class JobDispatcher {
     this.#jobs.delete(offset);
     const successor = job.list?.first === job ? job.next : undefined;
     this.#jobsByKey.remove(job);
-    if (successor?.state === "blocked") this.#setState(successor, "ready");
+    if (successor?.state === "blocked") this.#markDue(successor);
   }
 
-  /**
-   * Marks a due job as ready, or as blocked if an earlier job has the same key.
-   */
-  #markDue(job: Job): void {
+  /** Gives a job that has no worker the state that follows from its due time. */
+  #place(job: Job, nowMs: number): void {
+    if (job.dueMs <= nowMs && !this.#followsStoredJob(job)) {
+      return this.#markDue(job);
+    }
+    if (!job.isRetry) return this.#setState(job, "delayed");
+    if (this.#needsCheck(job)) return this.#setState(job, "arriving");
     this.#enqueueByKey(job);
-    this.#setState(job, job.previous === undefined ? "ready" : "blocked");
+    this.#setState(job, "retrying");
+  }
+
+  /** Marks a due job as ready, unless it must wait for its key or an absent worker. */
+  #markDue(job: Job): void {
+    if (this.#needsCheck(job)) return this.#setState(job, "arriving");
+    this.#enqueueByKey(job);
+    if (job.previous !== undefined) return this.#setState(job, "blocked");
+    this.#setState(job, job.isInherited && this.#isHolding ? "held" : "ready");
+  }
+
+  /** Reports whether earlier jobs of a job's key may be in the store (rule 5). */
+  #needsCheck(job: Job): boolean {
+    if (job.key === undefined || job.list !== undefined) return false;
+    return !hasReturnedInTurn(job) &&
+      (this.#arrivals.size > 0 || this.#getStore().hasChains);
+  }
+
+  /** Reports whether a delayed job must let an earlier timer go first (rule 5). */
+  #followsStoredJob(job: Job): boolean {
+    const isDelayed = job.dueMs > 0 && !job.isRetry && job.origin !== "chain";
+    if (!isDelayed || job.key === undefined || job.list !== undefined) {
+      return false;
+    }
+    const { firstTimer } = this.#getStore();
+    return firstTimer !== undefined && isEarlier(firstTimer, job);
+  }
+
+  #findNextDelayed(): Job | undefined {
+    const job = this.#delayed.first;
+    return job && !this.#followsStoredJob(job) ? job : undefined;
   }
 
   #enqueueByKey(job: Job): void {
@@ -427,11 +613,32 @@ export class JobDispatcher {
    * accordingly.
    */
   #setState(job: Job, state: JobState): void {
+    assertTransition(job.state, state);
+    this.#leaveState(job, state);
+    job.state = state;
+    this.#selectHeap(job)?.add(job);
+    if (state === "blocked") this.#blocked.add(job);
+    else if (state === "arriving") this.#arrivals.add(job);
+    else if (state === "ready") {
+      if (job.origin !== "log") this.#returnedReadyCount += 1;
+    } else if (state === "delayed" || state === "retrying") {
+      if (this.#getStore().isLongWait(job)) this.#longWaits.add(job);
+    }
+  }
+
+  #leaveState(job: Job, next: JobState): void {
+    const { state } = job;
     this.#selectHeap(job)?.remove(job);
     if (job.worker !== undefined) this.#takeFromWorker(job, job.worker);
     if (job.lease !== undefined) this.#takeFromLease(job, job.lease);
-    job.state = state;
-    this.#selectHeap(job)?.add(job);
+    if (state === "blocked") this.#blocked.delete(job);
+    else if (state === "ready") {
+      if (job.origin !== "log") this.#returnedReadyCount -= 1;
+    } else if (state === "delayed" || state === "retrying") {
+      this.#longWaits.delete(job);
+    } else if (state === "arriving" || state === "moving") {
+      if (next !== "arriving" && next !== "moving") this.#arrivals.delete(job);
+    }
   }
 
   #takeFromWorker(job: Job, name: string): void {
@@ -454,6 +661,7 @@ export class JobDispatcher {
   #selectHeap({ state, lossCount }: Job): Heap<Job> | undefined {
     if (state === "delayed") return this.#delayed;
     if (state === "retrying") return this.#retrying;
+    if (state === "held") return this.#held;
     if (state !== "ready") return undefined;
     if (lossCount === 0) return this.#ready;
     return lossCount < ISOLATION_LOSS_THRESHOLD
@@ -503,6 +711,7 @@ function hasLowerOffset(a: Job, b: Job): boolean {
   return a.offset < b.offset;
 }
 
-function isDueEarlier(a: Job, b: Job): boolean {
-  return a.dueMs === b.dueMs ? a.offset < b.offset : a.dueMs < b.dueMs;
+/** Reports whether a job was the first of its key in the store. */
+function hasReturnedInTurn({ origin, isRetry }: Job): boolean {
+  return origin === "chain" || (origin === "timer" && isRetry);
 }

@@ -69,3 +69,8 @@ export function findQueueLimits(
 export function getResultTtlMs(sources: LimitSources, ref: CursorRef): number {
   return findQueueLimits(sources, ref)?.resultTtlMs ?? DAY_MS;
 }
+
+/** Reports whether a share group has created or adopted a queue, which limits its locks. */
+export function isShareQueue(sources: LimitSources, ref: CursorRef): boolean {
+  return findQueueLimits(sources, ref)?.partitionRunningMax !== undefined;
+}

@@ -36,6 +36,7 @@ import type {
 } from "../replicated_state.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import {
+  countStoredJobs,
   createStoreState,
   type ReturnedJob,
   type StoreChange,
@@ -438,6 +439,16 @@ export function isJobActive(queue: QueueState, offset: number): boolean {
   if (queue.deadOffsets.has(offset)) return false;
   return !queue.finished.has(offset) ||
     queue.store.returned.get(offset)?.isOpen === true;
+}
+
+/** Returns the number of a queue's open jobs, given the number of records from its cursor on. */
+export function countOpenJobs(
+  queue: QueueState | undefined,
+  recordCount: number,
+): number {
+  if (queue === undefined) return recordCount;
+  const mainCount = Math.max(0, recordCount - queue.finished.countAboveFloor);
+  return mainCount + countStoredJobs(queue.store);
 }
 
 /** Moves the jobs of a change into and out of the store. */

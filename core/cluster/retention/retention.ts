@@ -13,7 +13,7 @@ import type { LogSettings } from "../logs/log_settings.ts";
 import { tryDecodeLogCommand } from "../logs/log_commands.ts";
 import type { LogState } from "../logs/logs.ts";
 import { tryDecodeTopicCommand } from "../topics/topic_commands.ts";
-import { QUEUE_EXPIRED_BYTES_MAX } from "../../limits.ts";
+import { QUEUE_EXPIRED_BYTES_MAX, QUEUE_IDLE_MAX_MS } from "../../limits.ts";
 import { findOpenedQueueLogId } from "../queues/queue_commands.ts";
 import type { QueueState } from "../queues/queues.ts";
 import type { Command } from "../replicated_state.ts";
@@ -85,7 +85,7 @@ export async function computeStartOffset(
     : retainUnfinishedJobs(
       log,
       await records.offsetAtTime(nowMs - ageMaxMs),
-      queues,
+      { queues, cursors, nowMs },
     );
   // `log.sizeBytes` is an estimate, so use it only to decide whether to search.
   const sizeLimitOffset = log.sizeBytes <= bytesMax
@@ -101,26 +101,34 @@ export async function computeStartOffset(
 }
 
 /**
- * Lowers the start offset given by the age limit to the first unfinished job.
- * At most `QUEUE_EXPIRED_BYTES_MAX` of expired records are retained, because
- * any consumer can create a queue and abandon it.
+ * Lowers the start offset given by the age limit to the first unfinished job of the main
+ * line. A queue that is not in use retains at most `QUEUE_EXPIRED_BYTES_MAX` of expired
+ * records, because any consumer can create a queue and abandon it.
  */
 function retainUnfinishedJobs(
   log: LogState,
   ageLimitOffset: number,
-  queues: readonly QueueState[],
+  { queues, cursors, nowMs }: {
+    readonly queues: readonly QueueState[];
+    readonly cursors: readonly CursorState[];
+    readonly nowMs: number;
+  },
 ): number {
-  const firstOpenOffsets = queues.filter((queue) => !isInternalCursor(queue))
-    .map((
-      { finished },
-    ) => finished.nextOpenOffset(log.startOffset));
-  const retainedCountMax = Math.floor(
-    QUEUE_EXPIRED_BYTES_MAX / averageRecordBytes(log),
-  );
-  return Math.max(
-    Math.min(ageLimitOffset, ...firstOpenOffsets),
-    ageLimitOffset - retainedCountMax,
-  );
+  const abandonedLimit = ageLimitOffset -
+    Math.floor(QUEUE_EXPIRED_BYTES_MAX / averageRecordBytes(log));
+  let start = ageLimitOffset;
+  for (const queue of queues.filter((queue) => !isInternalCursor(queue))) {
+    const committedMs = cursors.find(({ name }) => name === queue.name)
+      ?.committedMs;
+    const isInUse = queue.workers.size > 0 ||
+      (!!committedMs && nowMs - committedMs < QUEUE_IDLE_MAX_MS);
+    const firstOpen = queue.finished.nextOpenOffset(log.startOffset);
+    start = Math.min(
+      start,
+      isInUse ? firstOpen : Math.max(firstOpen, abandonedLimit),
+    );
+  }
+  return start;
 }
 
 /**

@@ -41,6 +41,7 @@ export const RESULTS_BYTES_MAX = 1024 * 1024;
 const OUTCOMES: Readonly<Record<number, JobResult["outcome"]>> = {
   [api.JobResult_Outcome.DONE]: "done",
   [api.JobResult_Outcome.RETRY]: "retry",
+  [api.JobResult_Outcome.POSTPONED]: "postponed",
   [api.JobResult_Outcome.DEAD]: "dead",
   [api.JobResult_Outcome.RELEASED]: "released",
 };

@@ -25,6 +25,7 @@ import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import { addResultsRemark } from "../queues/erasure/result_erasure.ts";
 import type { ServedLog } from "../replica.ts";
+import { addStoredJobs, trimStores } from "../trim_jobs.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 
@@ -91,13 +92,24 @@ async function trimOnLeader(
   const plan = planReport(
     addResultsRemark(
       raftGroup,
-      addTransactionRemarks(raftGroup, effect, deletions),
+      addTransactionRemarks(
+        raftGroup,
+        addStoredJobs(raftGroup, effect, deletions),
+        deletions,
+      ),
       state.id,
     ),
     request,
   );
   if (request.dryRun) return { plan };
+  // Even a trim that deletes no record can drop damaged entries.
+  const { lowestOffset } = log;
   const removedBytes = await log.trim(startOffset);
+  await trimStores(raftGroup, state.id, {
+    ...request,
+    startOffset,
+    lowestOffset,
+  });
   return { plan, removedBytes, lowestOffset: log.lowestOffset };
 }
 

@@ -15,10 +15,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { authorizeCursor } from "../cursors/cursor_access.ts";
-import {
-  isJobOpen,
-  type RegisteredJob,
-} from "../queues/outcomes/job_entries.ts";
+import type { RegisteredJob } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { findKnownJob } from "./job_selection.ts";
@@ -59,7 +56,9 @@ export function authorizeReplacements(
   }
   for (const job of replaced) {
     const hasQueue = listQueues(raftGroup, job.logId).length > 0;
-    if (hasQueue || !isJobOpen(replica, job)) continue;
+    const isDeleted =
+      job.offset < (replica.logs.startOffset(job.logId) ?? Infinity);
+    if (hasQueue || isDeleted) continue;
     throw new ProglogError(
       "conflict",
       `Cannot replace job ${quoteName(job.id)}: log "${

@@ -12,7 +12,10 @@ import {
   planCursorMove,
 } from "../../../core/cluster/retention/plan_records.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import {
+  countOpenJobs,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -269,7 +272,6 @@ export function describeCursor(
   const cursor = requireCursor(raftGroup, openedLog, name);
   const { clock, consumers, replica } = raftGroup;
   const queue = replica.queues.get(cursor);
-  const { countAboveFloor = 0 } = queue?.finished ?? {};
   const lag = computeLag({
     ...openedLog,
     cursor,
@@ -284,7 +286,7 @@ export function describeCursor(
     log: openedLog.name,
     nextOffset: cursor.offset,
     waiting: consumers.leases.countWaiters(cursor),
-    lagRecords: Math.max(0, lag.records - countAboveFloor),
+    lagRecords: countOpenJobs(queue, lag.records),
     lagBytes: lag.bytes,
     lagMs: lag.ageMs,
   };

@@ -1,5 +1,6 @@
 /** Lists and describes consumer groups on the leader, with their members and lag. */
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
+import { countOpenJobs } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -265,8 +266,7 @@ function readPosition(
   const nowMs = raftGroup.clock.wallMs();
   const total = computeLag({ cursor, queue, state, log, retention, nowMs });
   if (isCold(total)) return total;
-  const records = total.records - (queue?.finished.countAboveFloor ?? 0);
-  const lag = { ...total, records: Math.max(0, records) };
+  const lag = { ...total, records: countOpenJobs(queue, total.records) };
   return { committedOffset, nextOffset: log.stableOffset, lag };
 }
 

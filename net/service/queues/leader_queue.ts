@@ -1,22 +1,14 @@
 /**
- * Runs one work queue on the leader. It tracks which worker holds which job,
- * and applies results and worker failures. Assignments are not replicated, so a
- * new leader first waits for the previous leader's workers to report their
- * jobs.
- *
- * A job is open until it is done or dead (failed permanently). To settle a job
- * is to commit the result of an attempt.
+ * Runs one work queue on the leader. It assembles the parts that the README of this
+ * folder lists, keeps the sessions of workers, and applies committed outcomes. To settle
+ * a job is to commit the result of an attempt.
  *
  * Rules:
  * 1. A result takes effect once it is committed. Only then may the next job
  *    with the same key start.
- * 2. No job is assigned while a worker of an earlier leader may still hold
- *    jobs, that is, until each has reconnected or its lease has expired.
- * 3. Only a failure caused by the job itself counts as an attempt.
- * 4. A success is accepted after the lease has expired, unless another worker
- *    holds the job.
+ * 2. Only a failure caused by the job itself counts as an attempt.
  *
- * Transient workers follow the rules in transient_workers.ts instead of 3 and 4.
+ * Transient workers follow the rules in transient_workers.ts instead of 2.
  */
 import {
   JobDispatcher,
@@ -27,33 +19,47 @@ import {
   type Outcome,
 } from "../../../core/cluster/queues/queue_commands.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import {
+  isJobActive,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
+import { OffsetRuns } from "../../../core/cluster/queues/offset_runs.ts";
+import { countWaitingJobs } from "../../../core/cluster/queues/store_state.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import {
   DeadLetterWriter,
   type LetterErrorListener,
 } from "./dead_letters/dead_letter_writer.ts";
-import { JobPump, type JobPumpOptions } from "./dispatch/job_pump.ts";
-import { JobWaiters } from "./outcomes/job_waiters.ts";
-import {
-  type JobOutcome,
-  OutcomeWriter,
-  truncateReason,
-  truncateStack,
-} from "./outcomes/outcome_writer.ts";
-import { queueChangedError, ResultWriter } from "./outcomes/result_writer.ts";
-import { TransientWorkers } from "./workers/transient_workers.ts";
-import { WorkerLeases } from "./dispatch/worker_leases.ts";
-import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
 import { DeferredJobs } from "./dispatch/deferred_jobs.ts";
-import type { JobMemory } from "./dispatch/job_memory.ts";
-import { QUEUES } from "../../../core/cluster/section_tags.ts";
+import { type JobMemory, JobShare } from "./dispatch/job_memory.ts";
+import { JobPump, type JobPumpOptions } from "./dispatch/job_pump.ts";
+import { Takeover, type TakeoverPoint } from "./dispatch/takeover.ts";
+import { WorkerLeases } from "./dispatch/worker_leases.ts";
+import { toOutcome } from "./outcomes/attempts.ts";
+import { JobWaiters } from "./outcomes/job_waiters.ts";
+import { OperatorResults } from "./outcomes/operator_results.ts";
+import { OutcomeWriter } from "./outcomes/outcome_writer.ts";
+import { ResultWriter } from "./outcomes/result_writer.ts";
+import { JobMover } from "./store/job_mover.ts";
+import { JobStore } from "./store/job_store.ts";
+import { endStoredJobs } from "./store/store_cleanup.ts";
+import { MOVED_JOBS_MAX, type StoreWrite } from "./store/store_write.ts";
+import { queueChangedError, StoreWriter } from "./store/store_writer.ts";
+import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
+import { JobClaims } from "./workers/job_claims.ts";
+import { TransientWorkers } from "./workers/transient_workers.ts";
 
-const BACKOFF_MAX_MS = 3_600_000;
+/** The number of unwritten dead letters at which no more jobs are assigned. */
+const LETTER_BACKLOG_MAX = 10_000;
+/** The number of returned jobs that are kept ready: at least, and for each job that can run. */
+const DEMAND_MIN = 64;
+const DEMAND_FACTOR = 4;
 
 /** The dependencies of a `LeaderQueue`. */
 export interface LeaderQueueOptions {
@@ -70,11 +76,12 @@ export interface LeaderQueueOptions {
   readonly findThrottle: JobPumpOptions["findThrottle"];
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /**
-   * The latest time, on the monotonic clock, at which an earlier leader may
-   * have renewed a lease.
-   */
-  readonly takeoverMs: number;
+  readonly timeSlicer: TimeSlicer;
+  readonly takeover: TakeoverPoint;
+  /** Logs a warning for the operator. */
+  readonly warn?:
+    | ((message: string, fields: Record<string, string | number>) => void)
+    | undefined;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
   readonly onLetterError?: LetterErrorListener | undefined;
@@ -113,85 +120,112 @@ export interface Settlement {
   readonly written: Promise<void>;
 }
 
-type WorkerCommand =
+/** A command of the queue, without the fields that identify the queue. */
+type OwnCommand =
   | { readonly kind: "join"; readonly worker: string; readonly leaseMs: number }
-  | { readonly kind: "leave"; readonly worker: string };
+  | { readonly kind: "leave"; readonly worker: string }
+  | { readonly kind: "settle"; readonly outcomes: readonly Outcome[] }
+  | { readonly kind: "reserve"; readonly endOffset: number };
 
 /** The live state of one work queue. */
 export class LeaderQueue {
+  readonly store: JobStore;
+  readonly storeWriter: StoreWriter;
+  readonly mover: JobMover;
   /** The workers that take jobs without joining the queue. */
   readonly transient: TransientWorkers;
   readonly #options: LeaderQueueOptions;
   readonly #state: QueueState;
-  readonly #dispatcher = new JobDispatcher();
+  readonly #dispatcher: JobDispatcher = new JobDispatcher(() => this.mover);
   readonly #deferred = new DeferredJobs();
   readonly #leases: WorkerLeases;
+  readonly #takeover: Takeover;
   readonly #outcomeWriter: OutcomeWriter;
   readonly #waiters: JobWaiters;
   readonly #pump: JobPump;
+  readonly #claims: JobClaims;
+  readonly #operator: OperatorResults;
   readonly #deadLetterWriter: DeadLetterWriter;
   /** Workers that are being removed from the replicated state. */
   readonly #leavingWorkers = new Set<string>();
-  /** Whether all workers of earlier leaders have reconnected or expired. */
-  #isRecovered = false;
   readonly #ended = new AbortController();
   /** The order in which the streams of workers were opened. */
   readonly #streamNumbers = new WeakMap<WorkerLink, number>();
   #streamCount = 0;
 
   constructor(options: LeaderQueueOptions) {
-    const { state } = options;
-    const onFailure = (cause: unknown): void => this.end(cause);
+    const { state, replica } = options;
     this.#options = options;
     this.#state = state;
+    this.store = new JobStore(replica, state, options.log);
+    const base = {
+      ...options,
+      store: this.store,
+      dispatcher: this.#dispatcher,
+      signal: this.#ended.signal,
+      hasHadWorker: () => this.#leases.hasHadWorker || this.transient.isUsed,
+      onFailure: (cause: unknown) => this.end(cause),
+    };
+    const share = new JobShare(base);
+    const resultWriter = new ResultWriter(options);
+    this.#waiters = new JobWaiters(options.scheduler);
     this.#leases = new WorkerLeases({
       ...options,
       onWorkerExpired: (name, reason) => this.#expireWorker(name, reason),
       onJobsExpired: (name, offsets, reason) =>
         this.#requeueLostJobs(name, offsets, reason),
     });
-    this.#waiters = new JobWaiters(options.scheduler);
-    const resultWriter = new ResultWriter(options);
     this.#outcomeWriter = new OutcomeWriter({
-      ...options,
+      ...base,
       store: (outcomes) => resultWriter.store(outcomes),
       commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
       onCommitted: (outcomes) => this.#apply(outcomes),
-      onFailure,
     });
+    this.storeWriter = new StoreWriter({
+      ...base,
+      onCommitted: (write) => this.#storeChanged(write),
+    });
+    this.#takeover = this.#createTakeover();
+    this.mover = new JobMover({
+      ...{ ...base, share, writer: this.storeWriter },
+      isPinned: (offset) => this.#operator.isPinned(offset),
+      getDemand: () => this.#getDemand(),
+      onChange: () => this.#jobsChanged(),
+      warn: (message, fields) =>
+        options.warn?.(message, {
+          log: options.logName(),
+          queue: state.name,
+          ...fields,
+        }),
+    });
+    const parts = {
+      ...{ ...base, share, resultWriter, mover: this.mover },
+      ...{ deferred: this.#deferred, leases: this.#leases },
+      ...{ takeover: this.#takeover, storeWriter: this.storeWriter },
+      writer: this.#outcomeWriter,
+      revoke: (offset: number) => this.#revoke(offset),
+    };
     this.#pump = new JobPump({
-      ...options,
-      dispatcher: this.#dispatcher,
-      deferred: this.#deferred,
-      leases: this.#leases,
-      writer: this.#outcomeWriter,
-      signal: this.#ended.signal,
-      assignmentDelayMs: () => this.#assignmentDelayMs(),
-      findLimits: () => findQueueLimits(options.replica, state),
-      isPaused: () =>
-        options.replica.queues.pauses.has(state) ||
-        this.#outcomeWriter.isBacklogged,
-      onFailure,
+      ...parts,
+      findLimits: () => findQueueLimits(replica, state),
+      isPaused: () => replica.queues.pauses.has(state) || this.#isBacklogged,
+      mayTake: (job) => this.transient.limitTake(job, 1) > 0,
     });
+    this.#claims = new JobClaims({ ...parts, pump: this.#pump });
+    this.#operator = new OperatorResults(parts);
     this.transient = new TransientWorkers({
-      ...options,
-      dispatcher: this.#dispatcher,
-      pump: this.#pump,
-      writer: this.#outcomeWriter,
-      toOutcome: (result, attempts) => this.#toOutcome(result, attempts),
+      ...{ ...parts, pump: this.#pump, proxyName: this.#proxyName },
+      registerProxy: (leaseMs) =>
+        this.join(this.#proxyName, { holding: [], leaseMs })
+          .then(() => undefined, base.onFailure),
     });
     this.#deadLetterWriter = new DeadLetterWriter({
-      ...options,
-      ref: { logId: state.logId, name: state.name },
-      epoch: state.epoch,
-      pendingJobs: () => state.dead,
-      onWritten: (offset) => {
-        this.#dispatcher.finish(offset);
-        this.#waiters.wake(offset);
-        this.#pump.run();
-      },
+      ...parts,
+      onWritten: (offsets) => this.#lettersWritten(offsets),
     });
     this.#deadLetterWriter.writePending();
+    // Its absent workers count toward the limits of the other partitions.
+    if (!this.#takeover.isOver) this.#pump.wake();
   }
 
   /** The reason why dead letters cannot be written, if there is one. */
@@ -216,10 +250,16 @@ export class LeaderQueue {
 
   /** The number of workers. */
   get workerCount(): number {
-    return this.#leases.size + this.transient.size;
+    const proxyCount = this.hasWorker(this.#proxyName) ? 1 : 0;
+    return this.#leases.size - proxyCount + this.transient.size;
   }
 
-  /** Number of scanned jobs that are not due yet. */
+  /** The name of a worker of an earlier leader for which the held jobs wait, if any. */
+  get absentWorker(): string | undefined {
+    return this.#takeover.absentWorker;
+  }
+
+  /** Number of scanned jobs of the main line that are not due yet. */
   get delayedCount(): number {
     return this.#dispatcher.delayedCount +
       this.#deferred.countDelayed(this.#options.clock.wallMs());
@@ -240,12 +280,17 @@ export class LeaderQueue {
     return this.#dispatcher.firstReady;
   }
 
+  /** The job with the lowest offset that waits for `absentWorker`. */
+  get firstHeld(): JobStatus | undefined {
+    return this.#dispatcher.firstHeld;
+  }
+
   /** Reports whether a worker is registered with this leader. */
   hasWorker(name: string): boolean {
     return this.#leases.getLeaseMs(name) !== undefined;
   }
 
-  /** Returns the state of a job; undefined if it is finished, deferred or not scanned yet. */
+  /** Returns the state of a job; undefined unless it is active and in memory. */
   describe(offset: number): JobStatus | undefined {
     return this.#dispatcher.get(offset);
   }
@@ -279,16 +324,20 @@ export class LeaderQueue {
   }
 
   /**
-   * Resolves when a job may have finished, or when the wait is over. Rejects if the
-   * queue ends.
+   * Resolves when a job may have ended, or when the wait is over. Rejects if the queue
+   * ends. The caller must have checked in the same turn that the job is open.
    */
   async waitForFinish(
     offset: number,
     wait: Parameters<JobWaiters["wait"]>[1],
   ): Promise<void> {
-    if (this.#state.finished.has(offset)) return;
     await this.#waiters.wait(offset, wait);
     this.#ended.signal.throwIfAborted();
+  }
+
+  /** Resolves when the jobs that are dead now have their letters, or these cannot be written. */
+  waitForLetters(): Promise<void> {
+    return this.#deadLetterWriter.flush();
   }
 
   /** Registers a worker or renews it, and extends the leases of the jobs it may keep. */
@@ -299,25 +348,34 @@ export class LeaderQueue {
     if (call?.link.kind === "stream") {
       this.#streamNumbers.set(call.link, ++this.#streamCount);
     }
-    await this.#loadJobs(holding);
+    await this.#claims.load(holding);
+    // The bound of takeover.ts matters most if a worker may be absent for long.
+    if (leaseMs > QUEUE_LEASE_DEFAULT_MS) await this.storeWriter.enable();
     while (
       this.#state.workers.get(name) !== leaseMs ||
       this.#leavingWorkers.has(name)
     ) {
       await this.#execute({ kind: "join", worker: name, leaseMs });
     }
+    const recall = this.#claims.recall(holding);
+    if (recall !== undefined) await recall;
     this.#ended.signal.throwIfAborted();
     if (call !== undefined) this.#checkNotSuperseded(name, call.link);
     if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
     if (call?.link.kind === "stream") this.#requeueUnclaimedJobs(name, holding);
-    const claims = this.#resolveClaims(name, holding);
+    const claims = this.#claims.resolve(name, holding);
     if (call?.link.kind === "poll") this.#dispatcher.grant(name, call.capacity);
     else if (call !== undefined) this.#dispatcher.join(name, call.capacity);
     // Assignment is deferred, so that the caller can first send the worker the
     // result of its claims.
     this.#pump.wake();
     return { ...claims, leaseMs };
+  }
+
+  /** Returns the jobs of late successes from the store, so that `settle` accepts them. */
+  async recallSucceededJobs(results: readonly JobResult[]): Promise<void> {
+    await this.#claims.recall(results);
   }
 
   /** Renews the lease of a worker with a stream. */
@@ -377,13 +435,14 @@ export class LeaderQueue {
     const outcomes: Outcome[] = [];
     for (const result of results) {
       const job = this.#dispatcher.get(result.offset);
-      if (job === undefined || !this.#acceptsResult(name, job, result)) {
+      if (job === undefined || !this.#claims.acceptsResult(name, job, result)) {
         lost.push(result.offset);
         continue;
       }
-      this.#detach(job);
+      if (job.worker === name) this.#detach(job);
+      else this.#revoke(job.offset);
       if (result.outcome !== "released") {
-        outcomes.push(this.#toOutcome(result, job.attempts));
+        outcomes.push(toOutcome(this.#options, result, job.attempts));
         continue;
       }
       this.#dispatcher.join(name, 0);
@@ -409,27 +468,14 @@ export class LeaderQueue {
    * job meanwhile, and the replicated state lets only one transaction complete it.
    */
   mayComplete(name: string, claim: Pick<HeldJob, "offset" | "epoch">): boolean {
-    if (!this.#isCurrentEpoch(claim) || !this.#isOpen(claim.offset)) {
-      return false;
-    }
-    // The worker may have received the job from an earlier leader.
-    const isInherited = this.#state.workers.has(name) && !this.hasWorker(name);
-    const epoch = isInherited ? this.#state.epoch : claim.epoch;
-    const job = this.#dispatcher.get(claim.offset);
-    if (job === undefined) return epoch !== 0;
-    const { offset, attempt } = job;
-    return this.#acceptsResult(name, job, {
-      offset,
-      attempt,
-      epoch,
-      outcome: "done",
-    });
+    return this.#claims.mayComplete(name, claim);
   }
 
   /** Removes a job if a worker's transaction has completed it. Any other holder loses it. */
   removeIfFinished(name: string, offset: number): void {
-    if (!this.#state.finished.has(offset)) return;
+    const { deadOffsets } = this.#state;
     const job = this.#dispatcher.get(offset);
+    if (isJobActive(this.#state, offset) || deadOffsets.has(offset)) return;
     if (job?.worker === name) this.#detach(job);
     this.#apply([{ kind: "done", offset, count: 1 }]);
   }
@@ -439,39 +485,26 @@ export class LeaderQueue {
    * those that are not open. "released" makes a job due now. A worker that
    * holds one of the jobs loses it.
    */
-  async applyOperatorResults(results: readonly JobResult[]): Promise<number[]> {
-    const lost: number[] = [];
-    const outcomes: JobOutcome[] = [];
-    for (const result of results) {
-      const { offset, isCanceled } = result;
-      const job = this.#dispatcher.get(offset);
-      // A job can be canceled while an open transaction withholds it.
-      const isOpen = this.#isOpen(offset, isCanceled ? Infinity : undefined);
-      if (job === undefined ? !isOpen : job.state === "settling") {
-        lost.push(offset);
-        continue;
-      }
-      const { attempts = 0, reason = "" } = this.#state.failed.get(offset) ??
-        {};
-      this.#revoke(offset);
-      const dueMs = this.#options.clock.wallMs();
-      outcomes.push(
-        result.outcome === "released"
-          ? { kind: "retry", offset, attempts, dueMs, reason }
-          : this.#toOutcome(result, attempts),
-      );
-    }
-    await this.#outcomeWriter.write(outcomes);
-    const tooLate = outcomes.filter((job) => job.isCanceled && !job.isStored);
-    return [...lost, ...tooLate.map(({ offset }) => offset)];
+  applyOperatorResults(results: readonly JobResult[]): Promise<number[]> {
+    return this.#operator.apply(results);
   }
 
   /**
    * Commits imported outcomes, such as those from a backup. The caller must
    * restart the queue afterwards.
    */
-  import(outcomes: readonly Outcome[]): Promise<void> {
-    return this.#outcomeWriter.write(outcomes);
+  async import(outcomes: readonly Outcome[]): Promise<void> {
+    await this.#outcomeWriter.write(outcomes);
+    if (countWaitingJobs(this.#state.store.summary) === 0) return;
+    const done = new OffsetRuns(0);
+    for (const outcome of outcomes) {
+      const { kind, offset: start } = outcome;
+      if (kind === "done") done.add({ start, end: start + outcome.count });
+    }
+    await endStoredJobs(this.storeWriter, {
+      selects: ({ offset }) => done.has(offset),
+      outcome: "done",
+    });
   }
 
   /**
@@ -504,6 +537,7 @@ export class LeaderQueue {
     this.#leases.stop(error);
     this.transient.stop();
     this.#waiters.wakeAll();
+    this.#operator.jobsChanged();
     this.#options.onEnd();
     this.#pump.notifyListeners();
   }
@@ -519,28 +553,41 @@ export class LeaderQueue {
     throw new ProglogError("unavailable", `Worker "${name}" has reconnected`);
   }
 
-  #loadJobs(jobs: readonly HeldJob[]): Promise<void> {
-    const openJobs = jobs.filter((job) =>
-      this.#isCurrentEpoch(job) && this.#isOpen(job.offset)
-    );
-    return this.#pump.loadJobs(openJobs.map(({ offset }) => offset));
+  #createTakeover(): Takeover {
+    return new Takeover({
+      ...this.#options,
+      point: this.#options.takeover,
+      hasWorker: (name) => this.hasWorker(name),
+      getCapacity: () => this.#dispatcher.capacity,
+      canReserve: () => this.storeWriter.isEnabled,
+      commitBound: (endOffset) => {
+        this.#execute({ kind: "reserve", endOffset })
+          .then(() => this.#pump.run())
+          .catch((error) => this.end(error));
+      },
+      onExpired: (name) => this.#deregister(name),
+    });
   }
 
-  /**
-   * Reports whether a job may belong to this queue rather than to an earlier
-   * one of the same name.
-   */
-  #isCurrentEpoch({ epoch }: Pick<HeldJob, "epoch">): boolean {
-    return epoch === 0 || epoch === this.#state.epoch;
+  /** The name under which the leases of transient workers are registered. */
+  get #proxyName(): string {
+    const { replica, takeover } = this.#options;
+    return `:members/${replica.term}/${Math.floor(takeover.timeMs)}`;
   }
 
-  #isOpen(
-    offset: number,
-    end: number = this.#options.log.stableOffset,
-  ): boolean {
-    const { finished, deadOffsets } = this.#state;
-    return offset < end && !finished.has(offset) &&
-      !deadOffsets.has(offset);
+  /** Whether outcomes or dead letters arrive faster than they are committed. */
+  get #isBacklogged(): boolean {
+    return this.#outcomeWriter.isBacklogged ||
+      (this.#state.dead.length >= LETTER_BACKLOG_MAX &&
+        this.letterError === undefined);
+  }
+
+  /** Returns the number of returned jobs that should be ready for the workers. */
+  #getDemand(): number {
+    const demand = this.transient.isUsed
+      ? Infinity
+      : DEMAND_FACTOR * this.#dispatcher.capacity;
+    return Math.min(MOVED_JOBS_MAX, Math.max(DEMAND_MIN, demand));
   }
 
   /**
@@ -549,7 +596,7 @@ export class LeaderQueue {
    * would never expire.
    */
   #requeueUnclaimedJobs(name: string, holding: readonly HeldJob[]): void {
-    const claims = holding.filter((job) => this.#matchesAssignment(job));
+    const claims = holding.filter((job) => this.#claims.matchesAssignment(job));
     const claimed = new Set(claims.map(({ offset }) => offset));
     const offsets = this.listRunningJobs(name).map(({ offset }) => offset)
       .filter((offset) => !claimed.has(offset));
@@ -559,65 +606,6 @@ export class LeaderQueue {
       offsets,
       `worker ${name} reconnected without the job`,
     );
-  }
-
-  /**
-   * Reports whether a claim refers to the current assignment of its job. A worker
-   * that missed a redelivery still claims the earlier attempt.
-   */
-  #matchesAssignment(claim: HeldJob): boolean {
-    if (!this.#isCurrentEpoch(claim)) return false;
-    // A success completes the job, regardless of the attempt.
-    if (claim.outcome === "done") return true;
-    const attempt = this.#dispatcher.get(claim.offset)?.attempt;
-    return claim.attempt === attempt && !this.#isFailureCommitted(claim);
-  }
-
-  /** Reports whether a claim carries a failure that is already committed. */
-  #isFailureCommitted(claim: HeldJob): boolean {
-    if (isRunning(claim) || claim.outcome === "done") return false;
-    const failedCount = this.#state.failed.get(claim.offset)?.attempts ?? 0;
-    return failedCount >= claim.attempt;
-  }
-
-  #resolveClaims(
-    name: string,
-    holding: readonly HeldJob[],
-  ): Omit<ClaimResult, "leaseMs"> {
-    const verdicts = {
-      granted: [] as number[],
-      lost: [] as number[],
-      settled: [] as number[],
-    };
-    for (const job of holding) {
-      verdicts[this.#checkClaim(name, job)].push(job.offset);
-    }
-    this.#leases.extend(name, verdicts.granted);
-    return { lost: verdicts.lost, settled: verdicts.settled };
-  }
-
-  /** Decides whether a worker's claim to a job is granted. */
-  #checkClaim(name: string, job: HeldJob): "granted" | "lost" | "settled" {
-    if (!this.#isCurrentEpoch(job)) return "lost";
-    const { offset } = job;
-    if (offset < this.#options.log.stableOffset && !this.#isOpen(offset)) {
-      return isRunning(job) ? "lost" : "settled";
-    }
-    if (this.#isFailureCommitted(job)) return "settled";
-    // The worker's lease has expired, and another job may have taken its place.
-    const isLate = this.#isRecovered && isRunning(job);
-    if (isLate && !this.#pump.admitsClaim(offset)) return "lost";
-    return this.#dispatcher.claim(name, job) ? "granted" : "lost";
-  }
-
-  /** Reports whether a worker's result for a job is accepted. */
-  #acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
-    if (!this.#isCurrentEpoch(result) || job.state === "settling") return false;
-    if (result.outcome !== "done") {
-      return job.worker === name && job.attempt === result.attempt;
-    }
-    if (job.state === "running") return job.worker === name;
-    return result.epoch !== 0 || job.lastWorker === name;
   }
 
   /**
@@ -638,41 +626,6 @@ export class LeaderQueue {
     if (worker !== undefined) this.#leases.getLink(worker)?.revoke([offset]);
   }
 
-  /**
-   * Converts a result to the outcome to store, applying the attempt limit and
-   * backoff.
-   */
-  #toOutcome(
-    result: Omit<JobResult, "attempt" | "epoch">,
-    attemptsBefore: number,
-  ): JobOutcome {
-    const { offset, outcome, retryAfterMs, result: value, isCanceled } = result;
-    if (outcome === "done") {
-      return { kind: "done", offset, count: 1, result: value, isCanceled };
-    }
-    const { attemptsMax, retryMs } = this.#state;
-    const attempts = attemptsBefore + 1;
-    const reason = truncateReason(result.reason ?? "");
-    const failure = {
-      offset,
-      attempts,
-      reason,
-      stack: truncateStack(result.stack),
-    };
-    if (outcome === "dead" || attempts >= attemptsMax) {
-      return { kind: "dead", ...failure };
-    }
-    // The exponent is bounded, because a `retryMs` of 0 times Infinity would be
-    // NaN.
-    const backoffMs = Math.min(
-      retryMs * 2 ** Math.min(attempts - 1, 32),
-      BACKOFF_MAX_MS,
-    );
-    const dueMs = this.#options.clock.wallMs() + (retryAfterMs ?? backoffMs);
-    const clampedDueMs = Math.min(Math.ceil(dueMs), Number.MAX_SAFE_INTEGER);
-    return { kind: "retry", ...failure, dueMs: clampedDueMs };
-  }
-
   /** Puts the jobs that a worker has lost back into the queue. */
   #requeueLostJobs(
     name: string,
@@ -691,7 +644,7 @@ export class LeaderQueue {
           retryAfterMs: 0,
           reason,
         } as const;
-        outcomes.push(this.#toOutcome(failure, attempts));
+        outcomes.push(toOutcome(this.#options, failure, attempts));
       }
     }
     this.#outcomeWriter.write(outcomes);
@@ -732,8 +685,9 @@ export class LeaderQueue {
       // while the outcome was being committed.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);
       // A dead job blocks its key until its dead letter is written.
-      if (outcome.kind === "done") {
-        const range = { fromOffset: offset, endOffset: offset + outcome.count };
+      if (outcome.kind === "done" || outcome.kind === "dropped") {
+        const count = outcome.kind === "done" ? outcome.count : 1;
+        const range = { fromOffset: offset, endOffset: offset + count };
         for (const job of this.#dispatcher.listRange(range)) {
           this.#dispatcher.finish(job.offset);
           this.#waiters.wake(job.offset);
@@ -746,34 +700,28 @@ export class LeaderQueue {
       }
     }
     this.#deadLetterWriter.writePending();
+    this.#jobsChanged();
+  }
+
+  #storeChanged(write: StoreWrite): void {
+    this.mover.committed(write);
+    this.#apply(write.outcomes);
+  }
+
+  #lettersWritten(offsets: readonly number[]): void {
+    for (const offset of offsets) {
+      this.#dispatcher.finish(offset);
+      this.#waiters.wake(offset);
+    }
+    this.#jobsChanged();
+  }
+
+  #jobsChanged(): void {
+    this.#operator.jobsChanged();
     this.#pump.run();
   }
 
-  /**
-   * Returns how much longer assignments are suspended by rule 2 in the file
-   * header. Once that time has passed, it removes the workers that have not
-   * reconnected.
-   */
-  #assignmentDelayMs(): number {
-    if (this.#isRecovered) return 0;
-    const { clock, takeoverMs } = this.#options;
-    const absentWorkers = [...this.#state.workers]
-      .filter(([name]) => !this.hasWorker(name));
-    const leaseDurationsMs = absentWorkers.map(([, leaseMs]) => leaseMs);
-    const waitMs = takeoverMs + Math.max(-Infinity, ...leaseDurationsMs) -
-      clock.monotonicMs();
-    if (waitMs > 0) return waitMs;
-    this.#isRecovered = true;
-    for (const [name] of absentWorkers) this.#deregister(name);
-    return 0;
-  }
-
-  async #execute(
-    command: WorkerCommand | {
-      readonly kind: "settle";
-      readonly outcomes: readonly Outcome[];
-    },
-  ): Promise<void> {
+  async #execute(command: OwnCommand): Promise<void> {
     const { logId, name, epoch } = this.#state;
     const bytes = encodeQueueCommand({ ...command, logId, name, epoch });
     const { replica } = this.#options;
@@ -785,12 +733,4 @@ export class LeaderQueue {
     }
     if (!result.ok) throw new ProglogError(result.reason, result.message);
   }
-}
-
-/**
- * Reports whether a worker is known to be running a job that it claims. A worker
- * of version 0.2.0 sends no epoch, and does not report whether it has a result.
- */
-function isRunning({ outcome, epoch }: HeldJob): boolean {
-  return outcome === undefined && epoch !== 0;
 }

@@ -17,7 +17,8 @@ import { NodeBudget } from "../../../core/node_budget.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
-import { LeaderQueue } from "./leader_queue.ts";
+import type { TakeoverPoint } from "./dispatch/takeover.ts";
+import { LeaderQueue, type LeaderQueueOptions } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letters/dead_letter_writer.ts";
 import type { JobMemory } from "./dispatch/job_memory.ts";
 import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
@@ -36,6 +37,7 @@ export interface LeaderQueuesOptions {
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
   readonly onLetterError?: LetterErrorListener | undefined;
+  readonly warn?: LeaderQueueOptions["warn"];
 }
 
 /** The open queues of one group. */
@@ -56,6 +58,8 @@ export class LeaderQueues {
    * hold jobs.
    */
   #takeoverMs = 0;
+  /** The end of each log with a queue at that time. */
+  readonly #takeoverEnds = new Map<LogId, number>();
   #leaderSinceMs = 0;
 
   constructor(options: LeaderQueuesOptions) {
@@ -81,8 +85,26 @@ export class LeaderQueues {
     this.#leadership = new AbortController();
     this.#throttles.clear();
     this.#takeoverMs = this.#leaderSinceMs = clock.monotonicMs();
-    for (const state of replica.queues.values()) {
-      if (state.dead.length > 0) this.open(state);
+    this.#takeoverEnds.clear();
+    for (const { logId } of replica.queues.values()) {
+      this.#takeoverEnds.set(logId, replica.getPendingEnd(logId));
+    }
+    if (replica.queues.size > 0) {
+      void this.#resumeLetters(this.#leadership.signal);
+    }
+  }
+
+  /** Opens the queues whose dead letters an earlier leader has left unwritten. */
+  async #resumeLetters(signal: AbortSignal): Promise<void> {
+    const { replica, log } = this.#options;
+    try {
+      await log("default")?.readBarrier("leader", signal);
+      for (const state of [...replica.queues.values()]) {
+        if (state.dead.length > 0 && !signal.aborted) this.open(state);
+      }
+    } catch (error) {
+      // `StoreSweeper` opens them later.
+      if (!isProglogError(error)) throw error;
     }
   }
 
@@ -109,10 +131,13 @@ export class LeaderQueues {
       findThrottle: () => this.#findThrottle(state),
       recordBytesMax: this.#options.recordBytesMax,
       onLetterError: this.#options.onLetterError,
-      takeoverMs: this.#leadership ? this.#takeoverMs : clock.monotonicMs(),
+      timeSlicer: this.#options.timeSlicer,
+      warn: this.#options.warn,
+      takeover: this.#getTakeoverPoint(state.logId),
       onEnd: () => {
         if (queue.state.workers.size > 0) {
           this.#takeoverMs = clock.monotonicMs();
+          this.#takeoverEnds.set(state.logId, log.endOffset);
         }
         if (this.#queues.get(key) === queue) this.#queues.delete(key);
         logQueues.delete(queue);
@@ -122,6 +147,16 @@ export class LeaderQueues {
     this.#queues.set(key, queue);
     this.#queuesByLog.set(state.logId, logQueues.add(queue));
     return queue;
+  }
+
+  #getTakeoverPoint(logId: LogId): TakeoverPoint {
+    const { replica, clock } = this.#options;
+    const isLeading = this.#leadership !== undefined;
+    const endOffset = isLeading ? this.#takeoverEnds.get(logId) : undefined;
+    return {
+      timeMs: isLeading ? this.#takeoverMs : clock.monotonicMs(),
+      endOffset: endOffset ?? replica.getPendingEnd(logId),
+    };
   }
 
   /**

@@ -38,7 +38,8 @@ export interface HeldJob {
 
 /** The result of a job, as a worker or an operator reports it. */
 export interface JobResult extends Omit<HeldJob, "outcome"> {
-  readonly outcome: "done" | "retry" | "dead" | "released";
+  /** "postponed" is like "retry", but does not use an attempt. */
+  readonly outcome: "done" | "retry" | "postponed" | "dead" | "released";
   readonly retryAfterMs?: number | undefined;
   readonly reason?: string | undefined;
   /** The value to store with a completion. */

@@ -177,7 +177,8 @@ async function overlapsLastJob(
   if (definition.overlap === "allow") return false;
   const jobRef = { ownerId, id: toJobId(id, progress.lastMs) };
   const lastJob = await findLiveJob(raftGroup, jobRef, signal);
-  return lastJob !== undefined && isJobOpen(raftGroup.replica, lastJob);
+  return lastJob !== undefined &&
+    await isJobOpen(raftGroup.replica, lastJob, signal);
 }
 
 /** Returns the append and the ID entries for some occurrences. Throws if the topic refuses them. */

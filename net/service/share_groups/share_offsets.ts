@@ -1,4 +1,5 @@
 /** Reads, resets and deletes the start offsets of share groups, on the leader. */
+import { countOpenJobs } from "../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { isDenial } from "../access/guard.ts";
@@ -72,10 +73,10 @@ async function describeOffsets(
   const read = (logId: LogId) => {
     const queue = replica.queues.get({ logId, name });
     if (!queue || !coordinator.isShareGroup(groupId)) return {};
-    const { floor, countAboveFloor } = queue.finished;
+    const { floor } = queue.finished;
     const log = replica.logById(logId);
     const records = log.countRecords(Math.max(floor, log.lowestOffset));
-    return { startOffset: floor, lag: Math.max(0, records - countAboveFloor) };
+    return { startOffset: floor, lag: countOpenJobs(queue, records) };
   };
   const selected = topics ?? listTopics(raftGroup, groupId);
   const all = await visit(raftGroup, call, selected, "describe-offsets", read);

@@ -12,6 +12,7 @@ import {
 } from "../../../core/cluster/queues/queue_commands.ts";
 import {
   findQueueLimits,
+  isShareQueue,
   toLimitsRow,
 } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
@@ -78,7 +79,7 @@ export async function openShareQueue(
       settings,
     );
   }
-  if (replica.queues.get(ref) !== undefined && !isAdopted(raftGroup, ref)) {
+  if (replica.queues.get(ref) !== undefined && !isShareQueue(replica, ref)) {
     const logIds = replica.topics.findByLog(logId)?.topic.logIds ?? [logId];
     await writeOnce(raftGroup, "adoption", toLimitsRow(replica, ref), () => {
       const queues = logIds
@@ -171,11 +172,6 @@ function writeOnce(
   return write;
 }
 
-/** Reports whether a queue has its group's settings, which always limit the locks. */
-function isAdopted({ replica }: RaftGroup, ref: CursorRef): boolean {
-  return findQueueLimits(replica, ref)?.partitionRunningMax !== undefined;
-}
-
 /**
  * Copies the settings with the given keys into the existing queues of a group. Until the
  * share group exists, it changes only the queues of its name that the caller may manage.
@@ -214,7 +210,7 @@ async function copySettings(
 ): Promise<void> {
   const { replica, consumers } = raftGroup;
   const row = toLimitsRow(replica, partitions[0]!);
-  const adoptedKeys = isAdopted(raftGroup, row)
+  const adoptedKeys = isShareQueue(replica, row)
     ? []
     : [LOCKS_KEY, ...readGroupConfigs(replica, groupId).keys()];
   const keys = new Set([...changedKeys, ...adoptedKeys]);

@@ -22,6 +22,7 @@ import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 import { partitionsWithCursors } from "../logs/log_plans.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import { planReport } from "../plan_report.ts";
+import { addStoredJobs, trimWithJobs } from "../trim_jobs.ts";
 import { ResultErasure } from "../queues/erasure/result_erasure.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
@@ -143,7 +144,11 @@ async function trimTopic(
     startOffset: offsets[partition]!,
   }));
   const plan = erasure.describe(
-    addTransactionRemarks(raftGroup, effect, deletions),
+    addTransactionRemarks(
+      raftGroup,
+      addStoredJobs(raftGroup, effect, deletions),
+      deletions,
+    ),
   );
   if (!request.dryRun) {
     await forEachConcurrently(
@@ -151,7 +156,10 @@ async function trimTopic(
       CONCURRENT_TRIMS,
       async ([partition, log]) => {
         const startOffset = offsets[partition]!;
-        if (startOffset > log.lowestOffset) await log.trim(startOffset);
+        await trimWithJobs(raftGroup, log, {
+          startOffset,
+          beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
+        });
       },
     );
   }

@@ -2,6 +2,7 @@
 import { ProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { ITEMS_PER_STEP } from "../../../../core/timing/steps.ts";
+import { trimWithJobs } from "../../trim_jobs.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { findByRecordTime } from "../../records/record_time_search.ts";
 import { isOnlyCompacted } from "../../topics/config_mapping.ts";
@@ -181,9 +182,10 @@ export async function trimPartitions(
  * throws if the partition is only compacted, because each of its keys is needed.
  */
 export async function trimLog(
-  { replica: { logs, topics } }: RaftGroup,
+  raftGroup: RaftGroup,
   { partition: { log, logId }, log: name, beforeOffset }: LogTrim,
 ): Promise<number> {
+  const { logs, topics } = raftGroup.replica;
   const [found, settings] = [topics.findByLog(logId), logs.settings(logId)];
   if (found && settings && isOnlyCompacted(found.topic.configs, settings)) {
     throw new ProglogError(
@@ -193,6 +195,6 @@ export async function trimLog(
     );
   }
   if (beforeOffset > log.endOffset) throw outOfRangeError(log, beforeOffset);
-  if (beforeOffset > log.lowestOffset) await log.trim(offset(beforeOffset));
+  await trimWithJobs(raftGroup, log, { startOffset: offset(beforeOffset) });
   return log.lowestOffset;
 }

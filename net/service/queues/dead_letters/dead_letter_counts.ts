@@ -4,6 +4,7 @@
  * leader has to read that log to count them. It caches the result.
  */
 import { findDeadLetterLog } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../../core/limits.ts";
@@ -33,6 +34,7 @@ interface Tally {
 interface QueueName {
   readonly log: string;
   readonly name: string;
+  readonly store: QueueState["store"];
 }
 
 /** A cache of the number of unresolved dead letters per queue. */
@@ -72,7 +74,7 @@ export class DeadLetterCounts {
       ) ?? logQueues[0];
       for (const queue of logQueues) {
         const deadLetters = (tally?.counts.get(queue.name) ?? 0) +
-          (queue === unreadQueue ? unreadCount : 0);
+          (queue === unreadQueue ? unreadCount : 0) + queue.store.summary.dead;
         counted.push({ ...queue, deadLog: state?.name ?? "", deadLetters });
       }
     }

@@ -11,6 +11,7 @@ import {
   REQUEUE_CURSOR,
   RESOLVED_QUEUE,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import type { AtomicWrite } from "../../../../core/cluster/atomic_writes/commands.ts";
 import type { LogState } from "../../../../core/cluster/logs/logs.ts";
 import type { OffsetRuns } from "../../../../core/cluster/queues/offset_runs.ts";
 import {
@@ -36,6 +37,7 @@ import {
 import { leaderAccessContext } from "../../leader_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { checkLogId } from "../../read_access.ts";
+import { waitForPublication } from "../../records/publication.ts";
 import type { Call } from "../../types.ts";
 import {
   type ScanContext,
@@ -43,6 +45,9 @@ import {
   scanRecords,
 } from "../../record_scan.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
+
+/** Maximum distance between two letters that one scan reads. */
+const READ_GAP_MAX = 16;
 
 /** A dead letter and its position. */
 export interface StoredDeadLetter extends LetterHead {
@@ -91,6 +96,7 @@ export class DeadLetterLog {
   readonly id: LogId;
   readonly name: string;
   readonly log: ServedLog;
+  readonly #raftGroup: RaftGroup;
   readonly #replica: GroupReplica;
   readonly #createdBy: string;
   readonly #context: ScanContext;
@@ -103,9 +109,16 @@ export class DeadLetterLog {
     this.id = state.id;
     this.name = state.name;
     this.log = log;
+    this.#raftGroup = raftGroup;
     this.#replica = raftGroup.replica;
     this.#createdBy = state.createdBy;
     this.#context = { ...context, timeSlicer: raftGroup.timeSlicer };
+  }
+
+  /** Resolves when the letters of all jobs that have ended as dead can be read. */
+  async waitForPublication(): Promise<void> {
+    await waitForPublication(this.#raftGroup, [this.id], this.#context);
+    this.#context.recheck?.();
   }
 
   get #resolvedQueue() {
@@ -147,6 +160,25 @@ export class DeadLetterLog {
   scanUnresolved(from = 0, end: number = this.log.stableOffset) {
     from = Math.max(from, this.firstUnresolvedOffset);
     return this.scan({ from, end, skip: this.resolvedOffsets });
+  }
+
+  /** Yields the unresolved dead letters that start at some offsets, in order. */
+  async *readUnresolved(
+    offsets: readonly number[],
+  ): AsyncGenerator<StoredDeadLetter> {
+    const sorted = offsets.toSorted((a, b) => a - b);
+    const wanted = new Set(sorted);
+    for (let index = 0; index < sorted.length;) {
+      const from = sorted[index++]!;
+      let last = from;
+      while ((sorted[index] ?? Infinity) - last <= READ_GAP_MAX) {
+        last = sorted[index++]!;
+      }
+      const end = Math.min(last + 1, this.log.stableOffset);
+      for await (const { letter } of this.scanUnresolved(from, end)) {
+        if (letter && wanted.has(letter.letterOffset)) yield letter;
+      }
+    }
   }
 
   /** Yields the records of a range, resolved or not. */
@@ -208,6 +240,13 @@ export class DeadLetterLog {
     const ref = { logId: this.id, name: RESOLVED_QUEUE };
     const createdBy = this.#createdBy;
     await this.#execute({ kind: "open", ...ref, offset: 0, createdBy });
+  }
+
+  /** Returns the part of an atomic write that resolves a letter. Call `prepareResolve` first. */
+  toCompletion(letter: StoredDeadLetter): AtomicWrite["jobs"][number] {
+    const epoch = this.#resolvedQueue?.epoch ?? 0;
+    const queue = { logId: this.id, name: RESOLVED_QUEUE, epoch };
+    return { ...queue, offset: letter.letterOffset };
   }
 
   /** Marks dead letters as resolved. All of them must fit into one command. */

@@ -1,10 +1,16 @@
 /**
- * Requeues dead letters by appending their jobs to their original logs.
+ * Retries the jobs of dead letters. A job runs again in its own queue, with its offset
+ * (dead_job_retry.ts).
  *
- * A job is appended before its dead letter is marked as resolved. If the leader
- * fails in between, the dead letter stays unresolved, so a job may be
- * duplicated but is never lost. The append also moves the job's ID to the new record.
+ * Below feature level 15, or if the letter is not that of a job which is dead in the
+ * queue, the job is appended to its log instead. That precedes the resolution of the
+ * letter, so if the leader fails in between, a job may be duplicated but is never lost.
+ * The append also moves the job's ID to the new record.
  */
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { type RetriedLetter, retryLetters } from "./dead_job_retry.ts";
+import { retryOldestStoredJobs } from "./stored_dead_jobs.ts";
+import { STORE_PAGE_BASE } from "../store/store_format.ts";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import {
   DEAD_LETTER_LOG_SUFFIX,
@@ -55,8 +61,9 @@ import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_THRESHOLD_BYTES = 1024 * 1024;
-/** Maximum number of jobs with an ID in a batch. The entry of each may hold a stack. */
-const BATCH_IDS_MAX = 200;
+const BATCH_JOBS_MAX = 1_000;
+/** Maximum number of jobs in one append. The ID entry of each may hold a stack. */
+const APPEND_JOBS_MAX = 200;
 
 /** A job of a batch that has an ID in its header. */
 interface IdClaim {
@@ -86,14 +93,13 @@ export class DeadLetterLocks {
   }
 }
 
-/** Jobs that are appended to one log together. */
+/** Dead jobs of one log that are retried together. */
 export class JobBatch {
   readonly logName: string;
   readonly #raftGroup: RaftGroup;
   readonly #call: Call;
   readonly #log;
-  #records: Uint8Array[] = [];
-  #claims: IdClaim[] = [];
+  readonly #jobs: RetriedLetter[] = [];
   #sizeBytes = 0;
 
   /** Opens a log for appending. Throws `permission_denied` or `not_found`. */
@@ -115,49 +121,92 @@ export class JobBatch {
 
   /** The number of jobs in the batch. */
   get count(): number {
-    return this.#records.length;
+    return this.#jobs.length;
   }
 
-  /** Whether the batch should be appended before more jobs are added. */
+  /** Whether the feature level cannot be raised, so that every job would be appended. */
+  get mustAppend(): boolean {
+    return !this.#raftGroup.replica.featureGate.allows(FEATURES.jobStores);
+  }
+
+  /** Whether the batch should be retried before more jobs are added. */
   get isFull(): boolean {
     return this.#sizeBytes >= BATCH_THRESHOLD_BYTES ||
-      this.#claims.length >= BATCH_IDS_MAX;
+      this.count >= BATCH_JOBS_MAX;
   }
 
   /**
-   * Adds a job and returns undefined, or returns the reason why it cannot be
-   * appended.
+   * Adds a job, with `value` in place of its own if that is given. Returns undefined, or
+   * the reason why the job cannot be retried.
    */
-  add(job: NewRecord | undefined, letter: JobFailure): string | undefined {
+  add(
+    job: NewRecord | undefined,
+    letter: StoredDeadLetter,
+    value?: Uint8Array,
+  ): string | undefined {
     if (job === undefined) return "its record was deleted";
-    const record = encodeRecords([job]);
+    const record = encodeRecords([
+      value === undefined ? job : { ...job, value },
+    ]);
     const bytesMax = this.#raftGroup.getRecordBytesMax(getLogId(this.#log));
     if (record.length > bytesMax) {
       return `its record has ${record.length} bytes, and the limit is ${bytesMax}`;
     }
-    const id = readIdHeader(job);
-    if (id !== undefined) this.#claims.push({ id, record: this.count, letter });
-    this.#records.push(record);
+    this.#jobs.push({ letter, job, record });
     this.#sizeBytes += record.length;
     return undefined;
   }
 
   /**
-   * Appends the jobs and empties the batch. Throws `permission_denied`, or the error
-   * of `admitAppend`.
+   * Retries the jobs and empties the batch. Reports whether any had to be appended. Throws
+   * `permission_denied`, or the error of `admitAppend`.
+   *
+   * @param deadLetterLog The log in which the letters are resolved as their jobs open.
    */
-  async append(): Promise<void> {
-    const { count } = this;
-    if (count === 0) return;
-    // The caller may have lost its permission while the jobs were being read.
-    this.#raftGroup.guard.authorize(this.#call.peer, this.logName, "produce");
-    const records = concatBytes(this.#records);
+  async retry(deadLetterLog?: DeadLetterLog): Promise<boolean> {
+    const raftGroup = this.#raftGroup;
     const logId = getLogId(this.#log);
+    const jobs = this.#jobs.splice(0);
+    this.#sizeBytes = 0;
+    const retried = new Set<RetriedLetter>();
+    for (
+      const [name, letters] of Map.groupBy(jobs, ({ letter }) => letter.queue)
+    ) {
+      this.#authorize();
+      const state = raftGroup.replica.queues.get({ logId, name });
+      if (state === undefined) continue;
+      const queue = raftGroup.consumers.queues.open(state);
+      for (
+        const job of await retryLetters(raftGroup, queue, {
+          letters,
+          deadLetterLog,
+        })
+      ) {
+        retried.add(job);
+      }
+    }
+    const others = jobs.filter((job) => !retried.has(job));
+    for (let from = 0; from < others.length; from += APPEND_JOBS_MAX) {
+      await this.#append(others.slice(from, from + APPEND_JOBS_MAX));
+    }
+    return others.length > 0;
+  }
+
+  /** Throws if the caller has lost its permission while the jobs were being read. */
+  #authorize(): void {
+    this.#raftGroup.guard.authorize(this.#call.peer, this.logName, "produce");
+  }
+
+  async #append(jobs: readonly RetriedLetter[]): Promise<void> {
+    this.#authorize();
+    const records = concatBytes(jobs.map(({ record }) => record));
+    const [logId, count] = [getLogId(this.#log), jobs.length];
     const error = admitAppend(this.#raftGroup.replica, { logId, records });
     if (error !== undefined) throw error;
-    this.#records = [];
-    this.#sizeBytes = 0;
-    const claims = this.#claims.splice(0);
+    const claims = jobs.flatMap(({ job, letter }, record): IdClaim[] => {
+      const id = readIdHeader(job);
+      return id === undefined ? [] : [{ id, record, letter }];
+    });
     const { replica, ledgers } = this.#raftGroup;
     const { ownerId } = locateLog(replica, logId);
     if (claims.length === 0 || !ledgers.has(ownerId)) {
@@ -209,7 +258,7 @@ export interface RequeueResult {
 
 /**
  * Requeues one batch of unresolved dead letters, and moves the cursor "requeue"
- * past it.
+ * past it. The dead jobs of the log's share groups follow the last batch.
  */
 export async function requeueLetters(
   raftGroup: RaftGroup,
@@ -221,20 +270,59 @@ export async function requeueLetters(
   },
 ): Promise<RequeueResult | Cold> {
   const source = openLog(raftGroup, log, call).state;
+  if (range?.from === STORE_PAGE_BASE) {
+    return await requeueStoredJobs(raftGroup, { source, range, call });
+  }
+  const queues = raftGroup.replica.queues.listByLog(source.id);
+  for (const queue of range === undefined ? queues : []) {
+    if (queue.dead.length > 0) {
+      await raftGroup.consumers.queues.open(queue).waitForLetters();
+    }
+  }
+  const hasStoredJobs = queues.some(({ store }) => store.summary.dead > 0);
+  // In this part of a requeue, the end of a page is a time.
+  const last = hasStoredJobs
+    ? { from: STORE_PAGE_BASE, end: Math.floor(raftGroup.clock.wallMs()) }
+    : undefined;
   const state = resolveDeadLetterLog(raftGroup, source);
   if (isCold(state)) return state;
-  if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
+  if (state === undefined) return { requeued: {}, skipped: 0, next: last };
   const deadLetterLog = openDeadLetters(raftGroup, state, {
     source: source.name,
     call,
     check: () =>
       checkNotDenied(raftGroup.guard, call.peer, state.name, "consume"),
   });
+  if (range === undefined) await deadLetterLog.waitForPublication();
   const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.stableOffset);
-  return await locks.run(
+  const result = await locks.run(
     state.id,
     () => requeueBatch(raftGroup, { deadLetterLog, end, call }),
   );
+  return { ...result, next: result.next ?? last };
+}
+
+/** Retries one batch of the jobs that had died in share groups at the time `range.end`. */
+async function requeueStoredJobs(
+  raftGroup: RaftGroup,
+  { source, range, call }: {
+    readonly source: LogState;
+    readonly range: PageRange;
+    readonly call: Call;
+  },
+): Promise<RequeueResult> {
+  const { replica, consumers, guard } = raftGroup;
+  guard.authorize(call.peer, source.name, "produce");
+  for (const state of replica.queues.listByLog(source.id)) {
+    if (state.store.summary.dead === 0) continue;
+    checkCursorNotDenied(raftGroup, call.peer, state, "consume");
+    const queue = consumers.queues.open(state);
+    const count = await retryOldestStoredJobs(raftGroup, queue, range.end);
+    if (count > 0) {
+      return { requeued: { [source.name]: count }, skipped: 0, next: range };
+    }
+  }
+  return { requeued: {}, skipped: 0, next: undefined };
 }
 
 /**
@@ -302,7 +390,7 @@ async function requeueBatch(
   const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
   // A full table must fail the request before any job is appended.
   if (from > 0) await ensureCursor(raftGroup, deadLetterLog, call);
-  await batch?.append();
+  await batch?.retry();
   await moveCursor(raftGroup, deadLetterLog, from);
   return { requeued, skipped, next: from < end ? { from, end } : undefined };
 }

@@ -1,23 +1,49 @@
 /**
- * Appends a dead letter for each dead job to the dead-letter log, exactly once.
- * Every queue has a producer ID and uses the dead letter's number as the
- * producer epoch, so a dead letter that an earlier leader appended is
- * recognized as a duplicate.
+ * Stores each dead job of a queue exactly once, and then ends it. A native queue appends
+ * a letter to its dead-letter log. A share group keeps the job in its store instead, where
+ * no other reader sees it.
+ *
+ * From feature level 15, one atomic write stores a batch, ends its jobs and indexes them
+ * in the ledger. Below that level, each letter is appended and then confirmed. Every queue
+ * has a producer ID for that, and uses the letter's number as the producer epoch, so a
+ * letter that an earlier leader appended is recognized as a duplicate.
  */
-import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
+import { producerKey } from "../../../../core/cluster/producers/producer_key.ts";
+import { isShareQueue } from "../../../../core/cluster/queues/queue_limits.ts";
+import type { Ledgers } from "../../ledger/ledgers.ts";
+import { readWhenWarm } from "../../cold_reads.ts";
+import {
+  createDeathEntry,
+  locateLog,
+  readDeath,
+} from "../outcomes/job_entries.ts";
+import type { JobStore } from "../store/job_store.ts";
+import {
+  DEAD_JOB,
+  STORED_RECORD_BYTES_MAX,
+  toDeadKey,
+} from "../store/store_format.ts";
+import {
+  MOVED_BYTES_MAX,
+  MOVED_JOBS_MAX,
+  type StoreWrite,
+} from "../store/store_write.ts";
+import type { Draft, StoreWriter } from "../store/store_writer.ts";
 import {
   deadLetterLogName,
   findDeadLetterLog,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import type { DeadJob } from "../../../../core/cluster/queues/queues.ts";
-import { isCold } from "../../../../core/cold_read.ts";
+import type {
+  DeadJob,
+  QueueState,
+} from "../../../../core/cluster/queues/queues.ts";
 import type { Scheduler } from "../../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../../core/limits.ts";
 import { encodeLetter } from "../../../../core/log/record/dead_letter.ts";
-import type { NewRecord } from "../../../../core/log/record/record.ts";
 import {
   executeCommand,
   type GroupReplica,
@@ -41,29 +67,28 @@ export type LetterErrorListener = (failure: {
 
 /** The dependencies of `DeadLetterWriter`. */
 export interface DeadLetterWriterOptions {
-  readonly ref: CursorRef;
-  readonly epoch: number;
+  readonly state: QueueState;
   /** Returns the current name of the queue's log. */
   readonly logName: () => string;
-  readonly log: ServedLog;
+  readonly store: JobStore;
+  readonly storeWriter: StoreWriter;
+  readonly ledgers: Ledgers;
+  /** Aborted when the queue has ended. */
+  readonly signal: AbortSignal;
   readonly findLog: (name: string) => ServedLog | undefined;
   readonly replica: GroupReplica;
   readonly scheduler: Scheduler;
   readonly recordBytesMax?: number | undefined;
-  /**
-   * Returns the dead jobs whose dead letters are still to be written, in order.
-   */
-  readonly pendingJobs: () => readonly DeadJob[];
-  /** Called with the offset of a job once its dead letter is written. */
-  readonly onWritten: (offset: number) => void;
+  /** Called with the offsets of jobs once their dead letters are written. */
+  readonly onWritten: (offsets: readonly number[]) => void;
   readonly onLetterError?: LetterErrorListener | undefined;
 }
 
 /** Writes the dead letters of one queue. */
 export class DeadLetterWriter {
   readonly #options: DeadLetterWriterOptions;
-  #isWriting = false;
-  #isStopped = false;
+  /** The write of the current batch, if there is one. */
+  #batch: Promise<void> | undefined;
   #error: ProglogError | undefined;
   #cancelRetry: () => void = () => undefined;
 
@@ -76,71 +101,165 @@ export class DeadLetterWriter {
     return this.#error;
   }
 
-  /**
-   * Writes all pending dead letters in order, and schedules a retry after a
-   * failure.
-   */
-  async writePending(): Promise<void> {
-    if (this.#isWriting || this.#isStopped) return;
-    this.#isWriting = true;
+  /** Starts to write the pending dead letters in order. After a failure, it retries later. */
+  writePending(): void {
+    const { state, signal, scheduler } = this.#options;
+    if (this.#batch !== undefined || signal.aborted) return;
+    if (state.dead.length === 0) {
+      this.#error = undefined;
+      return;
+    }
     this.#cancelRetry();
-    try {
-      for (;;) {
-        const [job] = this.#options.pendingJobs();
-        if (job === undefined) this.#error = undefined;
-        if (job === undefined || this.#isStopped) break;
-        await this.#append(job);
-        await this.#confirm(job);
-        this.#error = undefined;
-        this.#options.onWritten(job.offset);
-      }
-    } catch (error) {
+    this.#batch = this.#writeNext().then((offsets) => {
+      this.#batch = this.#error = undefined;
+      this.#options.onWritten(offsets);
+      this.writePending();
+    }, (error) => {
+      this.#batch = undefined;
+      if (signal.aborted) return;
       if (!isProglogError(error)) throw error;
-      // The job stays unfinished until a retry writes its dead letter.
-      const retry = () => void this.writePending();
-      if (!this.#isStopped) {
-        this.#recordError(error);
-        this.#cancelRetry = this.#options.scheduler.after(
-          RETRY_DELAY_MS,
-          retry,
-        );
-      }
-    } finally {
-      this.#isWriting = false;
+      // The jobs stay unfinished until a retry writes their dead letters.
+      this.#recordError(error);
+      const retry = (): void => this.writePending();
+      this.#cancelRetry = scheduler.after(RETRY_DELAY_MS, retry);
+    });
+  }
+
+  /** Resolves when the letters that are pending now are written, or an attempt has failed. */
+  async flush(): Promise<void> {
+    const { dead, deadLetterCount: lastNumber } = this.#options.state;
+    this.writePending();
+    while (this.#batch && (dead[0]?.letterNumber ?? Infinity) <= lastNumber) {
+      await this.#batch;
     }
   }
 
-  /** Stops writing, and cancels the retry. */
+  /** Cancels the retry. Call it when the queue has ended. */
   stop(): void {
-    this.#isStopped = true;
     this.#cancelRetry();
   }
 
   #recordError(error: ProglogError): void {
     // The next leader writes the dead letter, so this needs no attention.
     if (error.code === "not_leader") return;
-    const { logName, ref, onLetterError } = this.#options;
+    const { logName, state, onLetterError } = this.#options;
     if (error.code !== this.#error?.code) {
       onLetterError?.({
         log: logName(),
-        queue: ref.name,
+        queue: state.name,
         reason: error.message,
       });
     }
     this.#error = error;
   }
 
+  /** Writes the first pending letters, and returns the offsets of their jobs. */
+  async #writeNext(): Promise<readonly number[]> {
+    const { state, replica, ledgers, storeWriter } = this.#options;
+    const first = state.dead[0]!;
+    if (await storeWriter.enable()) {
+      await ledgers.create(locateLog(replica, state.logId).ownerId);
+      const offsets = await storeWriter.run((draft) => this.#planBatch(draft));
+      if (offsets.length > 0) return offsets;
+    }
+    await this.#append(first);
+    await this.#confirm(first);
+    return [first.offset];
+  }
+
+  /** Adds the first pending jobs to a write. It adds none if the first must go alone. */
+  async #planBatch(draft: Draft): Promise<number[]> {
+    const { state, replica } = this.#options;
+    const { write } = draft;
+    const jobs = state.dead.slice(0, MOVED_JOBS_MAX);
+    if (this.#wasAppended(jobs[0])) return [];
+    if (!isShareQueue(replica, state)) await this.#addLetters(draft, jobs);
+    else {
+      for (const job of jobs) {
+        write.put(toDeadKey(job.offset), DEAD_JOB, job);
+        write.summary.dead += 1;
+        await this.#index(write, job, undefined);
+      }
+    }
+    return jobs.slice(0, write.letterCount).map(({ offset }) => offset);
+  }
+
+  /** Reports whether a letter is in the dead-letter log, and lacks only its confirmation. */
+  #wasAppended(job: DeadJob | undefined): boolean {
+    const { replica, logName } = this.#options;
+    const logId = findDeadLetterLog(replica.logs, logName())?.id;
+    if (job === undefined || logId === undefined) return false;
+    const producer = replica.producers.find(
+      producerKey(logId, this.#producerId),
+    );
+    return (producer?.epoch ?? 0) >= job.letterNumber;
+  }
+
+  /** Adds the letters of as many jobs as fit into a write. */
+  async #addLetters(
+    { write, timeSlicer }: Draft,
+    jobs: readonly DeadJob[],
+  ): Promise<void> {
+    const logId = getLogId(await this.#ensureDeadLetterLog());
+    const parts: Uint8Array[] = [];
+    let [count, sizeBytes] = [0, 0];
+    for (const job of jobs) {
+      await timeSlicer.yieldIfDue();
+      const letter = await this.#encode(job);
+      sizeBytes += letter.records.length;
+      if (
+        sizeBytes > (count === 0 ? STORED_RECORD_BYTES_MAX : MOVED_BYTES_MAX)
+      ) break;
+      await this.#index(write, job, count);
+      parts.push(letter.records);
+      count += letter.count;
+    }
+    if (count === 0) return;
+    write.letters = { logId, count, records: concatBytes(parts) };
+    const rejection = admitAppend(this.#options.replica, write.letters);
+    if (rejection !== undefined) throw rejection;
+  }
+
+  /** Adds the death of a job to a write. `record` is the index of its letter there. */
+  async #index(
+    write: StoreWrite,
+    { offset, attempts, reason }: DeadJob,
+    record: number | undefined,
+  ): Promise<void> {
+    const { state, replica, signal } = this.#options;
+    const job = { queue: state, offset };
+    // Only a job that has been retried, and so has returned, has died before.
+    const earlier = state.store.returned.has(offset)
+      ? await readDeath(this.#options, job, signal)
+      : undefined;
+    write.letterCount += 1;
+    write.ledgerEntries.push(createDeathEntry(replica, job, {
+      attempts: attempts + (earlier?.attempts ?? 0),
+      reason,
+      isRetried: false,
+      ...record !== undefined && { stamp: { append: 0, record } },
+    }));
+  }
+
+  get #producerId(): bigint {
+    return PRODUCER_ID_PREFIX | BigInt(this.#options.state.epoch);
+  }
+
   async #append(job: DeadJob): Promise<void> {
-    const { log, record } = await this.#prepare(job);
-    const id = PRODUCER_ID_PREFIX | BigInt(this.#options.epoch);
-    const letter = this.#encode(job, record);
+    const letter = await this.#encode(job);
+    const log = await this.#ensureDeadLetterLog();
+    this.#options.signal.throwIfAborted();
     const append = { logId: getLogId(log), records: letter.records };
     const rejection = admitAppend(this.#options.replica, append);
     if (rejection !== undefined) throw rejection;
     try {
       await log.propose({
         ...letter,
-        producer: { id, epoch: job.letterNumber, sequence: 1 },
+        producer: {
+          id: this.#producerId,
+          epoch: job.letterNumber,
+          sequence: 1,
+        },
       });
     } catch (error) {
       // "fenced" means that a later dead letter was appended, which implies
@@ -149,32 +268,23 @@ export class DeadLetterWriter {
     }
   }
 
-  /** Returns the dead-letter log, and the job's record unless it was deleted. */
-  async #prepare(
-    { offset }: DeadJob,
-  ): Promise<{ log: ServedLog; record: NewRecord | undefined }> {
-    for (;;) {
-      const log = await this.#ensureDeadLetterLog();
-      const scanned = readRecord(this.#options.log, offset);
-      if (!isCold(scanned)) return { log, record: scanned?.record };
-      await scanned.cold;
-      if (this.#isStopped) {
-        throw new ProglogError("unavailable", "The queue ended");
-      }
-    }
-  }
-
   /** Records in the replicated state that a job's dead letter was written. */
   async #confirm({ letterNumber }: DeadJob): Promise<void> {
-    const { replica, ref, epoch } = this.#options;
-    const command = { kind: "buried", ...ref, epoch, letterNumber } as const;
+    const { replica, state: { logId, name, epoch } } = this.#options;
+    const command = {
+      kind: "buried",
+      logId,
+      name,
+      epoch,
+      letterNumber,
+    } as const;
     const bytes = encodeQueueCommand(command);
     await executeCommand(replica, { section: QUEUES, bytes });
   }
 
   /** Returns the dead-letter log, and creates it if necessary. */
   async #ensureDeadLetterLog(): Promise<ServedLog> {
-    const { replica, logName, findLog, ref } = this.#options;
+    const { replica, logName, findLog, state: ref } = this.#options;
     // The queue's log may be renamed or deleted while the command is in flight.
     while (replica.logs.get(ref.logId) !== undefined) {
       const existing = findDeadLetterLog(replica.logs, logName());
@@ -197,14 +307,18 @@ export class DeadLetterWriter {
     );
   }
 
-  #encode(
+  /** Returns the letter of a job. It has no record if that was deleted. */
+  async #encode(
     { offset, attempts, reason }: DeadJob,
-    record: NewRecord | undefined,
-  ) {
-    const { logName, ref, recordBytesMax } = this.#options;
-    return encodeLetter(record, {
+  ): Promise<ReturnType<typeof encodeLetter>> {
+    const { logName, state, store, signal, recordBytesMax } = this.#options;
+    const scanned = await readWhenWarm(
+      { signal },
+      () => readRecord(store, offset),
+    );
+    return encodeLetter(scanned?.record, {
       log: logName(),
-      queue: ref.name,
+      queue: state.name,
       offset,
       attempts,
       reason,

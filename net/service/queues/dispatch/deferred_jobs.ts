@@ -1,5 +1,6 @@
 /**
- * Summarizes the delayed jobs of a queue that do not fit into memory. These
+ * Summarizes the delayed jobs that do not fit into memory while a queue cannot use its
+ * store: below feature level 15, and before its first worker. These
  * "deferred" jobs are known only as ranges of offsets with their earliest due time.
  * When one is due, a sweep reads the due ranges from the log again, in offset order.
  *
@@ -65,6 +66,14 @@ export class DeferredJobs {
   add(offset: number, dueMs: number): void {
     const ranges = this.#unswept.length > 0 ? this.#unswept : this.#ranges;
     this.#defer(ranges, { offset, dueMs });
+  }
+
+  /** Forgets all jobs. */
+  clear(): void {
+    this.#ranges = [];
+    this.#unswept = [];
+    this.#count = 0;
+    this.#firstDueMs = Infinity;
   }
 
   /** Makes the next sweep read the ranges with the given offsets, whose jobs have changed. */

@@ -12,6 +12,7 @@ import type {
   JobDispatcher,
   JobStatus,
 } from "../../../../core/cluster/queues/job_dispatcher.ts";
+import { isPassing } from "../../../../core/cluster/queues/job_states.ts";
 import type { QueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
@@ -30,10 +31,13 @@ import { readSingleRecord, type ServedLog } from "../../replica.ts";
 import type { RecordBatch } from "../../types.ts";
 import { isUnreadable, JobScanner, type ScanResult } from "./job_scanner.ts";
 import type { OutcomeWriter } from "../outcomes/outcome_writer.ts";
+import type { JobMover } from "../store/job_mover.ts";
+import type { JobStore } from "../store/job_store.ts";
+import type { Takeover } from "./takeover.ts";
 import type { WorkerLeases } from "./worker_leases.ts";
 import type { AssignedJob } from "../worker_link.ts";
 import type { DeferredJobs } from "./deferred_jobs.ts";
-import { type JobMemory, JobShare } from "./job_memory.ts";
+import type { JobShare } from "./job_memory.ts";
 import type { QueueThrottle, ThrottledPartition } from "./queue_throttle.ts";
 
 /**
@@ -58,15 +62,20 @@ export interface JobPumpOptions {
   readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
   readonly deferred: DeferredJobs;
-  readonly memory: JobMemory;
+  readonly share: JobShare;
+  readonly store: JobStore;
+  readonly mover: JobMover;
+  readonly takeover: Takeover;
   readonly leases: WorkerLeases;
   readonly writer: OutcomeWriter;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
-  /** Returns how much longer assignments are suspended, or 0. */
-  readonly assignmentDelayMs: () => number;
+  /** Reports whether a worker has used the queue under this leader. */
+  readonly hasHadWorker: () => boolean;
+  /** Reports whether a transient worker may take a ready job now. */
+  readonly mayTake: (job: JobStatus) => boolean;
   /** Reports whether an operator has paused the queue. */
   readonly isPaused: () => boolean;
   readonly findLimits: () => QueueLimits | undefined;
@@ -82,11 +91,6 @@ export class JobPump implements ThrottledPartition {
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
   readonly #share: JobShare;
-  /**
-   * The next offset of the log when this leader took over the queue. Jobs below
-   * it may have been started under an earlier leader.
-   */
-  readonly #takeoverEndOffset: number;
   #cancelTimer: () => void = () => undefined;
   /** The limiter as of the current or last turn. */
   #throttle: QueueThrottle | undefined;
@@ -94,7 +98,6 @@ export class JobPump implements ThrottledPartition {
   #runningMax = Infinity;
   /** Whether the last turn found no reason to suspend assignments. */
   #mayAssign = false;
-  #hasHadTransientWorker = false;
   #isWaitingForRecords = false;
   /** Whether the last scan stopped at a damaged or missing record. */
   #hasUnreadableRecord = false;
@@ -115,17 +118,15 @@ export class JobPump implements ThrottledPartition {
 
   constructor(options: JobPumpOptions) {
     this.#options = options;
-    this.#share = new JobShare(options);
+    this.#share = options.share;
     this.#scanner = new JobScanner({
       ...options,
-      share: this.#share,
+      canPark: () => options.mover.canPark,
+      inheritedEnd: options.takeover.inheritedEnd,
       ignoresDelays: () => options.findLimits()?.ignoresDelays === 1,
       onLost: (range) => this.#skip("deleted", range),
       onGap: (range) => this.#skip("done", range),
     });
-    this.#takeoverEndOffset = options.state.workers.size > 0
-      ? options.log.stableOffset
-      : 0;
     options.signal.addEventListener("abort", () => {
       this.#cancelTimer();
       this.#throttle?.remove(this);
@@ -133,12 +134,21 @@ export class JobPump implements ThrottledPartition {
     });
   }
 
+  /** The number of jobs that workers hold, or an upper bound while one is absent. */
   get runningCount(): number {
-    return this.#options.dispatcher.runningCount;
+    const { dispatcher, takeover, mover } = this.#options;
+    const isUnknown = !takeover.isOver && takeover.inheritedEnd > 0 &&
+      (!mover.isLoaded || this.#hasUnreadInheritedJobs ||
+        dispatcher.arrivals.size > 0);
+    return isUnknown
+      ? Infinity
+      : dispatcher.runningCount + dispatcher.heldCount;
   }
 
-  get recoveryDelayMs(): number {
-    return this.#options.assignmentDelayMs();
+  get #hasUnreadInheritedJobs(): boolean {
+    const { takeover, log } = this.#options;
+    const end = Math.min(takeover.inheritedEnd, log.stableOffset);
+    return !takeover.isOver && this.#scanner.nextOffset < end;
   }
 
   get isReading(): boolean {
@@ -162,8 +172,9 @@ export class JobPump implements ThrottledPartition {
 
   /** Whether a limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
-    const { dispatcher, deferred, clock } = this.#options;
+    const { dispatcher, deferred, clock, mover } = this.#options;
     if (dispatcher.hasReadyJob || this.#isBelowWaitingLimit(1)) return false;
+    if (mover.isFreeingMemory) return false;
     return !this.#scanner.isAtEnd || deferred.firstDueMs <= clock.wallMs();
   }
 
@@ -187,6 +198,7 @@ export class JobPump implements ThrottledPartition {
 
   /** Resolves when a job is ready, or when there is nothing more to read. */
   async waitForScan(): Promise<void> {
+    await this.#options.mover.waitForLoad();
     this.run();
     while (
       this.#needsScan(this.#options.clock.wallMs()) &&
@@ -213,7 +225,11 @@ export class JobPump implements ThrottledPartition {
    * are far beyond the leader's memory. Rejects with `unavailable`.
    */
   async loadJobs(offsets: readonly number[]): Promise<void> {
-    const { clock, dispatcher } = this.#options;
+    const { clock, dispatcher, mover } = this.#options;
+    if (offsets.length > 0 && !mover.isLoaded) {
+      await mover.waitForLoad();
+      await this.#pauseAfter(mover.isLoaded ? "read" : "unreadable");
+    }
     const last = offsets.reduce((max, offset) => Math.max(max, offset), -1);
     while (this.#scanner.nextOffset <= last && this.#isBelowWaitingLimit(2)) {
       const result = this.#scanner.step(
@@ -239,7 +255,6 @@ export class JobPump implements ThrottledPartition {
 
   /** Runs one turn, and returns the number of jobs that a transient worker may take. */
   prepareTake(): number {
-    this.#hasHadTransientWorker = true;
     this.#runTurn();
     if (this.readyListeners.size > 0) this.wake();
     return this.#countTakeable();
@@ -266,9 +281,11 @@ export class JobPump implements ThrottledPartition {
   }
 
   #countTakeable(): number {
-    if (!this.#mayAssign || !this.#options.dispatcher.firstReady) return 0;
+    const { dispatcher: { firstReady }, mayTake } = this.#options;
+    if (!this.#mayAssign || firstReady === undefined) return 0;
     const allowedCount = this.#throttle?.countAvailable() ?? Infinity;
-    return Math.min(allowedCount, this.#freeCount, MOVED_JOBS_MAX);
+    const count = Math.min(allowedCount, this.#freeCount, MOVED_JOBS_MAX);
+    return count > 0 && mayTake(firstReady) ? count : 0;
   }
 
   /** The number of jobs that the limit of this partition lets start. */
@@ -277,21 +294,25 @@ export class JobPump implements ThrottledPartition {
   }
 
   #runTurn(): void {
-    const { dispatcher, clock, signal, assignmentDelayMs } = this.#options;
+    const { dispatcher, deferred, clock, signal, mover, takeover } =
+      this.#options;
+    mover.checkCurrent();
     if (signal.aborted) return;
+    if (deferred.count > 0 && mover.canPark) this.#scanner.rewind();
     const throttle = this.#options.findThrottle();
     if (throttle !== this.#throttle) this.#throttle?.remove(this);
     this.#throttle = throttle;
     this.#runningMax = this.#options.findLimits()?.partitionRunningMax ??
       Infinity;
     const nowMs = clock.wallMs();
-    const waitMs = assignmentDelayMs();
+    const waitMs = takeover.poll();
+    if (waitMs === 0) dispatcher.releaseHeldJobs(MOVED_JOBS_MAX);
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
     dispatcher.activateDueJobs(nowMs, MOVED_JOBS_MAX);
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;
     for (let steps = 0; this.#coldRead === undefined; steps++) {
-      if (isCleanupComplete && waitMs === 0 && !this.#assignJobs()) {
+      if (isCleanupComplete && !this.#assignJobs()) {
         hasMoreWork = true;
       }
       if (hasMoreWork || steps === SCAN_STEPS_MAX || !this.#needsScan(nowMs)) {
@@ -307,11 +328,13 @@ export class JobPump implements ThrottledPartition {
     }
     if (waitMs === 0) this.#reportSkipped();
     this.#share.update();
+    mover.wake();
+    hasMoreWork ||= waitMs === 0 && dispatcher.heldCount > 0;
     hasMoreWork ||= this.#needsScan(nowMs) && !this.#hasUnreadableRecord &&
       this.#coldRead === undefined;
     this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
     if (signal.aborted) return;
-    const isActive = waitMs === 0 && !this.#options.isPaused();
+    const isActive = !this.#options.isPaused();
     this.#mayAssign = isActive && isCleanupComplete;
     throttle?.update(this, {
       isWaiting: isActive && this.#freeCount > 0 &&
@@ -338,7 +361,10 @@ export class JobPump implements ThrottledPartition {
   }
 
   get #needsMoreJobs(): boolean {
-    return !this.#options.dispatcher.hasReadyJob &&
+    const { dispatcher, mover } = this.#options;
+    // The jobs that have returned precede those of the main line.
+    return mover.isLoaded && !mover.isBacklogged &&
+      (!dispatcher.hasReadyJob || this.#hasUnreadInheritedJobs) &&
       this.#isBelowWaitingLimit(1);
   }
 
@@ -359,7 +385,7 @@ export class JobPump implements ThrottledPartition {
   /** Assigns the jobs that can start. Returns false if more work remains. */
   #assignJobs(): boolean {
     if (this.#options.isPaused()) return true;
-    const { dispatcher } = this.#options;
+    const { dispatcher, takeover } = this.#options;
     const assigned = new Map<string, AssignedJob[]>();
     const allowedCount = Math.min(
       this.#throttle?.countAllowed(this) ?? Infinity,
@@ -369,6 +395,7 @@ export class JobPump implements ThrottledPartition {
     for (; count < ASSIGNED_JOBS_MAX && bytes < ASSIGNED_BYTES_MAX; count++) {
       const candidate = dispatcher.peek();
       if (candidate === undefined || startedCount === allowedCount) break;
+      if (takeover.reserve(candidate.offset) === 0) break;
       const batch = this.#read(candidate.offset);
       if (isCold(batch)) {
         this.#runWhenWarm(batch);
@@ -426,9 +453,9 @@ export class JobPump implements ThrottledPartition {
    */
   #read(offset: number): RecordBatch | "lost" | undefined | Cold {
     try {
-      const { log, leases, dispatcher } = this.#options;
+      const { log, store, leases, dispatcher } = this.#options;
       const link = leases.getLink(dispatcher.peekWorker() ?? "");
-      const batch = readSingleRecord(log, offset, link?.readAdmission);
+      const batch = readSingleRecord(store, offset, link?.readAdmission);
       // A compaction that was running when it was turned off may remove a job.
       const isInGap = batch === undefined && log.mayHaveGaps &&
         offset >= log.lowestOffset && offset < log.stableOffset;
@@ -449,7 +476,10 @@ export class JobPump implements ThrottledPartition {
       offset,
       attempt,
       epoch: this.#options.state.epoch,
-      isRedelivered: offset < this.#takeoverEndOffset || job.lossCount > 0,
+      isRedelivered: job.isInherited ||
+        (job.origin === "log" &&
+          offset < this.#options.takeover.inheritedEnd) ||
+        job.lossCount > 0,
       appendTimeMs: batch.appendTimeMs,
       record: batch.buffer.subarray(batch.recordsStart),
     };
@@ -469,8 +499,11 @@ export class JobPump implements ThrottledPartition {
 
   /** Drops a job whose loss was accepted after it had been scanned. */
   #dropLost({ offset }: JobStatus): void {
-    this.#options.dispatcher.finish(offset);
-    this.#skip("deleted", { fromOffset: offset, endOffset: offset + 1 });
+    const { dispatcher, state, writer } = this.#options;
+    dispatcher.finish(offset);
+    if (state.store.returned.has(offset)) {
+      writer.write([{ kind: "dropped", offset }]);
+    } else this.#skip("deleted", { fromOffset: offset, endOffset: offset + 1 });
   }
 
   /** Queues the outcome of offsets that will never run. */
@@ -487,12 +520,8 @@ export class JobPump implements ThrottledPartition {
 
   /** Commits the outcomes of the skipped offsets. */
   #reportSkipped(): void {
-    if (this.#skipped.length === 0 || !this.#hasHadWorker) return;
+    if (this.#skipped.length === 0 || !this.#options.hasHadWorker()) return;
     this.#options.writer.write(this.#skipped.splice(0));
-  }
-
-  get #hasHadWorker(): boolean {
-    return this.#hasHadTransientWorker || this.#options.leases.hasHadWorker;
   }
 
   /**
@@ -511,18 +540,19 @@ export class JobPump implements ThrottledPartition {
       const { deferred, clock } = this.#options;
       const range = { fromOffset: 0, endOffset: end };
       deferred.invalidate(range, clock.wallMs());
-      this.#deletedOffsets = dispatcher.listRange(range).map((job) =>
-        job.offset
-      );
+      this.#deletedOffsets = dispatcher.listRange(range)
+        .map((job) => job.offset)
+        .filter((offset) => !state.store.returned.has(offset));
     }
     const offsets = this.#deletedOffsets;
     const inUse: number[] = [];
     for (let count = 0; count < MOVED_JOBS_MAX && offsets.length > 0;) {
       const offset = offsets.pop()!;
       const jobState = dispatcher.get(offset)?.state;
-      if (jobState === "running" || jobState === "settling") inUse.push(offset);
+      if (jobState === "running" || isPassing(jobState)) inUse.push(offset);
       else {
-        dispatcher.finish(offset);
+        // A job that has returned has a copy of its record.
+        if (!state.store.returned.has(offset)) dispatcher.finish(offset);
         count += 1;
       }
     }
@@ -531,7 +561,9 @@ export class JobPump implements ThrottledPartition {
     if (!isComplete) return false;
     // Nothing is written before the first worker joins, so that inspecting a
     // queue has no side effects.
-    if (inUse.length > 0 || !mayReport || !this.#hasHadWorker) return true;
+    if (inUse.length > 0 || !mayReport || !this.#options.hasHadWorker()) {
+      return true;
+    }
     this.#reportedDeletedOffset = end;
     writer.write([{ kind: "deleted", offset: floor, count: end - floor }]);
     return true;

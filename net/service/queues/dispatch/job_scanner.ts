@@ -1,7 +1,7 @@
 /**
  * Reads the open (unfinished) jobs of a queue from its log into the dispatcher,
- * in small steps. Delayed jobs that do not fit into memory are deferred, and read
- * again when they are due.
+ * in small steps. While the queue cannot use its store, delayed jobs that do not fit
+ * into memory are deferred, and read again when they are due.
  */
 import type {
   JobDispatcher,
@@ -9,7 +9,7 @@ import type {
 } from "../../../../core/cluster/queues/job_dispatcher.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
-import { crc32 } from "../../../../core/bytes/crc32.ts";
+import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { offset as toOffset } from "../../../../core/ids.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
@@ -30,12 +30,6 @@ const SWEEP_RECORDS_MAX = 256;
 /** Steps start small, because most queues need only their first due job. */
 const STEP_RECORDS_INITIAL = 64;
 /**
- * Maximum length of a key that is kept in full. Longer keys are hashed; a
- * collision merely makes two unrelated jobs run one after the other.
- */
-const KEY_BYTES_MAX = 64;
-
-/**
  * The result of a step. "unreadable" means that the next record is damaged or
  * missing on this node. After `Cold`, the step must be repeated.
  */
@@ -50,6 +44,10 @@ export interface JobScannerOptions {
   readonly share: JobShare;
   /** Reports whether the queue ignores the header that delays a job. */
   readonly ignoresDelays: () => boolean;
+  /** Reports whether the jobs that wait long can move to the store. */
+  readonly canPark: () => boolean;
+  /** The offset below which a worker of an earlier leader may be running a job. */
+  readonly inheritedEnd: number;
   /** Called for jobs that the scan skips because their loss has been accepted. */
   readonly onLost: (range: OffsetRange) => void;
   /** Called for offsets without a record, such as those of an aborted transaction. */
@@ -118,6 +116,12 @@ export class JobScanner {
     return "read";
   }
 
+  /** Forgets the deferred jobs, so that the next steps read them again. */
+  rewind(): void {
+    this.#options.deferred.clear();
+    this.#nextOffset = 0;
+  }
+
   /** Adds one open job, even if it is deferred or ahead of the scan. */
   load(offset: number, nowMs: number): ScanResult {
     const { dispatcher, deferred } = this.#options;
@@ -129,8 +133,8 @@ export class JobScanner {
   }
 
   #mustDefer({ offset, key, dueMs }: UnfinishedJob, nowMs: number): boolean {
-    const { state, deferred, share } = this.#options;
-    if (dueMs === 0 || state.failed.has(offset)) return false;
+    const { state, deferred, share, canPark } = this.#options;
+    if (dueMs === 0 || state.failed.has(offset) || canPark()) return false;
     // The job must not overtake a deferred one, which may have the same key.
     if (key !== undefined && dueMs >= deferred.firstDueMs) return true;
     return dueMs > nowMs && !share.fitsDelayedJob("later");
@@ -153,9 +157,7 @@ export class JobScanner {
       // Every offset is a job, and nothing in its record affects when it starts.
       const end = Math.min(next + countMax, endOffset, log.stableOffset);
       for (let offset = next; offset < end; offset++) {
-        if (!this.#isNew(offset)) continue;
-        const { attempts = 0, dueMs = 0 } = state.failed.get(offset) ?? {};
-        visit({ offset, key: undefined, attempts, dueMs });
+        if (this.#isNew(offset)) visit(this.#toJob(offset, undefined, 0));
       }
       return Math.max(next, end);
     }
@@ -185,12 +187,28 @@ export class JobScanner {
       if (offset >= endOffset) break;
       next = offset + 1;
       if (!this.#isNew(offset)) continue;
-      const { attempts = 0, dueMs = ignoresDelays ? 0 : readDueTime(cursor) } =
-        state.failed.get(offset) ?? {};
       const key = state.isByKey ? readKey(cursor) : undefined;
-      visit({ offset, key, attempts, dueMs });
+      visit(this.#toJob(offset, key, ignoresDelays ? 0 : readDueTime(cursor)));
     }
     return next;
+  }
+
+  #toJob(
+    offset: number,
+    key: string | undefined,
+    notBeforeMs: number,
+  ): UnfinishedJob {
+    const { state, inheritedEnd } = this.#options;
+    const failure = state.failed.get(offset);
+    return {
+      offset,
+      key,
+      attempts: failure?.attempts ?? 0,
+      dueMs: failure?.dueMs ?? notBeforeMs,
+      reason: failure?.reason ?? "",
+      isRetry: failure !== undefined,
+      isInherited: offset < inheritedEnd,
+    };
   }
 
   /** Reports whether a job is open, and the dispatcher does not have it. */
@@ -245,16 +263,7 @@ export function isUnreadable(error: unknown): boolean {
 function readKey(
   { bytes, keyStart, keyEnd }: RecordCursor,
 ): string | undefined {
-  if (keyEnd === keyStart) return undefined;
-  const key = bytes.subarray(keyStart, keyEnd);
-  if (key.length <= KEY_BYTES_MAX) return decodeLatin1(key);
-  return `${decodeLatin1(key.subarray(-KEY_BYTES_MAX))} ${key.length} ${
-    crc32(key)
-  }`;
-}
-
-function decodeLatin1(bytes: Uint8Array): string {
-  return Reflect.apply(String.fromCharCode, undefined, bytes);
+  return toOrderKey(bytes.subarray(keyStart, keyEnd));
 }
 
 function readDueTime(cursor: RecordCursor): number {

@@ -7,9 +7,10 @@
  *    lag by a small tolerance, because timers fire late. The schedule is slower by that
  *    tolerance per window, so no window of any phase has more than `rateMax` starts.
  * 2. A new leader assumes that its predecessor started a job at the last moment.
- * 3. With a limit on running jobs, no partition starts one until every worker of an
- *    earlier leader, in all partitions, has reported its jobs or has expired.
+ * 3. A job that an absent worker of an earlier leader may hold counts as running.
  * 4. Partitions that have a job and a worker for it take turns.
+ * 5. A transient worker takes a batch and then pauses, so even spacing would starve it.
+ *    If the window is at most a second, its starts are limited by a sliding window alone.
  */
 import type { QueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
 import type { Clock, Scheduler } from "../../../../core/env.ts";
@@ -18,13 +19,13 @@ const WINDOW_DEFAULT_MS = 1_000;
 /** The tolerance of rule 1: at most this time, and this fraction of the window. */
 const TOLERANCE_MAX_MS = 10;
 const TOLERANCE_FRACTION_MAX = 0.1;
+/** The longest window within which jobs may start in bursts (rule 5). */
+const BURST_WINDOW_MAX_MS = 1_000;
 
 /** The queue of one partition, as a `QueueThrottle` sees it. */
 export interface ThrottledPartition {
-  /** The number of jobs that workers hold. */
+  /** The number of jobs that workers may hold. */
   readonly runningCount: number;
-  /** The time until the workers of earlier leaders expire, or 0 if none is absent. */
-  readonly recoveryDelayMs: number;
   /** Whether it waits for a cold read. It then keeps its place, but others may pass. */
   readonly isReading: boolean;
   /** Runs a turn, in which it starts the jobs that the throttle allows. */
@@ -56,6 +57,9 @@ export class QueueThrottle {
   #lastStartMs = -Infinity;
   /** The latest time at which an earlier leader may have started a job (rule 2). */
   #inheritedStartMs: number;
+  /** The starts of the last `BURST_WINDOW_MAX_MS`, by their millisecond, oldest first. */
+  readonly #recentStarts: { readonly atMs: number; count: number }[] = [];
+  #hasTransientWorkers = false;
   /** The number of jobs that each partition may start, during a round of turns. */
   #roundShare: number | undefined;
   #cancelTimer: () => void = () => undefined;
@@ -78,8 +82,9 @@ export class QueueThrottle {
     return Math.min(count, this.#roundShare ?? this.#toShare(count));
   }
 
-  /** Returns the number of jobs that may start now, regardless of whose turn it is. */
+  /** Returns the number of jobs that a transient worker may take, whoever's turn it is. */
   countAvailable(): number {
+    this.#hasTransientWorkers = true;
     return this.#findCapacity().count;
   }
 
@@ -90,6 +95,12 @@ export class QueueThrottle {
     const schedule = this.#findSchedule();
     if (schedule === undefined) return;
     this.#lastStartMs = schedule.lastMs + count * schedule.intervalMs;
+    const starts = this.#recentStarts;
+    const atMs = Math.ceil(this.#options.clock.monotonicMs());
+    const last = starts.at(-1);
+    if (last?.atMs === atMs) last.count += count;
+    else starts.push({ atMs, count });
+    while (starts[0]!.atMs < atMs - BURST_WINDOW_MAX_MS - 1) starts.shift();
   }
 
   /**
@@ -164,17 +175,18 @@ export class QueueThrottle {
    */
   #findCapacity(): { readonly count: number; readonly delayMs: number } {
     const { clock, getLimits, listPartitions } = this.#options;
-    const { runningMax } = getLimits();
+    const { runningMax, rateMax, rateWindowMs = WINDOW_DEFAULT_MS } =
+      getLimits();
     let count = Infinity;
     if (runningMax !== undefined) {
-      const partitions = listPartitions();
-      const delayMs = Math.max(
-        0,
-        ...partitions.map(({ recoveryDelayMs }) => recoveryDelayMs),
-      );
-      if (delayMs > 0) return { count: 0, delayMs };
-      count = runningMax - countRunning(partitions);
+      count = runningMax - countRunning(listPartitions());
       if (count <= 0) return { count: 0, delayMs: Infinity };
+    }
+    const allowsBursts = this.#hasTransientWorkers &&
+      rateWindowMs <= BURST_WINDOW_MAX_MS;
+    if (rateMax !== undefined && allowsBursts) {
+      const burst = this.#findBurst(rateMax, rateWindowMs);
+      return { ...burst, count: Math.min(count, burst.count) };
     }
     const schedule = this.#findSchedule();
     if (schedule === undefined) return { count, delayMs: 0 };
@@ -184,6 +196,22 @@ export class QueueThrottle {
     return count > 0
       ? { count, delayMs: 0 }
       : { count: 0, delayMs: Math.max(1, Math.ceil(intervalMs - elapsedMs)) };
+  }
+
+  /** Like `#findCapacity`, for the sliding window of rule 5. */
+  #findBurst(
+    rateMax: number,
+    windowMs: number,
+  ): { readonly count: number; readonly delayMs: number } {
+    const fromMs = this.#options.clock.monotonicMs() - windowMs;
+    const starts = [
+      { atMs: this.#inheritedStartMs, count: rateMax },
+      ...this.#recentStarts,
+    ].filter(({ atMs }) => atMs >= fromMs);
+    const count = starts.reduce((rest, start) => rest - start.count, rateMax);
+    return count > 0
+      ? { count, delayMs: 0 }
+      : { count: 0, delayMs: Math.floor(starts[0]!.atMs - fromMs) + 1 };
   }
 
   /** Returns the time between starts and the last start, if there is a rate limit. */

@@ -206,7 +206,7 @@ export class ResultErasure {
     const { replica } = this.#raftGroup;
     // Without a queue, no job counts as finished, and none can get a result.
     return replica.queues.listByLog(logId).length > 0 &&
-      await isJobOpen(replica, { logId, offset });
+      await isJobOpen(replica, { logId, offset }, this.#call.signal);
   }
 
   /** Returns the job with an ID, even an expired one, or else the job at "PARTITION:OFFSET". */

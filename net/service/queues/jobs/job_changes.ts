@@ -3,7 +3,8 @@
  */
 import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import { readDeath } from "../outcomes/job_entries.ts";
+import { changeStoredDeadJobs } from "../dead_letters/stored_dead_jobs.ts";
 import type { Call } from "../../types.ts";
 import {
   type ChangeJobsRequest,
@@ -12,7 +13,11 @@ import {
 import type { Plain } from "../../../rpc/types.ts";
 import { authorizeCursor } from "../../cursors/cursor_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { type InspectorScope, JobInspector } from "./job_inspector.ts";
+import {
+  type InspectedJob,
+  type InspectorScope,
+  JobInspector,
+} from "./job_inspector.ts";
 import type {
   DeadLetterLog,
   StoredDeadLetter,
@@ -45,9 +50,15 @@ export interface JobChangeOptions {
 
 /** Throws `invalid_argument` if a request selects too many jobs. */
 export function checkJobCount(
-  { action }: JobChangeOptions,
+  { action, request }: JobChangeOptions,
   count: number,
 ): void {
+  if (request.value !== undefined && (action !== "retry" || count > 1)) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot ${action} ${count} jobs with a value: only the retry of one dead job takes one`,
+    );
+  }
   if (count <= JOBS_MAX) return;
   throw new ProglogError(
     "invalid_argument",
@@ -62,6 +73,8 @@ export class JobChange {
   readonly #inspector: JobInspector;
   readonly #changed: ChangedJob[] = [];
   readonly #skipped: { offset: number; reason: string }[] = [];
+  /** Whether a job was, or would be, appended to the queue's log again. */
+  #hasAppended = false;
 
   constructor(raftGroup: RaftGroup, options: JobChangeOptions) {
     this.#raftGroup = raftGroup;
@@ -75,29 +88,29 @@ export class JobChange {
 
   /** Applies the change, unless it is a dry run, and returns the response. */
   async run() {
-    const { request, action, locks } = this.#options;
+    const { request, action } = this.#options;
     const inspector = this.#inspector;
     const offsets = [...new Set(request.offsets)];
     checkJobCount(this.#options, offsets.length);
-    const { open = [], other = [] } = Object.groupBy(
-      offsets,
-      (offset) =>
-        !request.isLetter && inspector.isOpen(offset) ? "open" : "other",
-    );
+    const open: InspectedJob[] = [];
+    const other: number[] = [];
+    for (const offset of offsets) {
+      await this.#raftGroup.timeSlicer.yieldIfDue();
+      const job = request.isLetter
+        ? undefined
+        : await inspector.findOpenJob(offset);
+      if (job === undefined) other.push(offset);
+      else open.push({ ...job, record: undefined });
+    }
     if (open.length > 0 || action === "discard") this.#authorizeOwner();
-    const deadLetterLog = other.length > 0 && !this.#isCancellation
-      ? inspector.openDeadLetterLog(() => {
-        if (action === "discard") this.#authorizeOwner();
-      })
-      : undefined;
-    if (deadLetterLog === undefined) this.#skipMissing(other);
-    else {await locks.run(deadLetterLog.id, () =>
-        this.#changeDeadJobs(deadLetterLog, other));}
-    await this.#changeOpenJobs(open);
+    const changedOpen = await this.#changeOpenJobs(open, other);
+    if (this.#isCancellation) this.#skipMissing(other);
+    else if (other.length > 0) await this.#changeDeadJobs(other);
     return {
-      changed: this.#changed,
+      changed: [...this.#changed, ...changedOpen],
       skipped: this.#skipped,
-      otherQueues: this.#listOtherQueues(),
+      otherQueues: this.#hasAppended ? this.#listOtherQueues() : [],
+      acceptsValue: request.value !== undefined,
     };
   }
 
@@ -150,66 +163,122 @@ export class JobChange {
     return false;
   }
 
-  async #changeOpenJobs(offsets: readonly number[]): Promise<void> {
+  /** Changes open jobs, and returns them. Those that end first are added to `ended`. */
+  async #changeOpenJobs(
+    open: readonly InspectedJob[],
+    ended: number[],
+  ): Promise<ChangedJob[]> {
     const { request, action } = this.#options;
-    const { consumers: { queues }, timeSlicer } = this.#raftGroup;
-    const inspector = this.#inspector;
-    // All records are read first, so that no job can change state between the
-    // check of its state and the change.
-    const notBeforeTimesMs = new Map<number, number | undefined>();
-    for (const offset of offsets) {
-      await timeSlicer.yieldIfDue();
-      const headers = inspector.isWithheld(offset)
-        ? []
-        : (await inspector.read(offset))?.record.headers;
-      notBeforeTimesMs.set(offset, headers && parseNotBefore(headers));
-    }
-    // The caller may have lost its permission during the reads.
-    if (offsets.length > 0) this.#authorizeOwner();
     const jobs: ChangedJob[] = [];
-    for (const [offset, notBeforeMs] of notBeforeTimesMs) {
-      if (notBeforeMs === undefined || !inspector.isOpen(offset)) {
-        this.#skipMissing([offset]);
+    const due: ChangedJob[] = [];
+    for (const { offset, state, worker } of open) {
+      if (!this.#checkStateFilter(offset, state)) continue;
+      if (request.value !== undefined) {
+        this.#skip(offset, "only a dead job can be retried with other data");
         continue;
       }
-      const { state, worker } = inspector.statusOf({ offset, notBeforeMs });
-      if (!this.#checkStateFilter(offset, state)) continue;
-      const isDue = state === JobState.READY || state === JobState.BLOCKED;
+      // A ready job has a worker if that worker has been absent since an election.
+      const isDue = (state === JobState.READY && worker === "") ||
+        state === JobState.BLOCKED;
       const isNoOp = isDue && action === "retry";
-      (isNoOp ? this.#changed : jobs).push({ offset, state, worker });
+      (isNoOp ? due : jobs).push({ offset, state, worker });
     }
-    if (request.dryRun || jobs.length === 0) {
-      this.#changed.push(...jobs);
-      return;
-    }
-    const discardOutcome = request.drop ? "done" : "dead";
+    if (request.dryRun || jobs.length === 0) return [...due, ...jobs];
+    const isCanceled = action === "discard" && request.drop;
+    const discardOutcome = isCanceled ? "done" : "dead";
     const outcome = action === "retry" ? "released" : discardOutcome;
-    const reason = request.reason || DEFAULT_REASON;
-    const isCanceled = this.#isCancellation;
-    const decision = { attempt: 0, epoch: 0, outcome, reason } as const;
-    const rejectedOffsets = await queues.open(inspector.currentQueue())
-      .applyOperatorResults(
-        jobs.map(({ offset }) => ({ ...decision, offset, isCanceled })),
+    const reason = request.reason || (isCanceled ? "" : DEFAULT_REASON);
+    const decision = {
+      attempt: 0,
+      epoch: 0,
+      outcome,
+      reason,
+      isCanceled,
+    } as const;
+    const lost = new Set(
+      await this.#openQueue().applyOperatorResults(
+        jobs.map(({ offset }) => ({ ...decision, offset })),
+      ),
+    );
+    ended.push(...lost);
+    return [...due, ...jobs.filter(({ offset }) => !lost.has(offset))];
+  }
+
+  #openQueue() {
+    return this.#raftGroup.consumers.queues.open(
+      this.#inspector.currentQueue(),
+    );
+  }
+
+  async #changeDeadJobs(offsets: readonly number[]): Promise<void> {
+    const { request, action, locks } = this.#options;
+    const inspector = this.#inspector;
+    const missing = new Set(offsets);
+    if (!request.isLetter) {
+      const isUnwritten = offsets.some((it) =>
+        inspector.queue.deadOffsets.has(it)
       );
-    for (const job of jobs) {
-      if (!rejectedOffsets.includes(job.offset)) this.#changed.push(job);
-      else this.#skip(job.offset, "its state is changing; try again");
+      if (isUnwritten) await this.#openQueue().waitForLetters();
+      await this.#changeStoredDeadJobs(missing);
+    }
+    const deadLetterLog = missing.size === 0
+      ? undefined
+      : inspector.openDeadLetterLog(() => {
+        if (action === "discard") this.#authorizeOwner();
+      });
+    if (deadLetterLog !== undefined) {
+      await deadLetterLog.waitForPublication();
+      await locks.run(
+        deadLetterLog.id,
+        () => this.#changeLetters(deadLetterLog, missing),
+      );
+    }
+    this.#skipMissing(missing);
+  }
+
+  /** Changes the dead jobs of a share group, and removes their offsets from `missing`. */
+  async #changeStoredDeadJobs(missing: Set<number>): Promise<void> {
+    const { request, action, call } = this.#options;
+    const { store, openedLog } = this.#inspector;
+    const offsets: number[] = [];
+    for (const offset of missing) {
+      if (await store.findDead(offset, call.signal) === undefined) continue;
+      missing.delete(offset);
+      if (this.#checkStateFilter(offset, JobState.DEAD)) offsets.push(offset);
+    }
+    if (offsets.length === 0) return;
+    if (action === "discard") this.#authorizeOwner();
+    else this.#raftGroup.guard.authorize(call.peer, openedLog.name, "produce");
+    const { value } = request;
+    const changed = request.dryRun
+      ? new Set(offsets)
+      : await changeStoredDeadJobs(this.#raftGroup, this.#openQueue(), {
+        offsets,
+        action,
+        value,
+      });
+    for (const offset of offsets) {
+      if (changed.has(offset)) {
+        this.#changed.push({ offset, state: JobState.DEAD });
+      } else missing.add(offset);
     }
   }
 
-  async #changeDeadJobs(
+  /** Changes the jobs that have a dead letter, and removes their offsets from `missing`. */
+  async #changeLetters(
     deadLetterLog: DeadLetterLog,
-    offsets: readonly number[],
+    missing: Set<number>,
   ): Promise<void> {
     const { request, action, call } = this.#options;
-    const missing = new Set(offsets);
     let batch: JobBatch | undefined;
     let pending: StoredDeadLetter[] = [];
     const commit = async () => {
-      if (request.dryRun) batch = undefined;
-      else if (pending.length > 0) {
+      if (request.dryRun) {
+        this.#hasAppended ||= batch?.mustAppend ?? false;
+        batch = undefined;
+      } else if (pending.length > 0) {
         await deadLetterLog.prepareResolve();
-        await batch?.append();
+        if (await batch?.retry(deadLetterLog)) this.#hasAppended = true;
         await deadLetterLog.resolve(pending);
       }
       pending = [];
@@ -220,12 +289,13 @@ export class JobChange {
       missing.delete(requestedOffset);
       if (!this.#checkStateFilter(requestedOffset, JobState.DEAD)) continue;
       if (action === "retry") {
-        batch ??= new JobBatch(
-          this.#raftGroup,
-          this.#inspector.openedLog.name,
-          call,
+        const logName = this.#inspector.openedLog.name;
+        batch ??= new JobBatch(this.#raftGroup, logName, call);
+        const problem = batch.add(
+          await deadLetterLog.readJob(letter),
+          letter,
+          request.value,
         );
-        const problem = batch.add(await deadLetterLog.readJob(letter), letter);
         if (problem !== undefined) {
           this.#skip(requestedOffset, problem);
           continue;
@@ -240,7 +310,6 @@ export class JobChange {
       if (batch?.isFull) await commit();
     }
     await commit();
-    this.#skipMissing(missing);
   }
 
   /**
@@ -251,17 +320,31 @@ export class JobChange {
     deadLetterLog: DeadLetterLog,
     missing: ReadonlySet<number>,
   ): AsyncGenerator<StoredDeadLetter> {
-    const { isLetter } = this.#options.request;
-    const from = isLetter ? Math.min(...missing) : 0;
-    const lastOffset = isLetter ? Math.max(...missing) : Infinity;
-    const end = Math.min(lastOffset + 1, deadLetterLog.log.stableOffset);
-    for await (const { letter } of deadLetterLog.scanUnresolved(from, end)) {
-      if (letter?.queue !== this.#inspector.queue.name) continue;
-      if (!missing.has(isLetter ? letter.letterOffset : letter.offset)) {
+    const { request: { isLetter }, call } = this.#options;
+    const { queue } = this.#inspector;
+    const letterOffsets: number[] = [];
+    const unindexed = new Set<number>();
+    for (const offset of missing) {
+      const death = isLetter || queue.store.summary.version === 0
+        ? undefined
+        : await readDeath(this.#raftGroup, { queue, offset }, call.signal);
+      const letterOffset = isLetter ? offset : death?.letter;
+      if (letterOffset !== undefined) letterOffsets.push(letterOffset);
+      else if (death === undefined) unindexed.add(offset);
+    }
+    for await (const letter of deadLetterLog.readUnresolved(letterOffsets)) {
+      const offset = isLetter ? letter.letterOffset : letter.offset;
+      if (letter.queue === queue.name && missing.has(offset)) yield letter;
+    }
+    const end = unindexed.size > 0
+      ? this.#inspector.getUnindexedEnd(deadLetterLog)
+      : 0;
+    for await (const { letter } of deadLetterLog.scanUnresolved(0, end)) {
+      if (letter?.queue !== queue.name || !unindexed.delete(letter.offset)) {
         continue;
       }
       yield letter;
-      if (missing.size === 0) return;
+      if (unindexed.size === 0) return;
     }
   }
 }

@@ -1,4 +1,5 @@
 /** Serves the requests that select jobs by their IDs. It runs on the leader. */
+import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { quoteName } from "../../../../core/names.ts";
 import {
@@ -17,7 +18,11 @@ import {
   JobChange,
   type JobChangeOptions,
 } from "./job_changes.ts";
-import { findLiveJob, type RegisteredJob } from "../outcomes/job_entries.ts";
+import {
+  findLastJob,
+  findLiveJob,
+  type RegisteredJob,
+} from "../outcomes/job_entries.ts";
 import { type InspectedJob, JobInspector } from "./job_inspector.ts";
 
 /** Maximum time that a request waits for a job. */
@@ -34,10 +39,16 @@ export async function waitForJob(
   for (;;) {
     const { inspector, job } = await findJob(raftGroup, call, request);
     const waitMs = endMs - clock.monotonicMs();
+    const state = inspector.currentQueue();
     // The wait includes the writing of a dead letter, so that the caller can retry it.
-    const isFinal = job.state > JobState.DEAD || job.letter !== undefined;
+    const isUnwritten = state.deadOffsets.has(job.offset);
+    const isFinal = job.state >= JobState.DEAD && !isUnwritten;
     if (isFinal || waitMs <= 0) return job;
-    await queues.open(inspector.currentQueue())
+    // The job may have ended during its lookup.
+    const isOpen = isUnwritten || isJobActive(state, job.offset) ||
+      (job.isStored && !inspector.hasStoreChanged);
+    if (!isOpen) continue;
+    await queues.open(state)
       .waitForFinish(job.offset, { waitMs, signal: call.signal });
     if (call.signal.aborted) throw cancelledError();
     await leaderBarrier(raftGroup, call);
@@ -58,14 +69,18 @@ async function findJob(
     return { inspector, job };
   }
   if (offset !== 0 || isLetter) throw mixedSelectorsError();
-  const lookUp = openIds(raftGroup, call, request);
+  const find = request.waitMs > 0 ? findLastJob : findLiveJob;
+  const lookUp = openIds(raftGroup, call, { ...request, find });
   for (let found = await lookUp(id); found !== undefined;) {
     const scope = toScope(raftGroup, request, [found]);
     const inspector = new JobInspector(raftGroup, scope, call);
     const job = await inspector.getJob(found.offset);
-    // A requeue may have moved the ID since the lookup.
-    if (job.state === JobState.RESOLVED) found = await lookUp(id);
-    if (found?.offset === job.offset) {
+    // A requeue or a replacement may have moved the ID since the lookup.
+    const { logId } = found;
+    if (job.state === JobState.RESOLVED || job.isCanceled) {
+      found = await lookUp(id);
+    }
+    if (found?.offset === job.offset && found.logId === logId) {
       return { inspector, job: { ...job, log: scope.log } };
     }
   }
@@ -113,7 +128,13 @@ export async function changeJobsById(
     }
     for (const name of response.otherQueues) otherQueues.add(name);
   }
-  return { changed, skipped, otherQueues: [...otherQueues].sort() };
+  const acceptsValue = request.value !== undefined;
+  return {
+    changed,
+    skipped,
+    otherQueues: [...otherQueues].sort(),
+    acceptsValue,
+  };
 }
 
 /** The names of a topic or log, and of its queue. */
@@ -123,12 +144,14 @@ type QueueName = Pick<Plain<GetJobRequest>, "log" | "queue">;
 function openIds(
   raftGroup: RaftGroup,
   call: Call,
-  name: QueueName,
+  { find = findLiveJob, ...name }: QueueName & {
+    readonly find?: typeof findLiveJob;
+  },
 ): (id: string) => Promise<RegisteredJob | undefined> {
   const { openedLog } = new JobInspector(raftGroup, name, call);
   const ownerId = requireTopic(raftGroup, openedLog.name).logIds[0]!;
   return async (id) => {
-    const job = await findLiveJob(raftGroup, { ownerId, id }, call.signal);
+    const job = await find(raftGroup, { ownerId, id }, call.signal);
     if (job === undefined) return undefined;
     // The ID can become visible before the record of the same write.
     const endOffset = raftGroup.replica.logs.nextOffset(job.logId) ?? Infinity;

@@ -1,13 +1,19 @@
 /**
- * Looks up and lists the jobs of a queue on the leader, without changing them.
+ * Looks up the jobs of a queue on the leader, without changing them. A job is reported as
+ * done only if nothing shows that it has ended in another way.
  */
 import {
   findDeadLetterLog,
   isInternalCursor,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
-import type {
-  DeadJob,
-  QueueState,
+import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
+import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
+import { JobStore } from "../store/job_store.ts";
+import type { StoredJob } from "../store/store_format.ts";
+import {
+  type DeadJob,
+  isJobActive,
+  type QueueState,
 } from "../../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
@@ -35,30 +41,27 @@ import {
   findHistory,
   findLiveJob,
   locateLog,
+  readDeath,
   readEntry,
   readIdHeader,
   type RegisteredJob,
-  toOutcomeKey,
+  type StoredDeath,
 } from "../outcomes/job_entries.ts";
 import {
-  type PageRange,
   readRecord,
   type ScanContext,
   type ScannedRecord,
-  scanRecords,
 } from "../../record_scan.ts";
 import { checkCursorNotDenied } from "../../cursors/cursor_access.ts";
 
-/** Maximum number of bytes read for one page, even if the page is not full. */
-const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
 /**
  * How far a leader's clock is assumed to be behind that of an earlier leader,
  * at most.
  */
 const CLOCK_SKEW_MAX_MS = 3_600_000;
-/** Maximum number and size of the ledger entries that a listing of results visits. */
-const RECENT_ENTRIES_MAX = 10_000;
-const RECENT_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum number of lookups of a job that keeps changing. */
+const LOOKUPS_MAX = 8;
+const SKIPPED_REASON = "the queue was created or reset at a later offset";
 
 /** A job and its state. */
 export interface InspectedJob {
@@ -80,6 +83,8 @@ export interface InspectedJob {
   readonly stack?: string | undefined;
   readonly finishedMs?: number;
   readonly isCanceled?: boolean;
+  /** Whether it waits in the queue's store. */
+  readonly isStored?: boolean;
 }
 
 /** The queue that an inspector reads. */
@@ -90,20 +95,16 @@ export interface InspectorScope {
   readonly registered?: ReadonlyMap<number, RegisteredJob>;
 }
 
-/** A visited offset, and the job there if it belongs in the listing. */
-interface Visit {
-  readonly offset: number;
-  readonly sizeBytes: number;
-  readonly job: InspectedJob | undefined;
-}
-
 /** Reads the jobs of one queue for one caller. */
 export class JobInspector {
   readonly openedLog: OpenedLog;
   readonly queue: QueueState;
+  readonly store: JobStore;
+  readonly context: ScanContext;
   readonly #raftGroup: RaftGroup;
   readonly #call: Call;
-  readonly #context: ScanContext;
+  /** The version of the store when the current lookup began. */
+  #storeVersion = 0;
   readonly #registered: InspectorScope["registered"];
 
   /** Opens a queue. Throws `permission_denied` or `not_found`. */
@@ -125,11 +126,12 @@ export class JobInspector {
     }
     checkCursorNotDenied(raftGroup, call.peer, queue, "consume");
     this.queue = queue;
+    this.store = new JobStore(raftGroup.replica, queue, this.openedLog.log);
     this.#raftGroup = raftGroup;
     this.#call = call;
     this.#registered = name.registered;
     const access = leaderAccessContext(raftGroup, this.openedLog.name, call);
-    this.#context = {
+    this.context = {
       timeSlicer: raftGroup.timeSlicer,
       signal: call.signal,
       recheck: () => {
@@ -140,13 +142,13 @@ export class JobInspector {
   }
 
   /**
-   * Returns a record of the queue's log, or undefined if the log does not
-   * contain it.
+   * Returns the record of a job that does not wait in the store, or undefined if it has
+   * been deleted.
    */
   read(offset: number): Promise<ScannedRecord | undefined> {
     return readWhenWarm(
-      this.#context,
-      () => readRecord(this.openedLog.log, offset),
+      this.context,
+      () => readRecord(this.store, offset),
     );
   }
 
@@ -193,13 +195,18 @@ export class JobInspector {
     checkNotDenied(this.#raftGroup.guard, this.#call.peer, name, "consume");
   }
 
-  /** Reports whether a job exists and is neither done nor dead. */
-  isOpen(offset: number): boolean {
+  /** Reports whether a job exists, is open and does not wait in the store. */
+  isActive(offset: number): boolean {
     const { lowestOffset, stableOffset } = this.openedLog.log;
-    const { finished, deadOffsets } = this.queue;
-    const exists = offset < stableOffset || this.isWithheld(offset);
-    return offset >= lowestOffset && exists &&
-      !finished.has(offset) && !deadOffsets.has(offset);
+    const exists = this.queue.store.returned.has(offset) ||
+      (offset >= lowestOffset &&
+        (offset < stableOffset || this.isWithheld(offset)));
+    return exists && isJobActive(this.queue, offset);
+  }
+
+  /** Whether the store has changed since `getJob` began its last lookup. */
+  get hasStoreChanged(): boolean {
+    return this.queue.store.summary.version !== this.#storeVersion;
   }
 
   /** Reports whether a job that was selected by ID is not readable yet. */
@@ -208,63 +215,192 @@ export class JobInspector {
       this.#registered?.has(offset) === true;
   }
 
-  /** Returns the job at an offset of the queue's log. Throws `not_found`. */
-  async getJob(offset: number): Promise<InspectedJob> {
-    const isWithheld = this.isWithheld(offset);
-    const scanned = isWithheld ? undefined : await this.read(offset);
-    if (this.isOpen(offset) && (scanned !== undefined || isWithheld)) {
-      return await this.#addDetails(
-        this.#describeOpenJob(scanned ?? { offset }),
-      );
+  /** Returns a job without its details if it is open, wherever it is. */
+  async findOpenJob(offset: number): Promise<InspectedJob | undefined> {
+    for (;;) {
+      if (this.isActive(offset)) {
+        const scanned = this.isWithheld(offset)
+          ? { offset }
+          : await this.read(offset);
+        if (this.isActive(offset)) {
+          return scanned && this.describeActiveJob(scanned);
+        }
+      }
+      const stored = await this.store.findWaiting(offset, this.#call.signal);
+      this.context.recheck?.();
+      if (stored !== undefined) return this.describeStoredJob(stored);
+      if (!this.isActive(offset)) return undefined;
     }
-    const deadJob = this.queue.dead.find((job) => job.offset === offset);
-    const job = describeFinishedJob(offset, scanned, deadJob);
-    if (deadJob !== undefined) return await this.#addDetails(job);
-    const outcome = await this.#readEntry(offset, "outcome");
-    return await this.#addDetails(
-      outcome ? addOutcome(job, outcome) : await this.#findEnding(job, scanned),
-    );
   }
 
-  /** Determines how a job without an outcome entry has ended. Throws `not_found`. */
+  /** Returns the job at an offset of the queue's log. Throws `not_found`. */
+  async getJob(offset: number): Promise<InspectedJob> {
+    for (let count = 1;; count++) {
+      this.#storeVersion = this.queue.store.summary.version;
+      const open = await this.findOpenJob(offset);
+      if (open !== undefined) return await this.addDetails(open);
+      const deadJob = this.queue.dead.find((job) => job.offset === offset);
+      const scanned = this.isWithheld(offset)
+        ? undefined
+        : await this.read(offset);
+      const job = describeFinishedJob(offset, scanned, deadJob);
+      if (deadJob !== undefined) return await this.addDetails(job);
+      const outcome = await this.#readEntry(offset, "outcome");
+      if (outcome) return await this.addDetails(addOutcome(job, outcome));
+      const death = await this.#readDeath(offset);
+      if (death?.isRetried === false) {
+        return await this.addDetails(await this.#describeDeath(job, death));
+      }
+      // A retry may have opened the job since it was found to have ended.
+      if (death && this.hasStoreChanged && count < LOOKUPS_MAX) continue;
+      const ending = await this.#findEnding(job, {
+        hasDied: death !== undefined,
+      });
+      return await this.addDetails(ending);
+    }
+  }
+
+  /** Describes a job that has died, and has not been retried. */
+  async #describeDeath(
+    job: InspectedJob,
+    death: StoredDeath,
+  ): Promise<InspectedJob> {
+    const { offset } = job;
+    const { attempts, reason } = death;
+    if (death.letter === undefined) {
+      const stored = await this.store.findDead(offset, this.#call.signal);
+      const state = stored ? JobState.DEAD : JobState.RESOLVED;
+      return { ...job, state, attempts, reason };
+    }
+    const deadLetterLog = this.#openDeadLetterLog();
+    if (deadLetterLog && this.#isUnpublished(deadLetterLog, death.letter)) {
+      return {
+        ...job,
+        state: JobState.DEAD,
+        attempts,
+        reason,
+        letter: death.letter,
+      };
+    }
+    const letter = await deadLetterLog?.readLetter(death.letter);
+    // The dead-letter log may have been trimmed, or deleted and created again.
+    return deadLetterLog && letter?.offset === offset &&
+        letter.queue === this.queue.name
+      ? await this.#describeLetter(deadLetterLog, letter)
+      : { ...job, state: JobState.RESOLVED, attempts, reason };
+  }
+
+  /** Reports whether a letter is decided but not readable yet, as on a full disk. */
+  #isUnpublished({ id, log }: DeadLetterLog, letter: number): boolean {
+    const end = this.#raftGroup.replica.atomicWrites.getEndOffset(id) ?? 0;
+    return letter >= log.endOffset && letter < end;
+  }
+
+  async #describeLetter(
+    deadLetterLog: DeadLetterLog,
+    letter: StoredDeadLetter,
+  ): Promise<InspectedJob> {
+    const job = await describeDeadJob(deadLetterLog, letter);
+    this.#checkLettersNotDenied(deadLetterLog.name);
+    return job;
+  }
+
+  /** Determines how a job has ended if no entry says so. Throws `not_found`. */
   async #findEnding(
     job: InspectedJob,
-    scanned: ScannedRecord | undefined,
+    { hasDied }: { readonly hasDied: boolean },
   ): Promise<InspectedJob> {
     const { offset } = job;
     const registered = this.#registered?.get(offset);
     const entry = await this.#readEntry(offset, "failure");
-    const { isDead, attempts = 0, reason = "" } = entry
-      ? decodeFailure(entry)
-      : {};
-    // A denial of the dead letters must not hide a job that has none.
-    const deadLetterLog = this.#openDeadLetterLog();
-    // A dead job with an ID has an entry for 30 days.
-    const letter = deadLetterLog && (isDead || !registered?.isRecent) &&
-      await this.#findLetter(deadLetterLog, offset, scanned);
-    if (deadLetterLog && letter) {
-      const deadJob = await describeDeadJob(deadLetterLog, letter);
-      this.#checkLettersNotDenied(deadLetterLog.name);
-      return deadJob;
-    }
-    const mayLackLetters = this.queue.deadLetterCount > 0 &&
-      deadLetterLog?.log.lowestOffset !== 0;
-    if (isDead && mayLackLetters) {
-      return { ...job, state: JobState.RESOLVED, attempts, reason };
+    const failure = entry && decodeFailure(entry);
+    const { isDead = false, attempts = 0, reason = "" } = failure ?? {};
+    if (hasDied) {
+      // Its failure entry is older than its retry, unless it has failed since.
+      if (!isDead) job = { ...job, attempts, reason };
+    } else {
+      const deadJob = await this.#findUnindexedDeath({
+        ...job,
+        attempts,
+        reason,
+      }, isDead);
+      if (deadJob !== undefined) return deadJob;
+      if (offset < this.queue.store.startOffset && (job.record || registered)) {
+        return await this.#describeSkippedJob(job);
+      }
+      job = { ...job, attempts, reason };
     }
     // A queue also finishes the jobs that a trim deletes. A job without its record is
     // known to be done only if the queue is older than the job and has lost none since.
     const { epoch, deletedCount, finished } = this.queue;
-    const hasRecord = scanned && offset >= this.openedLog.log.lowestOffset;
+    const hasRecord = job.record && offset >= this.openedLog.log.lowestOffset;
     const isDone = hasRecord ||
       registered?.queues.some((queue) =>
         queue.epoch === epoch && queue.deletedCount === deletedCount
       );
-    if (isDone && finished.has(offset)) return { ...job, attempts, reason };
+    if (isDone && finished.has(offset)) return job;
     throw new ProglogError(
       "not_found",
       `Cannot find job ${offset}: ${this.explainNotOpen(offset)}`,
       { details: { offset, ...(registered && { kind: "unknown_job" }) } },
+    );
+  }
+
+  /**
+   * Describes a job if it has died without a death entry: below feature level 15, before a
+   * reset, or before a restore. `mayBeDead` is the claim of its failure entry, which is
+   * written before the command that makes it dead.
+   */
+  async #findUnindexedDeath(
+    job: InspectedJob,
+    mayBeDead: boolean,
+  ): Promise<InspectedJob | undefined> {
+    // A denial of the dead letters must not hide a job that has none.
+    const deadLetterLog = this.#openDeadLetterLog();
+    // A dead job with an ID has a failure entry for 30 days.
+    const isRecent = this.#registered?.get(job.offset)?.isRecent;
+    const letter = deadLetterLog && (mayBeDead || !isRecent) &&
+      await this.#findLetter(deadLetterLog, job);
+    if (deadLetterLog && letter) {
+      return await this.#describeLetter(deadLetterLog, letter);
+    }
+    const { deadLetterCount, dead, store } = this.queue;
+    const writtenCount = deadLetterCount - dead.length;
+    const { lowestOffset, endOffset = 0 } = deadLetterLog?.log ?? {};
+    const mayLackLetters = writtenCount > store.indexedLetterCount &&
+      (lowestOffset !== 0 || endOffset < writtenCount);
+    return mayBeDead && mayLackLetters
+      ? { ...job, state: JobState.RESOLVED }
+      : undefined;
+  }
+
+  /** Describes a job before the queue's start. It may have an outcome from before a reset. */
+  async #describeSkippedJob(job: InspectedJob): Promise<InspectedJob> {
+    const { offset } = job;
+    for (const { epoch } of this.#registered?.get(offset)?.queues ?? []) {
+      const earlier = {
+        queue: { ...this.queue, epoch },
+        offset,
+        kind: "outcome",
+      } as const;
+      const outcome = await readEntry(
+        this.#raftGroup,
+        earlier,
+        this.#call.signal,
+      );
+      if (outcome) return addOutcome(job, outcome);
+    }
+    return { ...job, isCanceled: true, reason: SKIPPED_REASON };
+  }
+
+  async #readDeath(offset: number): Promise<StoredDeath | undefined> {
+    const { queue } = this;
+    // Only a write to the store creates such an entry.
+    if (queue.store.summary.version === 0) return undefined;
+    return await readDeath(
+      this.#raftGroup,
+      { queue, offset },
+      this.#call.signal,
     );
   }
 
@@ -274,26 +410,44 @@ export class JobInspector {
   ): Promise<LedgerEntry | undefined> {
     const job = { queue: this.queue, offset, kind };
     const entry = await readEntry(this.#raftGroup, job, this.#call.signal);
-    this.#context.recheck?.();
+    this.context.recheck?.();
     return entry;
   }
 
-  /** Adds a job's ID, its stack, and the failures from before it was requeued. */
-  async #addDetails(job: InspectedJob): Promise<InspectedJob> {
-    const { offset, attempts, reason } = job;
+  /** Adds a job's ID, its stack, and the failures from before it was retried. */
+  async addDetails(job: InspectedJob): Promise<InspectedJob> {
+    const { offset, state } = job;
     const registered = await this.#findRegistered(job);
     const history = registered && findHistory(registered, this.queue);
+    const death = this.queue.finished.has(offset)
+      ? await this.#readDeath(offset)
+      : undefined;
     const id = registered?.id;
-    if (attempts === 0) return { ...job, ...history, id };
+    if (job.attempts === 0 && death === undefined) {
+      return { ...job, ...history, id };
+    }
     const entry = await this.#readEntry(offset, "failure");
     const stored = entry && decodeFailure(entry);
+    const isDead = state === JobState.DEAD || state === JobState.RESOLVED;
+    const earlierAttempts = death?.isRetried && job.letter === undefined
+      ? death.attempts
+      : 0;
+    const isLastDeath = isDead && death?.isRetried === false &&
+      (job.letter ?? death.letter) === death.letter;
     // A later attempt may have failed without a stack.
-    const failure = stored?.attempts === attempts ? stored : undefined;
+    const isLastFailure = isLastDeath || job.attempts === 0
+      ? stored?.isDead
+      : stored?.attempts === job.attempts;
+    const failure = isLastFailure ? stored : undefined;
+    const attempts = isLastDeath
+      ? death.attempts
+      : job.attempts + earlierAttempts;
     return {
       ...job,
       id,
       attempts: attempts + (history?.attempts ?? 0),
-      reason: failure?.reason ?? reason,
+      reason: (job.isCanceled && job.reason) ||
+        (failure?.reason ?? (job.reason || (death?.reason ?? ""))),
       stack: failure?.stack,
     };
   }
@@ -318,9 +472,10 @@ export class JobInspector {
   /** Returns the job of the dead letter at an offset. Throws `not_found`. */
   async getJobByLetter(offset: number): Promise<InspectedJob> {
     const deadLetterLog = this.openDeadLetterLog();
+    await deadLetterLog?.waitForPublication();
     const letter = await deadLetterLog?.readLetter(offset);
     if (deadLetterLog && letter?.queue === this.queue.name) {
-      return await this.#addDetails(
+      return await this.addDetails(
         await describeDeadJob(deadLetterLog, letter),
       );
     }
@@ -332,7 +487,7 @@ export class JobInspector {
   }
 
   /**
-   * Returns the reason why `isOpen` is false for a job, for use in a message.
+   * Returns the reason why a job is not open, for use in a message.
    */
   explainNotOpen(offset: number): string {
     const { name, log: { lowestOffset, stableOffset } } = this.openedLog;
@@ -342,7 +497,11 @@ export class JobInspector {
         : `the next offset of log "${name}" is ${this.openedLog.log.endOffset}`;
     }
     if (this.queue.deadOffsets.has(offset)) {
-      return "its dead letter is still being written";
+      const error = this.#raftGroup.consumers.queues.get(this.queue)
+        ?.letterError;
+      return error === undefined
+        ? "it is dead"
+        : `it is dead, and its letter cannot be written: ${error}`;
     }
     return offset < lowestOffset
       ? `log "${name}" starts at offset ${lowestOffset}`
@@ -351,16 +510,17 @@ export class JobInspector {
 
   /**
    * Returns a job's first unresolved dead letter, or else its last resolved
-   * one.
+   * one, among those without an entry in the ledger.
    */
   async #findLetter(
     deadLetterLog: DeadLetterLog,
-    offset: number,
-    scanned: ScannedRecord | undefined,
+    { offset, appendTimeMs }: InspectedJob,
   ): Promise<StoredDeadLetter | undefined> {
-    const earliestMs = (scanned?.appendTimeMs ?? 0) - CLOCK_SKEW_MAX_MS;
+    const end = this.getUnindexedEnd(deadLetterLog);
+    if (end === 0) return undefined;
+    const earliestMs = appendTimeMs - CLOCK_SKEW_MAX_MS;
     const earliestOffset = await readWhenWarm(
-      this.#context,
+      this.context,
       () => deadLetterLog.log.offsetAtTime(Math.max(0, earliestMs)),
     );
     const from = Math.min(
@@ -368,8 +528,7 @@ export class JobInspector {
       earliestOffset,
     );
     let resolved: StoredDeadLetter | undefined;
-    const range = { from, end: deadLetterLog.log.stableOffset };
-    for await (const { letter } of deadLetterLog.scan(range)) {
+    for await (const { letter } of deadLetterLog.scan({ from, end })) {
       if (letter?.offset !== offset || letter.queue !== this.queue.name) {
         continue;
       }
@@ -379,171 +538,82 @@ export class JobInspector {
     return resolved;
   }
 
-  /**
-   * Describes an open job, including its live state if the leader has scanned
-   * it.
-   */
-  #describeOpenJob(
+  /** Returns the offset from which the queue's dead letters have entries in the ledger. */
+  getUnindexedEnd({ log }: DeadLetterLog): number {
+    return Math.min(
+      this.queue.store.firstIndexedLetter ?? Infinity,
+      log.stableOffset,
+    );
+  }
+
+  /** Describes an active job, including its live state if the leader has scanned it. */
+  describeActiveJob(
     { offset, record, appendTimeMs = 0 }: Partial<ScannedRecord> & {
       offset: number;
     },
   ): InspectedJob {
-    const status = this.statusOf({
-      offset,
-      notBeforeMs: parseNotBefore(record?.headers ?? []),
-    });
-    return { ...status, appendTimeMs, letter: undefined, record };
-  }
-
-  /** Returns the current status of an open job, given its earliest start time. */
-  statusOf(
-    { offset, notBeforeMs }: {
-      readonly offset: number;
-      readonly notBeforeMs: number;
-    },
-  ): Omit<InspectedJob, "appendTimeMs" | "letter" | "record"> {
-    const { consumers: { queues }, clock } = this.#raftGroup;
-    const liveStatus = queues.get(this.queue)?.describe(offset);
+    const queue = this.#raftGroup.consumers.queues.get(this.queue);
+    const live = queue?.describe(offset);
     const failure = this.queue.failed.get(offset);
-    const attempts = failure?.attempts ?? 0;
-    const dueMs = failure?.dueMs ?? notBeforeMs;
-    let state = JobState.READY;
-    if (liveStatus?.state === "running" || liveStatus?.state === "settling") {
-      state = JobState.RUNNING;
-    } else if (attempts > 0) state = JobState.RETRYING;
-    else if (dueMs > clock.wallMs()) state = JobState.DELAYED;
-    else if (liveStatus?.state === "blocked") state = JobState.BLOCKED;
-    return {
+    // A job returns from the store only when it is due.
+    const headerMs = this.queue.store.returned.has(offset)
+      ? 0
+      : this.getNotBeforeMs(record);
+    const job = {
       offset,
-      state,
-      attempts,
-      reason: failure?.reason ?? "",
-      dueMs: state === JobState.RUNNING ? 0 : dueMs,
-      worker: liveStatus?.worker ?? liveStatus?.lease?.worker ?? "",
+      attempts: 0,
+      reason: "",
+      dueMs: headerMs,
+      ...failure,
+    };
+    const isBlocked = live?.state === "blocked";
+    const isRunning = live?.state === "running" || live?.state === "settling";
+    const holder = live?.state === "held" ? queue?.absentWorker : live?.worker;
+    return {
+      ...job,
+      state: isRunning
+        ? JobState.RUNNING
+        : this.#toWaitingState(job, { isBlocked }),
+      reason: job.reason || (live?.reason ?? ""),
+      dueMs: isRunning ? 0 : job.dueMs,
+      worker: holder ?? live?.lease?.worker ?? "",
+      ...{ appendTimeMs, letter: undefined, record },
     };
   }
 
-  /**
-   * Returns one page of jobs, each passed through `summarize` so that its record can
-   * be freed, and the range of the next page if there is one.
-   */
-  async listPage<Summary>(
-    { state, limit, range }: {
-      readonly state: JobState;
-      readonly limit: number;
-      readonly range: PageRange | undefined;
-    },
-    summarize: (job: InspectedJob) => Summary,
-  ): Promise<{ jobs: Summary[]; next: PageRange | undefined }> {
-    const deadLetterLog = state === JobState.DEAD
-      ? this.openDeadLetterLog()
-      : undefined;
-    const log = state === JobState.DEAD
-      ? deadLetterLog?.log
-      : this.openedLog.log;
-    const { from, end } = range ?? { from: 0, end: log?.stableOffset ?? 0 };
-    const visits = deadLetterLog === undefined
-      ? this.#visitOpen(state, { from, end })
-      : this.#visitDead(deadLetterLog, { from, end });
-    const jobs: Summary[] = [];
-    let readBytes = 0;
-    for await (const { offset, sizeBytes, job } of visits) {
-      if (jobs.length === limit || readBytes >= PAGE_READ_BYTES_MAX) {
-        return { jobs, next: { from: offset, end } };
-      }
-      readBytes += sizeBytes;
-      if (job !== undefined) jobs.push(summarize(await this.#addDetails(job)));
-    }
-    return { jobs, next: undefined };
+  /** Describes a job that waits in the store. */
+  describeStoredJob(job: StoredJob): InspectedJob {
+    const { offset, attempts, reason, dueMs, appendTimeMs } = job;
+    return {
+      ...{ offset, attempts, reason, dueMs, appendTimeMs },
+      state: this.#toWaitingState(job, { isBlocked: job.state === "blocked" }),
+      worker: "",
+      letter: undefined,
+      record: decodeRecord(job.record, 0),
+      isStored: true,
+    };
   }
 
-  /** Returns the done jobs whose outcomes are among the newest entries, newest first. */
-  async listDone<Summary extends Pick<InspectedJob, "finishedMs">>(
-    limit: number,
-    summarize: (job: InspectedJob) => Summary,
-  ): Promise<Summary[]> {
-    const [{ replica, ledgers, timeSlicer }, { queue }] = [
-      this.#raftGroup,
-      this,
-    ];
-    const { ownerId } = locateLog(replica, queue.logId);
-    if (!ledgers.has(ownerId)) return [];
-    const jobs = new Map<number, Summary>();
-    let readBytes = 0;
-    const { signal } = this.#call;
-    for await (
-      const entry of ledgers.scanRecent(ownerId, RECENT_ENTRIES_MAX, signal)
-    ) {
-      readBytes += entry.value.length;
-      if (jobs.size === limit || readBytes >= RECENT_BYTES_MAX) break;
-      const offset = Number(entry.key.split(" ")[1]);
-      const { key } = toOutcomeKey(replica, { queue, offset }, "outcome");
-      if (entry.key !== key || entry.isExpired) continue;
-      await timeSlicer.yieldIfDue();
-      const scanned = await this.read(offset);
-      readBytes += scanned?.sizeBytes ?? 0;
-      const job = addOutcome(describeFinishedJob(offset, scanned), entry);
-      jobs.set(offset, summarize(await this.#addDetails(job)));
-    }
-    this.#context.recheck?.();
-    // The sweeper appends old entries again.
-    return [...jobs.values()].sort((a, b) => b.finishedMs! - a.finishedMs!);
+  /** Returns the time in a record's header, unless the queue ignores it. */
+  getNotBeforeMs(record: NewRecord | undefined): number {
+    const limits = findQueueLimits(this.#raftGroup.replica, this.queue);
+    return limits?.ignoresDelays === 1
+      ? 0
+      : parseNotBefore(record?.headers ?? []);
   }
 
-  async *#visitOpen(state: JobState, range: PageRange): AsyncGenerator<Visit> {
-    for await (const scanned of this.#scanCandidates(state, range)) {
-      const { offset, sizeBytes } = scanned;
-      const job = this.isOpen(offset)
-        ? this.#describeOpenJob(scanned)
-        : undefined;
-      const matches = state === JobState.UNSPECIFIED || job?.state === state;
-      yield { offset, sizeBytes, job: matches ? job : undefined };
-    }
-  }
-
-  /** Yields the records of the jobs that may be in `state`. */
-  async *#scanCandidates(
-    state: JobState,
-    { from, end }: PageRange,
-  ): AsyncGenerator<ScannedRecord> {
-    const { log } = this.openedLog;
-    const { finished, failed } = this.queue;
-    if (state !== JobState.RUNNING && state !== JobState.RETRYING) {
-      return yield* scanRecords(
-        log,
-        { from, end, skip: finished },
-        this.#context,
-      );
-    }
-    const running = this.#raftGroup.consumers.queues.get(this.queue)
-      ?.listRunningJobs();
-    const offsets = Float64Array.from(
-      state === JobState.RETRYING
-        ? [...failed.keys()]
-        : [...running ?? []].map(({ offset }) => offset),
-    ).filter((offset) => offset >= from && offset < end).sort();
-    for (const offset of offsets) {
-      await this.#context.timeSlicer.yieldIfDue();
-      const scanned = await this.read(offset);
-      if (scanned !== undefined) yield scanned;
-    }
-  }
-
-  async *#visitDead(
-    deadLetterLog: DeadLetterLog,
-    { from, end }: PageRange,
-  ): AsyncGenerator<Visit> {
-    for await (const entry of deadLetterLog.scanUnresolved(from, end)) {
-      const { offset, sizeBytes, letter } = entry;
-      const job = letter?.queue === this.queue.name
-        ? await describeDeadJob(deadLetterLog, letter)
-        : undefined;
-      yield { offset, sizeBytes, job };
-    }
+  #toWaitingState(
+    { attempts, dueMs }: Pick<InspectedJob, "attempts" | "dueMs">,
+    { isBlocked }: { readonly isBlocked: boolean },
+  ): JobState {
+    if (attempts > 0) return JobState.RETRYING;
+    if (dueMs > this.#raftGroup.clock.wallMs()) return JobState.DELAYED;
+    return isBlocked ? JobState.BLOCKED : JobState.READY;
   }
 }
 
-async function describeDeadJob(
+/** Describes the job of a dead letter. */
+export async function describeDeadJob(
   deadLetterLog: DeadLetterLog,
   letter: StoredDeadLetter,
 ): Promise<InspectedJob> {
@@ -564,7 +634,10 @@ async function describeDeadJob(
 }
 
 /** Adds the outcome entry to a job that is done. An expired result is omitted. */
-function addOutcome(job: InspectedJob, entry: LedgerEntry): InspectedJob {
+export function addOutcome(
+  job: InspectedJob,
+  entry: LedgerEntry,
+): InspectedJob {
   const { result, ...outcome } = decodeOutcome(entry);
   const isCanceled = result === undefined;
   const kept = entry.isExpired ? undefined : result;
@@ -572,10 +645,10 @@ function addOutcome(job: InspectedJob, entry: LedgerEntry): InspectedJob {
 }
 
 /** Describes a job that is done, or dead but still without a dead letter. */
-function describeFinishedJob(
+export function describeFinishedJob(
   offset: number,
   scanned: ScannedRecord | undefined,
-  deadJob?: DeadJob,
+  deadJob?: Pick<DeadJob, "attempts" | "reason">,
 ): InspectedJob {
   return {
     offset,

@@ -31,6 +31,7 @@ import type { RaftGroup } from "../../raft_group.ts";
 import { JobChange } from "./job_changes.ts";
 import { changeJobsById, waitForJob } from "./job_ids.ts";
 import { type InspectedJob, JobInspector } from "./job_inspector.ts";
+import { JobListing } from "./job_listing.ts";
 import type { PageRange } from "../../record_scan.ts";
 import {
   DeadLetterLocks,
@@ -138,12 +139,15 @@ async function listJobs(
   }
   const limit = Math.min(request.limit || PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX);
   const range = parsePageToken(request.page);
-  const inspector = new JobInspector(raftGroup, request, call);
+  const listing = new JobListing(
+    raftGroup,
+    new JobInspector(raftGroup, request, call),
+  );
   if (state === JobState.DONE) {
     if (range !== undefined) throw invalidPageError(request.page);
-    return { jobs: await inspector.listDone(limit, summarize) };
+    return { jobs: await listing.listDone(limit, summarize) };
   }
-  const { jobs, next } = await inspector
+  const { jobs, next } = await listing
     .listPage({ state, limit, range }, summarize);
   return { jobs, nextPage: formatPageToken(next) };
 }

@@ -5,6 +5,7 @@
  *   j ID                             the position of the job with an ID
  *   o PARTITION OFFSET EPOCH QUEUE   the result or cancellation of a job in a queue
  *   o!PARTITION OFFSET EPOCH QUEUE   its last failure
+ *   o+PARTITION OFFSET EPOCH QUEUE   its last death, with the offset of its dead letter
  *
  * The queue's epoch keeps an outcome from describing the run after a reset. A failure has
  * a key of its own, so that a completion neither reads nor replaces it.
@@ -28,7 +29,10 @@ import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_lo
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
-import { JOB_ID_TTL_MS } from "../../../../core/limits.ts";
+import {
+  JOB_ID_TTL_MS,
+  QUEUE_RESULT_TTL_MAX_MS,
+} from "../../../../core/limits.ts";
 import { JOB_ID_HEADER } from "../../../../core/log/record/job_headers.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
 import {
@@ -39,12 +43,13 @@ import {
 } from "../../ledger/types.ts";
 import type { Ledgers } from "../../ledger/ledgers.ts";
 import type { GroupReplica } from "../../replica.ts";
+import { JobStore } from "../store/job_store.ts";
 
 type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
 
 /** The parts of a Raft group that hold the entries of jobs. */
 export interface JobLedger {
-  readonly replica: Replica;
+  readonly replica: GroupReplica;
   readonly ledgers: Ledgers;
 }
 
@@ -56,11 +61,34 @@ const LONG_TEXT = convert(BYTES, {
 });
 
 const FAILURE_FIELDS = { attempts: varint, reason: text, stack: LONG_TEXT };
-/** The layout of the value of a failure entry. */
-export const FAILURE = struct({
-  ...FAILURE_FIELDS,
-  isDead: convert(u8, { toStored: Number, fromStored: (code) => code === 1 }),
+const BOOLEAN = convert(u8, {
+  toStored: Number,
+  fromStored: (code): boolean => code === 1,
 });
+
+/** The layout of the value of a failure entry. */
+export const FAILURE = struct({ ...FAILURE_FIELDS, isDead: BOOLEAN });
+
+/** The layout of the value of a death entry. It requires feature level 15. */
+const DEATH = struct({
+  /** The number of failed attempts, including those before earlier deaths. */
+  attempts: varint,
+  reason: text,
+  /** Whether the job has been retried since. */
+  isRetried: BOOLEAN,
+});
+
+/** The characters that follow `ENTRY_KINDS.outcome` in a key. */
+const KEY_MARKS = { outcome: "", failure: "!", death: "+" } as const;
+
+/** The kind of an entry about one job in one queue. */
+export type JobEntryKind = keyof typeof KEY_MARKS;
+
+/** The last death of a job. */
+export interface StoredDeath extends ValueOf<typeof DEATH> {
+  /** The offset of its dead letter, unless it has been retried or has none. */
+  readonly letter: number | undefined;
+}
 
 /** The layout of the value of an outcome entry. */
 export const OUTCOME = struct({
@@ -129,14 +157,14 @@ export function toIdKey(ownerId: LogId, id: string): LedgerKey {
   return { ownerId, key: ENTRY_KINDS.jobId + id };
 }
 
-/** Returns the key of a job's outcome, or of its last failure. */
+/** Returns the key of a job's outcome, last failure or last death. */
 export function toOutcomeKey(
   replica: Replica,
   { queue: { logId, epoch, name }, offset }: QueuedJob,
-  kind: "outcome" | "failure",
+  kind: JobEntryKind,
 ): LedgerKey {
   const { ownerId, partition } = locateLog(replica, logId);
-  const prefix = ENTRY_KINDS.outcome + (kind === "failure" ? "!" : "");
+  const prefix = ENTRY_KINDS.outcome + KEY_MARKS[kind];
   return { ownerId, key: `${prefix}${partition} ${offset} ${epoch} ${name}` };
 }
 
@@ -164,13 +192,14 @@ export function createIdEntry(
 export function createOutcomeEntry(
   replica: Replica,
   job: QueuedJob & { readonly queue: QueueState },
-  { result, finishedMs, ttlMs }: {
+  { result, finishedMs, ttlMs, failure = job.queue.failed.get(job.offset) }: {
+    readonly failure?: Pick<StoredFailure, "attempts" | "reason"> | undefined;
     readonly result: Uint8Array | undefined;
     readonly finishedMs: number;
     readonly ttlMs: number;
   },
 ): NewEntry {
-  const { attempts = 0, reason = "" } = job.queue.failed.get(job.offset) ?? {};
+  const { attempts = 0, reason = "" } = failure ?? {};
   const outcome = { attempts, reason, result };
   return {
     ...toOutcomeKey(replica, job, "outcome"),
@@ -189,6 +218,35 @@ export function createFailureEntry(
   return { ...toOutcomeKey(replica, job, "failure"), value, ttlMs };
 }
 
+/** Returns the entry for the death of a job. `stamp` selects its dead letter. */
+export function createDeathEntry(
+  replica: Replica,
+  job: QueuedJob,
+  { stamp, ...death }: ValueOf<typeof DEATH> & Pick<NewEntry, "stamp">,
+): NewEntry {
+  return {
+    ...toOutcomeKey(replica, job, "death"),
+    value: encode(DEATH, death),
+    ttlMs: QUEUE_RESULT_TTL_MAX_MS,
+    ...stamp && { stamp },
+  };
+}
+
+/** Returns the last death of a job in a queue, if it has an entry. */
+export async function readDeath(
+  source: JobLedger,
+  job: QueuedJob,
+  signal: AbortSignal,
+): Promise<StoredDeath | undefined> {
+  const entry = await readEntry(source, { ...job, kind: "death" }, signal);
+  return entry && decodeDeath(entry);
+}
+
+/** Decodes a death entry. Throws `corrupt` if it is malformed. */
+export function decodeDeath({ value, offsets }: LedgerEntry): StoredDeath {
+  return { ...decode(DEATH, value, "the death of a job"), letter: offsets[0] };
+}
+
 /** Decodes the value of an outcome entry. Throws `corrupt` if it is malformed. */
 export function decodeOutcome({ value }: LedgerEntry): StoredOutcome {
   return decode(OUTCOME, value, "the outcome of a job");
@@ -199,10 +257,10 @@ export function decodeFailure({ value }: LedgerEntry): StoredFailure {
   return decode(FAILURE, value, "the failure of a job");
 }
 
-/** Returns the entry of a job's outcome or last failure. */
+/** Returns the entry of a job's outcome, last failure or last death. */
 export async function readEntry(
   { replica, ledgers }: JobLedger,
-  job: QueuedJob & { readonly kind: "outcome" | "failure" },
+  job: QueuedJob & { readonly kind: JobEntryKind },
   signal: AbortSignal,
 ): Promise<LedgerEntry | undefined> {
   const key = toOutcomeKey(replica, job, job.kind);
@@ -227,22 +285,44 @@ export async function findLiveJob(
 }
 
 /**
+ * Like `findLiveJob`, but also returns a job whose ID has expired and is not swept yet.
+ * The ID of an old job expires when the job ends, and a caller that waits must see that.
+ */
+export async function findLastJob(
+  { replica, ledgers }: JobLedger,
+  { ownerId, id }: { readonly ownerId: LogId; readonly id: string },
+  signal: AbortSignal,
+): Promise<RegisteredJob | undefined> {
+  if (!ledgers.has(ownerId)) return undefined;
+  const entry = await ledgers.get(toIdKey(ownerId, id), signal);
+  return entry && decodeIdEntry(replica, entry);
+}
+
+function decodeIdEntry(
+  { topics }: Replica,
+  { ownerId, key, value, offsets, isExpired }: LedgerEntry,
+): RegisteredJob | undefined {
+  const position = decode(POSITION, value, "the position of a job");
+  const logId = topics.findByLog(ownerId)?.topic.logIds[position.partition];
+  if (logId === undefined) return undefined;
+  const [id, offset] = [key.slice(1), offsets[0]!];
+  return { ...position, id, logId, offset, isRecent: !isExpired };
+}
+
+/**
  * Returns the job of an ID entry if the ID is still known: until the entry expires, while
  * the job is open, and while its outcome or last failure is kept.
  */
 export async function resolveIdEntry(
   source: JobLedger,
-  { ownerId, key, value, offsets, isExpired }: LedgerEntry,
+  idEntry: LedgerEntry,
   signal: AbortSignal,
 ): Promise<RegisteredJob | undefined> {
   const { replica } = source;
-  const position = decode(POSITION, value, "the position of a job");
-  const topic = replica.topics.findByLog(ownerId)?.topic;
-  const logId = topic?.logIds[position.partition];
-  if (logId === undefined) return undefined;
-  const [id, offset] = [key.slice(1), offsets[0]!];
-  const job = { ...position, id, logId, offset, isRecent: !isExpired };
-  if (!isExpired || isJobOpen(replica, job)) return job;
+  const job = decodeIdEntry(replica, idEntry);
+  if (job === undefined || job.isRecent) return job;
+  if (await isJobOpen(replica, job, signal)) return job;
+  const { logId, offset } = job;
   for (const queue of listQueues(replica, logId)) {
     for (const kind of ["outcome", "failure"] as const) {
       const entry = await readEntry(source, { queue, offset, kind }, signal);
@@ -261,15 +341,26 @@ export function findHistory(
   return isSameRun && history?.queue === queue.name ? history : undefined;
 }
 
-/** Reports whether a job's record exists, and a queue has yet to finish it or there is none. */
-export function isJobOpen(
-  replica: Replica,
+/** Reports whether a job is open in any queue, or has a record and there is no queue. */
+export async function isJobOpen(
+  replica: GroupReplica,
   { logId, offset }: Pick<RegisteredJob, "logId" | "offset">,
-): boolean {
-  if (offset < (replica.logs.startOffset(logId) ?? Infinity)) return false;
+  signal: AbortSignal,
+): Promise<boolean> {
+  const hasRecord = offset >= (replica.logs.startOffset(logId) ?? Infinity);
   const queues = listQueues(replica, logId);
-  return queues.length === 0 ||
-    queues.some(({ finished }) => !finished.has(offset));
+  for (const queue of queues) {
+    const isActive = (): boolean =>
+      queue.store.returned.get(offset)?.isOpen ??
+        (hasRecord && !queue.finished.has(offset));
+    if (isActive()) return true;
+    const waiting = await new JobStore(replica, queue).findWaiting(
+      offset,
+      signal,
+    );
+    if (waiting !== undefined || isActive()) return true;
+  }
+  return hasRecord && queues.length === 0;
 }
 
 function listQueues({ queues }: Replica, logId: LogId): QueueState[] {

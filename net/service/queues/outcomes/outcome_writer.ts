@@ -30,6 +30,10 @@ export type JobOutcome =
   & Outcome
   & Pick<JobResult, "result" | "stack" | "isCanceled">
   & {
+    /** For a cancellation: why, if an operator has said so. */
+    readonly cancelReason?: string | undefined;
+    /** Set if the job had ended before its entry could be written. */
+    isLate?: true;
     /** Set once an atomic write has completed the job with this outcome. */
     isStored?: true;
   };

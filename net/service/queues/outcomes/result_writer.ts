@@ -8,9 +8,13 @@
 import { assert } from "../../../../core/assert.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { getResultTtlMs } from "../../../../core/cluster/queues/queue_limits.ts";
-import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import {
+  type FailedJob,
+  isJobActive,
+  type QueueState,
+} from "../../../../core/cluster/queues/queues.ts";
 import type { Clock } from "../../../../core/env.ts";
-import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { isProglogError } from "../../../../core/errors.ts";
 import {
   ATOMIC_WRITE_PARTS_MAX,
   JOB_RESULT_BYTES_MAX,
@@ -24,10 +28,13 @@ import {
   createOutcomeEntry,
   locateLog,
 } from "./job_entries.ts";
+import { queueChangedError } from "../store/store_writer.ts";
 import { hasEntry, type JobOutcome, truncateReason } from "./outcome_writer.ts";
 
 /** The size of the entries at which a write is full. */
 const WRITE_THRESHOLD_BYTES = 1024 * 1024;
+
+type LastFailure = Pick<FailedJob, "attempts" | "reason">;
 
 /** The dependencies of a `ResultWriter`. */
 export interface ResultWriterOptions {
@@ -45,26 +52,44 @@ export class ResultWriter {
     this.#options = options;
   }
 
-  /**
-   * Stores the entries of a batch, and returns its effective outcomes. A job whose result
-   * cannot be stored becomes dead, because another attempt would end the same way.
-   */
+  /** Stores the entries of a batch, and returns its effective outcomes. */
   async store(batch: readonly JobOutcome[]): Promise<readonly JobOutcome[]> {
+    const outcomes = await this.prepare(batch);
+    let pending = this.#hasLedger ? outcomes.filter(hasEntry) : [];
+    while (pending.length > 0) pending = await this.#writeFirst(pending);
+    return outcomes;
+  }
+
+  /**
+   * Creates the ledger if a batch needs it, and returns the effective outcomes. A job whose
+   * result cannot be stored becomes dead, because another attempt would end the same way.
+   */
+  async prepare(batch: readonly JobOutcome[]): Promise<JobOutcome[]> {
     const { replica, ledgers, state } = this.#options;
     const { ownerId } = locateLog(replica, state.logId);
-    // A stack alone does not raise the feature level.
-    const needsLedger = batch.some(({ result, stack }) =>
-      result || (stack && replica.features.level >= FEATURES.ledgers.level)
+    // A stack or a cancellation alone does not raise the feature level.
+    const hasLedgers = replica.features.level >= FEATURES.ledgers.level;
+    const needsLedger = batch.some(({ result, stack, isCanceled }) =>
+      result || ((stack || isCanceled) && hasLedgers)
     );
     const problem = needsLedger
       ? await ledgers.create(ownerId).catch((error) => this.#explain(error))
       : undefined;
-    const outcomes = batch.map((outcome) =>
+    return batch.map((outcome) =>
       this.#checkResult(outcome, problem || undefined)
     );
-    let pending = ledgers.has(ownerId) ? outcomes.filter(hasEntry) : [];
-    while (pending.length > 0) pending = await this.#writeFirst(pending);
-    return outcomes;
+  }
+
+  /** Returns the entry of a prepared outcome, if it has one, for a job in the store. */
+  listEntries(outcome: JobOutcome, failure: LastFailure): NewEntry[] {
+    return this.#hasLedger && hasEntry(outcome)
+      ? [this.#toEntry(outcome, failure)]
+      : [];
+  }
+
+  get #hasLedger(): boolean {
+    const { replica, ledgers, state } = this.#options;
+    return ledgers.has(locateLog(replica, state.logId).ownerId);
   }
 
   /** Returns why the ledger cannot be created. Throws if the failure is transient. */
@@ -102,11 +127,12 @@ export class ResultWriter {
       if (sizeBytes >= WRITE_THRESHOLD_BYTES) break;
       count += 1;
       const { offset } = outcome;
-      const isClosed = state.finished.has(offset) ||
-        state.deadOffsets.has(offset) || completions.has(offset);
-      if (isClosed) continue;
+      if (!isJobActive(state, offset) || completions.has(offset)) {
+        outcome.isLate = true;
+        continue;
+      }
       if (outcome.kind === "done") completions.set(offset, outcome);
-      const entry = this.#toEntry(outcome);
+      const entry = this.#toEntry(outcome, state.failed.get(offset));
       entries.push(entry);
       sizeBytes += entry.value.length;
     }
@@ -125,14 +151,22 @@ export class ResultWriter {
     return outcomes.slice(count);
   }
 
-  #toEntry(outcome: JobOutcome): NewEntry {
+  #toEntry(outcome: JobOutcome, last: LastFailure | undefined): NewEntry {
     const { replica, state, clock } = this.#options;
     const { offset, result, stack = "" } = outcome;
     const job = { queue: state, offset };
     if ("count" in outcome) {
       const ttlMs = getResultTtlMs(replica, state);
       const finishedMs = clock.wallMs();
-      return createOutcomeEntry(replica, job, { result, finishedMs, ttlMs });
+      const attempts = last?.attempts ?? 0;
+      const reason = outcome.cancelReason ?? last?.reason ?? "";
+      const failure = { attempts, reason };
+      return createOutcomeEntry(replica, job, {
+        result,
+        finishedMs,
+        ttlMs,
+        failure,
+      });
     }
     assert(outcome.kind !== "dropped", "A dropped job has no entry");
     const { attempts, reason } = outcome;
@@ -143,12 +177,4 @@ export class ResultWriter {
     const failure = { attempts, reason, stack, isDead, ttlMs };
     return createFailureEntry(replica, job, failure);
   }
-}
-
-/** Returns the error for a queue whose replicated state was replaced. */
-export function queueChangedError(name: string): ProglogError {
-  return new ProglogError(
-    "unavailable",
-    `Queue "${name}" has changed: connect again`,
-  );
 }

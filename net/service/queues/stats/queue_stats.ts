@@ -4,11 +4,19 @@ import type {
   QueueStats,
 } from "../../../../core/cluster/queues/queue_stats.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import {
+  countStoredJobs,
+  countWaitingJobs,
+  findEarliest,
+} from "../../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readSingleRecord, type ServedLog } from "../../replica.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
+
+/** The time after which a stored job should have returned if the workers keep up. */
+const OVERDUE_MS = 500;
 
 /** The inputs of `computeQueueStats`. */
 export interface QueueStatsInput {
@@ -35,8 +43,10 @@ export function computeQueueStats(input: QueueStatsInput): QueueStats | Cold {
 export type JobCounts = Omit<QueueStats, "oldest">;
 
 /** Returns the numbers of jobs and workers of a queue. It reads no records. */
-export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
-  const { finished } = state;
+export function countJobs(
+  { state, log, queue, nowMs }: QueueStatsInput,
+): JobCounts {
+  const { finished, store } = state;
   const running = queue?.listRunningJobs().map(({ offset }) => offset) ?? [];
   const trimmedCount = finished.countOpenBelow(log.lowestOffset);
   // A gap is finished when it is scanned, which is before any later job is.
@@ -44,7 +54,7 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
     log,
     Math.max(finished.end, log.lowestOffset),
   );
-  const open = Math.max(
+  const open = countStoredJobs(store) + Math.max(
     0,
     finished.countOpenBelow(log.stableOffset) - trimmedCount - gapCount,
   );
@@ -53,13 +63,26 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
   const recoverableCount = [...running, ...state.deadOffsets]
     .filter((offset) => offset < log.lowestOffset && !finished.has(offset))
     .length;
+  // Each timer of a run that is overdue may be due, and only its pages could tell.
+  const maybeDueCount = store.summary.runs
+    .reduce(
+      (sum, run) => run.dueMs < nowMs - OVERDUE_MS ? sum + run.count : sum,
+      0,
+    );
+  const storedDelayedCount = Math.max(0, store.summary.delayed - maybeDueCount);
+  const isPartial = !queue?.isScanned ||
+    storedDelayedCount < store.summary.delayed;
   return {
     workers: queue?.workerCount ?? state.workers.size,
     open,
     running: running.length,
-    failed: state.failed.size,
-    delayed: queue?.delayedCount ?? 0,
-    ...(open > 0 && !queue?.isScanned && { isDelayedPartial: true }),
+    failed: store.summary.retrying +
+      state.failed.values().reduce(
+        (sum, { attempts }) => sum + Math.min(attempts, 1),
+        0,
+      ),
+    delayed: (queue?.delayedCount ?? 0) + storedDelayedCount,
+    ...(open > 0 && isPartial && { isDelayedPartial: true }),
     dead: state.deadLetterCount,
     deleted: state.deletedCount + trimmedCount - recoverableCount,
     ...(queue?.pump.isThrottled && { isThrottled: true }),
@@ -87,7 +110,9 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
   const findLowest = (offsets: Iterable<number>): number => {
     let lowest = Infinity;
     for (const offset of offsets) {
-      if (offset >= log.lowestOffset) lowest = Math.min(lowest, offset);
+      const exists = offset >= log.lowestOffset ||
+        state.store.returned.has(offset);
+      if (exists) lowest = Math.min(lowest, offset);
     }
     return lowest;
   };
@@ -95,11 +120,13 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
     findLowest(running),
     findLowest(state.failed.keys()),
     queue?.firstReady?.offset ?? Infinity,
+    queue?.firstHeld?.offset ?? Infinity,
   ].filter((offset) => offset < Infinity);
-  const candidates = dueOffsets.length > 0
+  const firstOpen = state.finished.nextOpenOffset(log.lowestOffset);
+  const candidates = dueOffsets.length > 0 || firstOpen >= log.stableOffset
     ? dueOffsets
-    : [state.finished.nextOpenOffset(log.lowestOffset)];
-  const jobs: OldestJob[] = [];
+    : [firstOpen];
+  const jobs = listOldestStored(input, { isAlone: candidates.length === 0 });
   for (const offset of candidates) {
     const dueMs = readDueTime(input, offset);
     if (isCold(dueMs)) return dueMs;
@@ -108,17 +135,36 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
       offset,
       attempts: state.failed.get(offset)?.attempts ?? 0,
       ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
-      worker: job?.worker ?? job?.lease?.worker,
+      worker: job?.state === "held"
+        ? queue?.absentWorker
+        : job?.worker ?? job?.lease?.worker,
     });
   }
   return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
 }
 
+/** Returns the first job of the store if it is due, or if the main line has no open job. */
+function listOldestStored(
+  { state: { store }, nowMs }: QueueStatsInput,
+  { isAlone }: { readonly isAlone: boolean },
+): OldestJob[] {
+  const { summary } = store;
+  const timer = findEarliest(summary.runs);
+  if (timer === undefined || countWaitingJobs(summary) === 0) return [];
+  const ageMs = Math.max(0, nowMs - timer.dueMs);
+  const job = { offset: timer.offset, attempts: 0, ageMs, worker: undefined };
+  return ageMs > 0 || isAlone ? [job] : [];
+}
+
 /** Returns the time at which a job first became due. It reads no pack. */
 function readDueTime(
-  { log, queue }: QueueStatsInput,
+  { state, log, queue }: QueueStatsInput,
   offset: number,
 ): number | undefined | Cold {
+  // A job that has returned counts from its return, or from its last failure since.
+  if (state.store.returned.has(offset)) {
+    return queue?.describe(offset)?.dueMs || undefined;
+  }
   const packedTimeMs = log.estimatePackedTimeMs(offset);
   if (packedTimeMs !== undefined) {
     return Math.max(packedTimeMs, queue?.estimateDueMs(offset) ?? 0);

@@ -156,6 +156,7 @@ export async function settleJobs(
   const claims = await queue.join(worker, { holding: claimed });
   if (request.holding === undefined) queue.extendAll(worker);
   const settled = new Set(claims.settled);
+  if (!isNewWorker) await queue.recallSucceededJobs(results);
   const { lost, written } = queue.settle(
     worker,
     results.filter(({ offset }) => !settled.has(offset)),

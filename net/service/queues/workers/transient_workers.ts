@@ -3,7 +3,9 @@
  * A transient worker exists only while it holds jobs, and reads their records itself.
  *
  * Rules:
- * 1. It is not in the replicated state, so a new leader does not wait for it.
+ * 1. It is not in the replicated state, so a new leader does not wait for it. In a queue
+ *    that orders jobs by key, one registered worker stands for all transient ones. It
+ *    never reconnects, so the next leader holds their jobs until the leases have expired.
  * 2. Each job whose lease expires, or that it abandons, counts as a failed attempt.
  * 3. It has no claim to a job after the lease has expired.
  */
@@ -16,30 +18,47 @@ import type { Clock, Scheduler } from "../../../../core/env.ts";
 import type { OffsetRange } from "../../../../core/pack/run.ts";
 import type { JobPump } from "../dispatch/job_pump.ts";
 import type { JobOutcome, OutcomeWriter } from "../outcomes/outcome_writer.ts";
-import type { JobResult } from "../worker_link.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { QUEUE_LEASE_DEFAULT_MS } from "../../../../core/limits.ts";
+import type { Takeover } from "../dispatch/takeover.ts";
+import type { WorkerLeases } from "../dispatch/worker_leases.ts";
+import { toOutcome } from "../outcomes/attempts.ts";
+
+/** The end of the reason of a failure that a worker has reported itself. */
+const RELEASED_SUFFIX = " released the job";
 
 /** The dependencies of `TransientWorkers`. */
 export interface TransientWorkersOptions {
+  readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
   readonly pump: JobPump;
+  readonly takeover: Takeover;
+  readonly leases: WorkerLeases;
+  /** The name of the worker of rule 1. No earlier leader may have used it. */
+  readonly proxyName: string;
+  /** Registers that worker. */
+  readonly registerProxy: (leaseMs: number) => Promise<void>;
   readonly writer: OutcomeWriter;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Applies the attempt limit and the backoff to a failure. */
-  readonly toOutcome: (
-    result: Omit<JobResult, "attempt" | "epoch">,
-    attemptsBefore: number,
-  ) => JobOutcome;
 }
 
 /** The result of consecutive jobs. Neither "released" nor "renewed" counts as an attempt. */
 export interface RangeResult extends OffsetRange {
-  readonly outcome: JobResult["outcome"] | "renewed" | "deleted";
+  readonly outcome:
+    | "done"
+    | "retry"
+    | "dead"
+    | "released"
+    | "renewed"
+    | "deleted";
 }
 
 /** Consecutive jobs whose next attempt has the same number, starting at 1. */
 export interface JobRun extends OffsetRange {
   readonly attempt: number;
+  /** Whether their last attempt ended without a result, so that one may crash its worker. */
+  readonly isSuspect: boolean;
 }
 
 /** The transient workers of one queue. */
@@ -47,6 +66,9 @@ export class TransientWorkers {
   readonly #options: TransientWorkersOptions;
   /** The leases that have jobs, each with the function that cancels its timer. */
   readonly #leases = new Map<JobLease, () => void>();
+  /** The lease of the latest request, if there has been one. */
+  #leaseMs: number | undefined;
+  #isRegistering = false;
 
   constructor(options: TransientWorkersOptions) {
     this.#options = options;
@@ -58,6 +80,26 @@ export class TransientWorkers {
     return Math.max(names.size, this.#options.pump.readyListeners.size);
   }
 
+  /** Whether a transient worker has asked for jobs. */
+  get isUsed(): boolean {
+    return this.#leaseMs !== undefined;
+  }
+
+  /** Returns how many consecutive jobs from one on may be taken now, given rule 1. */
+  limitTake({ offset }: JobStatus, count: number): number {
+    const { state, leases, takeover, proxyName, registerProxy } = this.#options;
+    if (!state.isByKey) return count;
+    const leaseMs = this.#leaseMs ?? QUEUE_LEASE_DEFAULT_MS;
+    if ((leases.getLeaseMs(proxyName) ?? 0) >= leaseMs) {
+      return Math.min(count, takeover.reserve(offset, count));
+    }
+    if (!this.#isRegistering) {
+      this.#isRegistering = true;
+      registerProxy(leaseMs).finally(() => this.#isRegistering = false);
+    }
+    return 0;
+  }
+
   /** Returns the jobs that one worker holds, or that all workers hold. */
   listJobs(worker?: string): JobStatus[] {
     return [...this.#leases.keys()]
@@ -66,17 +108,25 @@ export class TransientWorkers {
   }
 
   /** Returns the first run of up to `countMax` consecutive jobs that may start now. */
-  peek(countMax: number): JobRun | undefined {
-    const { pump, dispatcher } = this.#options;
-    const count = Math.min(countMax, pump.prepareTake());
-    if (count <= 0) return undefined;
-    const { offset: fromOffset, attempts } = dispatcher.firstReady!;
-    let endOffset = fromOffset + 1;
-    for (; endOffset - fromOffset < count; endOffset++) {
-      const job = dispatcher.get(endOffset);
+  peek(countMax: number, leaseMs: number): JobRun | undefined {
+    const { pump, dispatcher, state: { store: { returned } } } = this.#options;
+    this.#leaseMs = leaseMs;
+    const allowedCount = Math.min(countMax, pump.prepareTake());
+    if (allowedCount <= 0) return undefined;
+    const first = dispatcher.firstReady!;
+    const { offset: fromOffset, attempts } = first;
+    const isSuspect = hasLostWorker(first);
+    // The records of returned jobs are read from the store.
+    const isReturned = returned.has(fromOffset);
+    let count = 1;
+    for (; count < allowedCount; count++) {
+      const job = dispatcher.get(fromOffset + count);
       if (job?.state !== "ready" || job.attempts !== attempts) break;
+      if (hasLostWorker(job) !== isSuspect) break;
+      if (returned.size > 0 && returned.has(job.offset) !== isReturned) break;
     }
-    return { fromOffset, endOffset, attempt: attempts + 1 };
+    const endOffset = fromOffset + this.limitTake(first, count);
+    return { fromOffset, endOffset, attempt: attempts + 1, isSuspect };
   }
 
   /** Leases the jobs of a run that `peek` has just returned, or of a part of it. */
@@ -118,14 +168,14 @@ export class TransientWorkers {
     results: readonly RangeResult[],
     leaseMs: number,
   ): Promise<void> {
-    const { dispatcher, toOutcome } = this.#options;
+    const { dispatcher } = this.#options;
     const fromOffset = results[0]?.fromOffset ?? 0;
     const span = { fromOffset, endOffset: results.at(-1)?.endOffset ?? 0 };
     const renewal = this.#createLease(worker, span, leaseMs);
     const outcomes: JobOutcome[] = [];
     for (const { outcome, ...range } of results) {
-      const verb = outcome === "dead" ? "rejected" : "released";
-      const reason = `${worker} ${verb} the job`;
+      const reason = worker +
+        (outcome === "dead" ? " rejected the job" : RELEASED_SUFFIX);
       for (const { offset, attempts } of this.#findHeldJobs(worker, range)) {
         dispatcher.settle(offset);
         if (outcome === "renewed") dispatcher.lease(offset, renewal);
@@ -133,8 +183,15 @@ export class TransientWorkers {
         else if (outcome === "done") appendDone(outcomes, offset);
         else if (outcome === "deleted") {
           dispatcher.finish(offset);
-          outcomes.push({ kind: "deleted", offset, count: 1 });
-        } else outcomes.push(toOutcome({ offset, outcome, reason }, attempts));
+          outcomes.push(
+            this.#options.state.store.returned.has(offset)
+              ? { kind: "dropped", offset }
+              : { kind: "deleted", offset, count: 1 },
+          );
+        } else {
+          const result = { offset, outcome, reason };
+          outcomes.push(toOutcome(this.#options, result, attempts));
+        }
       }
     }
     this.#startTimer(renewal, leaseMs);
@@ -182,6 +239,7 @@ export class TransientWorkers {
 
   #startTimer(lease: JobLease, leaseMs: number): void {
     if (lease.heldCount === 0) return;
+    this.#options.leases.renew(this.#options.proxyName);
     const reason = `${lease.worker} exceeded its lease of ${leaseMs} ms`;
     const expire = (): void =>
       void this.#fail(this.#listLeasedJobs(lease), reason);
@@ -189,11 +247,11 @@ export class TransientWorkers {
   }
 
   #fail(jobs: readonly JobStatus[], reason: string): Promise<void> {
-    const { dispatcher, toOutcome } = this.#options;
+    const { dispatcher } = this.#options;
     return this.#commit(jobs.map(({ offset, attempts }) => {
       dispatcher.settle(offset);
-      const outcome = "retry";
-      return toOutcome({ offset, outcome, retryAfterMs: 0, reason }, attempts);
+      const result = { offset, outcome: "retry", reason } as const;
+      return toOutcome(this.#options, result, attempts);
     }));
   }
 
@@ -206,6 +264,11 @@ export class TransientWorkers {
     applied.catch(() => undefined);
     return applied;
   }
+}
+
+/** Reports whether the last attempt of a job may have ended without a result. */
+function hasLostWorker({ attempts, reason }: JobStatus): boolean {
+  return attempts > 0 && !reason.endsWith(RELEASED_SUFFIX);
 }
 
 /** Adds a completed job to a list of outcomes, extending the last one if possible. */

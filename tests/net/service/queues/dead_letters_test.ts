@@ -37,6 +37,17 @@ const deadJobs = (client: ProglogClient, name: QueueRef = MAIL) =>
   Array.fromAsync(client.queues.jobs({ ...name, state: "dead" }));
 const deadOffsets = async (client: ProglogClient, name: QueueRef = MAIL) =>
   (await deadJobs(client, name)).map(({ offset }) => offset);
+/** Returns the values of the open jobs, by offset. */
+const openValues = async (client: ProglogClient, name: QueueRef = MAIL) => {
+  const jobs = await Array.fromAsync(client.queues.jobs(name));
+  const values = [];
+  for (const { offset } of jobs.sort((a, b) => a.offset - b.offset)) {
+    values.push(
+      text((await client.queues.job({ ...name, offset })).record.value),
+    );
+  }
+  return values;
+};
 const logNames = (client: Pick<ProglogClient, "logs">) =>
   Array.fromAsync(client.logs.list(), ({ name }) => name);
 
@@ -59,8 +70,9 @@ Deno.test("the dead letter of a maximum-size job fits the record limit, and can 
       requeued: { jobs: 2 },
       skipped: 0,
     });
-    assert.deepEqual(await readValues(client), [value, value, "small"]);
-    const { record } = await client.queues.job({ ...MAIL, offset: 3 });
+    assert.deepEqual(await openValues(client), [value, value, "small"]);
+    assert.deepEqual(await readValues(client), []);
+    const { record } = await client.queues.job({ ...MAIL, offset: 0 });
     assert.equal(text(record.key), "k");
     assert.deepEqual(record.headers.map(({ name }) => name), ["h"]);
     assert.equal((await worker.info()).deadLetters, 0);
@@ -173,7 +185,7 @@ Deno.test("dead letters follow a rename of their log, also if its old name is us
     assert.deepEqual(await deadOffsets(client, tasks), [0, 1]);
     const { requeued } = await client.queues.requeue("tasks");
     assert.deepEqual(requeued, { tasks: 2 });
-    assert.deepEqual(await readValues(client, "tasks"), ["a", "b", "a", "b"]);
+    assert.deepEqual(await openValues(client, tasks), ["a", "b"]);
     assert.deepEqual(await readValues(client, "jobs"), []);
   }));
 
@@ -254,7 +266,7 @@ Deno.test("requeue() skips dead letters that were retried or discarded, even aft
     });
     await client.queues.requeue("jobs.dead");
     assert.deepEqual((await client.queues.requeue("jobs")).requeued, {});
-    assert.deepEqual((await readValues(client)).slice(4), ["b", "a", "d"]);
+    assert.deepEqual(await openValues(client), ["a", "b", "d"]);
     const cursor = { log: "jobs.dead", cursor: "requeue" };
     assert.equal((await client.cursors.get(cursor)).nextOffset, 4);
     await client.cursors.reset({ ...cursor, start: "earliest" });
@@ -274,8 +286,8 @@ Deno.test("concurrent requests return each dead job once", () =>
       client.queues.retryJobs({ ...MAIL, offsets }),
       client.queues.requeue("jobs.dead"),
     ]);
-    const returned = (await readValues(client)).slice(values.length);
-    assert.deepEqual(returned.sort(), values.sort());
+    assert.deepEqual(await openValues(client), values);
+    assert.deepEqual(await readValues(client), values);
   }));
 
 Deno.test("the internal queue of resolved dead letters is hidden, and does not hold back retention", () =>
@@ -312,7 +324,8 @@ Deno.test("queues that share a dead-letter log list and count only their own dea
     assert.deepEqual(await counts(), [2, 3]);
     const changes = await client.queues.retryJobs({ ...MAIL, offsets: [0, 2] });
     assert.deepEqual(changes.changed.map(({ offset }) => offset), [0, 2]);
-    assert.deepEqual(changes.otherQueues, ["audit"]);
+    assert.deepEqual(changes.otherQueues, []);
+    assert.deepEqual(await openValues(client, audit), []);
     assert.deepEqual(await counts(), [1, 3]);
     assert.deepEqual(await deadOffsets(client, audit), [0, 1, 2]);
     await client.trim({ log: "jobs.dead", before: 3 });
@@ -324,10 +337,14 @@ Deno.test("a job that dies repeatedly does not accumulate headers, and shows its
     const headers = [{ name: "trace", value: "7" }];
     await produce(client, [{ key: "ann", value: "a", headers }]);
     const worker = new TestWorker(client);
-    for (const offset of [0, 1, 2]) {
-      await worker.kill(1, `reason ${offset}`);
-      const { record, reason } = await client.queues.job({ ...MAIL, offset });
-      assert.equal(reason, `reason ${offset}`);
+    const offset = 0;
+    for (const count of [1, 2, 3]) {
+      await worker.kill(1, `reason ${count}`);
+      const { record, reason, attempts } = await client.queues.job({
+        ...MAIL,
+        offset,
+      });
+      assert.deepEqual([reason, attempts], [`reason ${count}`, count]);
       assert.equal(text(record.key), "ann");
       assert.deepEqual(record.headers.map(({ name }) => name), ["trace"]);
       await client.queues.retryJobs({ ...MAIL, offsets: [offset] });

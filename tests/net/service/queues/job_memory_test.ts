@@ -11,10 +11,20 @@ import {
   formatJobs,
   QUEUE,
   testQueue,
+  WITHOUT_STORE,
 } from "./queue_fixture.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const BY_KEY = { isByKey: true };
+
+/** Tests a queue that defers its jobs, and one that parks them. */
+function testBothLevels(name, test, settings = {}) {
+  testQueue(`${name}, without a store`, test, {
+    ...settings,
+    ...WITHOUT_STORE,
+  });
+  testQueue(`${name}, with a store`, test, settings);
+}
 
 /** Starts a leader with memory for `count` jobs. The result returns the used fraction. */
 function leadWithMemory(fixture: Fixture, count: number): () => number {
@@ -60,7 +70,7 @@ testQueue(
   },
 );
 
-testQueue("deferred jobs run once and on time", async (fixture) => {
+testBothLevels("delayed jobs run once and on time", async (fixture) => {
   const { time } = fixture;
   const random = new SeededRandom(SEED);
   const getUsage = leadWithMemory(fixture, 400);
@@ -93,8 +103,8 @@ testQueue("deferred jobs run once and on time", async (fixture) => {
   ]);
 });
 
-testQueue(
-  "deferred jobs that become due together are loaded gradually",
+testBothLevels(
+  "delayed jobs that become due together are loaded gradually",
   async (fixture) => {
     const getUsage = leadWithMemory(fixture, 400);
     await fixture.add(3_000, { delayMs: 5_000 });
@@ -109,8 +119,8 @@ testQueue(
   },
 );
 
-testQueue(
-  "a delayed job does not overtake a deferred job with the same key",
+testBothLevels(
+  "a delayed job does not overtake an earlier one with the same key",
   async (fixture) => {
     leadWithMemory(fixture, 16);
     await fixture.add(3, { delayMs: 1_000 });
@@ -140,7 +150,7 @@ testQueue("a sweep does not assign a running job again", async (fixture) => {
     "20/1",
     "21/1",
   ], 20]);
-});
+}, WITHOUT_STORE);
 
 testQueue(
   "queues at the memory limit do not starve another, and continue when memory is free",
@@ -173,6 +183,7 @@ testQueue(
       "300/1",
     ], false]);
   },
+  WITHOUT_STORE,
 );
 
 testQueue(
@@ -201,6 +212,7 @@ testQueue(
     ]);
     assert.ok(fixture.queue.estimateDueMs(50) > time.wallMs());
   },
+  WITHOUT_STORE,
 );
 
 testQueue(
@@ -213,6 +225,7 @@ testQueue(
     assert.deepEqual(worker.claims.lost, []);
     assert.deepEqual(await fixture.settle("w", holding, "done"), []);
   },
+  WITHOUT_STORE,
 );
 
 testQueue(

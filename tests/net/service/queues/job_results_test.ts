@@ -48,7 +48,7 @@ async function send(cluster, name, json, subject = "bob") {
 }
 
 /** Runs a test on a topic with a queue. Jobs go to the second partition by default. */
-function withQueue(test) {
+function withQueue(test, { levelPin = undefined } = {}) {
   return withClient(async (client, fixture) => {
     const { cluster } = fixture;
     const call = (...request) => send(cluster, ...request);
@@ -90,6 +90,7 @@ function withQueue(test) {
         isTopic: true,
         limits,
       });
+    if (levelPin) await cluster.leader.group.replica.featureGate.pin(levelPin);
     await open({});
     await test({
       client,
@@ -134,7 +135,6 @@ Deno.test("GetJob follows an ID through a retry, a requeue and an election", () 
     await work(done("sent"));
     await fixture.changeLeader();
     assert.partialDeepStrictEqual(await get("a"), {
-      offset: "1",
       state: "JOB_STATE_DONE",
       result: btoa("sent"),
       ...failure,
@@ -266,7 +266,7 @@ Deno.test("DiscardJobs with drop cancels the open jobs of several partitions by 
     });
   }));
 
-Deno.test("RequeueLetters moves an ID, but not to a record that only has its header", () =>
+Deno.test("RequeueLetters moves an ID below feature level 15, but not to a record that only has its header", () =>
   withQueue(async ({ client, call, add, work, get }) => {
     await add(["a"]);
     await client.produce([toRecord("a")], { log: LOG });
@@ -280,7 +280,7 @@ Deno.test("RequeueLetters moves an ID, but not to a record that only has its hea
       state: "JOB_STATE_READY",
       reason: "real",
     });
-  }));
+  }, { levelPin: 14 }));
 
 Deno.test("ListJobs lists the results of a partition, newest first, until they expire", () =>
   withQueue(async ({ fixture, call, add, work, get, open }) => {

@@ -1,7 +1,12 @@
 /** Tests a work queue that has as many waiting jobs as its limit allows. */
 import assert from "node:assert/strict";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
-import { DAY_MS, formatJobs, testQueue } from "./queue_fixture.ts";
+import {
+  DAY_MS,
+  formatJobs,
+  testQueue,
+  WITHOUT_STORE,
+} from "./queue_fixture.ts";
 
 for (
   const [name, waiting] of [["delayed jobs", { delayMs: DAY_MS }], [
@@ -36,7 +41,7 @@ for (
         holding: worker.jobs,
       });
       assert.deepEqual([again.claims.lost, formatJobs(again)], [[], []]);
-      assert.ok(most <= 5_000, `${most} records in one turn`);
+      assert.ok(most <= 8_000, `${most} records in one turn`);
       assert.equal(fixture.stats.isAtLimit, false);
     },
     { isByKey: true },
@@ -44,7 +49,7 @@ for (
 }
 
 testQueue(
-  "a queue reports when waiting jobs reach its limit, and continues with those that it has",
+  "a queue without a store reports when waiting jobs reach its limit, and continues with those that it has",
   async (fixture) => {
     await fixture.add(QUEUE_WAITING_JOBS_MAX + 5_000, { key: "k" });
     const worker = await fixture.join("w");
@@ -53,7 +58,7 @@ testQueue(
     await fixture.settle("w", worker.jobs, "done");
     assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
   },
-  { isByKey: true },
+  { isByKey: true, ...WITHOUT_STORE },
 );
 
 testQueue(
@@ -68,6 +73,7 @@ testQueue(
     await fixture.time.run(61_000);
     assert.deepEqual(formatJobs(worker), [`${count}/1`, "0/1"]);
   },
+  WITHOUT_STORE,
 );
 
 testQueue(

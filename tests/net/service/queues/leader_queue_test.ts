@@ -277,15 +277,16 @@ testQueue(
 );
 
 testQueue(
-  "a late success counts unless another worker has the job",
+  "a late success counts, and any other worker loses the job",
   async (fixture) => {
     await fixture.add(2);
     const slow = await fixture.join("slow", { capacity: 2 });
     slow.isSilent = true;
     await fixture.time.run(2 * LEASE_MS);
-    assert.deepEqual(formatJobs(await fixture.join("other")), ["0/1"]);
-    assert.deepEqual(await fixture.settle("slow", slow.jobs, "done"), [0]);
-    assert.equal(fixture.state.finished.has(1), true);
+    const other = await fixture.join("other");
+    assert.deepEqual(formatJobs(other), ["0/1"]);
+    assert.deepEqual(await fixture.settle("slow", slow.jobs, "done"), []);
+    assert.deepEqual([other.revoked, fixture.state.finished.floor], [[0], 2]);
   },
   { attemptsMax: 1 },
 );

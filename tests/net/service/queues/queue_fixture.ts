@@ -5,15 +5,16 @@ import { ProglogError } from "../../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
-import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
+import { createLeaderQueues } from "../../../support/leader_queues.ts";
 import { computeQueueStats } from "../../../../net/service/queues/stats/queue_stats.ts";
 import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
-import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 
 export const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const LIMITS = { bytesMax: undefined, ageMaxMs: undefined };
+/** The settings of a queue that cannot use its store. */
+export const WITHOUT_STORE = { levelPin: 14 };
 export const LEASE_MS = 1_000;
 export const DAY_MS = 86_400_000;
 const utf8 = new TextEncoder();
@@ -59,13 +60,10 @@ export class Fixture {
   lead(nodeBudget = undefined) {
     const { group, time, log } = this;
     this.queues?.close();
-    this.queues = new LeaderQueues({
-      timeSlicer: new TimeSlicer({ clock: time, scheduler: time }),
+    this.queues = createLeaderQueues({
       replica: group,
-      ledgers: { has: () => false },
       nodeBudget,
-      clock: time,
-      scheduler: time,
+      time,
       log: (name) => log.findLog(name),
     });
     this.queue = this.queues.open(this.state);
@@ -135,7 +133,8 @@ export class Fixture {
   }
 }
 
-export function testQueue(name, test, settings = {}) {
+/** Tests a queue with some settings. `levelPin` keeps the feature level from rising. */
+export function testQueue(name, test, { levelPin, ...settings } = {}) {
   Deno.test(name, async () => {
     const fixture = new Fixture(await makeLogService());
     const bytes = encodeQueueCommand({
@@ -148,6 +147,9 @@ export function testQueue(name, test, settings = {}) {
     await fixture.time.settled(
       fixture.group.execute({ section: QUEUES, bytes }),
     );
+    if (levelPin !== undefined) {
+      await fixture.time.settled(fixture.group.featureGate.pin(levelPin));
+    }
     fixture.lead();
     try {
       await test(fixture);

@@ -6,9 +6,8 @@ import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 import { encodeTopicCommand } from "../../../../core/cluster/topics/topic_commands.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
-import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
-import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
+import { createLeaderQueues } from "../../../support/leader_queues.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 
 /** The topic "mail" with the queue "workers". `lead` simulates a leader change. */
@@ -55,13 +54,10 @@ export class TopicFixture {
   }
 
   lead(replica = toGroupReplica(this.log, {})) {
-    const timers = { clock: this.time, scheduler: this.time };
     this.queues?.close();
-    this.queues = new LeaderQueues({
-      ...timers,
+    this.queues = createLeaderQueues({
       replica,
-      ledgers: { has: () => false },
-      timeSlicer: new TimeSlicer(timers),
+      time: this.time,
       log: (name) => this.log.findLog(name),
     });
   }

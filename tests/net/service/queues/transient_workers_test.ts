@@ -7,7 +7,7 @@ import { TopicFixture } from "./topic_fixture.ts";
 function take({ queue: { transient } }, worker, countMax, more = {}) {
   const { leaseMs = LEASE_MS, endOffset = Infinity } = more;
   const jobs = [];
-  for (let run; (run = transient.peek(countMax - jobs.length));) {
+  for (let run; (run = transient.peek(countMax - jobs.length, leaseMs));) {
     if (run.fromOffset >= endOffset) break;
     const part = { ...run, endOffset: Math.min(run.endOffset, endOffset) };
     transient.take(worker, part, leaseMs);
@@ -71,7 +71,7 @@ testQueue(
     await f.time.run(LEASE_MS);
     assert.deepEqual(take(f, "b", 3), ["1/2"]);
   },
-  { attemptsMax: 2 },
+  { attemptsMax: 2, retryMs: 0 },
 );
 
 testQueue("a new leader does not wait for transient workers", async (f) => {
@@ -106,7 +106,7 @@ testQueue("registered and transient workers share a queue", async (f) => {
   assert.deepEqual(take(f, "w", 1), ["1/1"]);
   assert.ok(!holds(f, "w", 0));
   const foreign = { ...worker.jobs[0], offset: 1 };
-  assert.deepEqual(await f.settle("w", [foreign], "done"), [1]);
+  assert.deepEqual(await f.settle("w", [foreign], "retry"), [1]);
   await worker.leave("broken");
   assert.ok(holds(f, "w", 1));
   assert.deepEqual(take(f, "a", 3), ["0/1", "2/1"]);

@@ -1,0 +1,152 @@
+/**
+ * Opens dead jobs again in their own queue. A job goes into the queue's store with its
+ * offset and no failed attempt, so its ID stays valid and no other reader sees it.
+ */
+import { equalBytes } from "../../../../core/bytes/bytes.ts";
+import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
+import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
+import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
+import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import type { NewRecord } from "../../../../core/log/record/record.ts";
+import { readWhenWarm } from "../../cold_reads.ts";
+import type { RaftGroup } from "../../raft_group.ts";
+import { readRecord } from "../../record_scan.ts";
+import type { LeaderQueue } from "../leader_queue.ts";
+import {
+  createDeathEntry,
+  locateLog,
+  readDeath,
+  readEntry,
+  type StoredDeath,
+} from "../outcomes/job_entries.ts";
+import { STORED_RECORD_BYTES_MAX } from "../store/store_format.ts";
+import type { StoreWrite } from "../store/store_write.ts";
+import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
+
+/** A dead letter whose job is to run again. */
+export interface RetriedLetter {
+  readonly letter: StoredDeadLetter;
+  /** The job as the letter holds it. */
+  readonly job: NewRecord;
+  /** The encoded record with which it runs. */
+  readonly record: Uint8Array;
+}
+
+/**
+ * Opens the jobs of dead letters again, and returns the letters whose jobs are now open.
+ * With `deadLetterLog`, the same write resolves each letter.
+ */
+export async function retryLetters(
+  raftGroup: RaftGroup,
+  { storeWriter, mover, state }: LeaderQueue,
+  { letters, deadLetterLog }: {
+    readonly letters: readonly RetriedLetter[];
+    readonly deadLetterLog: DeadLetterLog | undefined;
+  },
+): Promise<RetriedLetter[]> {
+  if (!await storeWriter.enable()) return [];
+  await raftGroup.ledgers.create(
+    locateLog(raftGroup.replica, state.logId).ownerId,
+  );
+  await deadLetterLog?.prepareResolve();
+  await mover.forget(letters.map(({ letter }) => letter.offset));
+  const retried = new Map<number, RetriedLetter>();
+  const pending = letters.filter(({ record }) =>
+    record.length <= STORED_RECORD_BYTES_MAX
+  );
+  for (let index = 0; index < pending.length;) {
+    await storeWriter.run(async ({ write, timeSlicer }) => {
+      for (
+        ;
+        pending[index] && write.fits(pending[index]!.record.length);
+        index++
+      ) {
+        const candidate = pending[index]!;
+        const { letter } = candidate;
+        await timeSlicer.yieldIfDue();
+        const death = await findDeath(raftGroup, write, candidate);
+        if (death === undefined || retried.has(letter.offset)) continue;
+        if (death !== "reopened") {
+          reopenJob(raftGroup, write, {
+            ...candidate,
+            offset: letter.offset,
+            death,
+          });
+        }
+        if (deadLetterLog) {
+          write.completed.push(deadLetterLog.toCompletion(letter));
+        }
+        retried.set(letter.offset, candidate);
+      }
+    });
+  }
+  return [...retried.values()];
+}
+
+/** Adds a dead job to a write, which makes it open and due. */
+export function reopenJob(
+  { replica, clock }: RaftGroup,
+  write: StoreWrite,
+  { offset, job, record, death: { attempts, reason } }:
+    & Omit<RetriedLetter, "letter">
+    & {
+      readonly offset: number;
+      readonly death: Pick<StoredDeath, "attempts" | "reason">;
+    },
+): void {
+  const { queue } = write.store;
+  const nowMs = Math.floor(clock.wallMs());
+  // A delayed job can be discarded before it is due.
+  const notBeforeMs = findQueueLimits(replica, queue)?.ignoresDelays === 1
+    ? 0
+    : parseNotBefore(job.headers ?? []);
+  write.add({
+    offset,
+    state: "delayed",
+    attempts: 0,
+    reason: "",
+    dueMs: Math.max(nowMs, notBeforeMs),
+    key: job.key && toOrderKey(job.key),
+    appendTimeMs: nowMs,
+    record,
+  });
+  const death = { attempts, reason, isRetried: true };
+  write.ledgerEntries.push(createDeathEntry(replica, { queue, offset }, death));
+}
+
+/**
+ * Returns the death that a letter records, unless the queue has no such dead job. The
+ * result is "reopened" if the job is open after a retry, as when a request is repeated.
+ */
+async function findDeath(
+  raftGroup: RaftGroup,
+  { store, signal }: StoreWrite,
+  { letter, job }: RetriedLetter,
+): Promise<Pick<StoredDeath, "attempts" | "reason"> | "reopened" | undefined> {
+  const { queue } = store;
+  const { offset } = letter;
+  if (!queue.finished.has(offset)) return undefined;
+  const death = await readDeath(raftGroup, { queue, offset }, signal);
+  if (death?.isRetried) {
+    const isOpen = await store.findWaiting(offset, signal) ||
+      isJobActive(queue, offset);
+    return isOpen ? "reopened" : undefined;
+  }
+  if (queue.store.returned.has(offset)) return undefined;
+  if (death !== undefined) {
+    return death.letter === letter.letterOffset ? death : undefined;
+  }
+  // The letter predates the index, or anybody may have copied or written it.
+  if (await store.findWaiting(offset, signal)) return undefined;
+  if (await readEntry(raftGroup, { queue, offset, kind: "outcome" }, signal)) {
+    return undefined;
+  }
+  const scanned = await readWhenWarm(
+    { signal },
+    () => readRecord(store, offset),
+  );
+  const isSameJob = scanned === undefined
+    ? offset < (raftGroup.replica.logs.startOffset(queue.logId) ?? 0)
+    : equalBytes(scanned.record.value, job.value);
+  return isSameJob ? letter : undefined;
+}

@@ -1,0 +1,180 @@
+/**
+ * Applies an operator's decisions to the open jobs of a queue, wherever they are. A job
+ * whose outcome is being committed, or that is on its way to the store, is waited for, so
+ * a decision is refused only if its job has ended.
+ */
+import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
+import { isPassing } from "../../../../core/cluster/queues/job_states.ts";
+import {
+  isJobActive,
+  type QueueState,
+} from "../../../../core/cluster/queues/queues.ts";
+import { countWaitingJobs } from "../../../../core/cluster/queues/store_state.ts";
+import type { Clock } from "../../../../core/env.ts";
+import type { ServedLog } from "../../replica.ts";
+import type { PlacedJob } from "../store/store_format.ts";
+import type { StoreWrite } from "../store/store_write.ts";
+import type { Draft, StoreWriter } from "../store/store_writer.ts";
+import type { JobResult } from "../worker_link.ts";
+import { toOutcome } from "./attempts.ts";
+import type { JobOutcome, OutcomeWriter } from "./outcome_writer.ts";
+import type { ResultWriter } from "./result_writer.ts";
+
+/** The dependencies of `OperatorResults`. */
+export interface OperatorResultsOptions {
+  readonly state: QueueState;
+  readonly log: ServedLog;
+  readonly dispatcher: JobDispatcher;
+  readonly writer: OutcomeWriter;
+  readonly resultWriter: ResultWriter;
+  readonly storeWriter: StoreWriter;
+  readonly clock: Clock;
+  /** Aborted when the queue has ended. */
+  readonly signal: AbortSignal;
+  /** Takes a job from its worker, if it has one, until its outcome is committed. */
+  readonly revoke: (offset: number) => void;
+}
+
+/** Where a job is, as far as the leader can tell without a lookup. */
+type Place = "active" | "passing" | "store" | "ended";
+
+/** The decisions of operators on one queue. */
+export class OperatorResults {
+  readonly #options: OperatorResultsOptions;
+  /** The number of outcomes in flight for each active job. */
+  readonly #pins = new Map<number, number>();
+  /** Resolves at the next call of `jobsChanged`, if anybody waits for it. */
+  #change: PromiseWithResolvers<void> | undefined;
+
+  constructor(options: OperatorResultsOptions) {
+    this.#options = options;
+  }
+
+  /** Reports whether a job must not be parked, because its outcome would miss it. */
+  isPinned(offset: number): boolean {
+    return this.#pins.has(offset);
+  }
+
+  /** Must be called when jobs may have left a passing state, or the queue has ended. */
+  jobsChanged(): void {
+    this.#change?.resolve();
+    this.#change = undefined;
+  }
+
+  /** Applies the decisions, and returns the offsets of the jobs that are not open. */
+  async apply(results: readonly JobResult[]): Promise<number[]> {
+    const lost: number[] = [];
+    for (let pending = results; pending.length > 0;) {
+      this.#options.signal.throwIfAborted();
+      const { active = [], passing = [], store = [], ended = [] } = Object
+        .groupBy(pending, (result) => this.#locate(result));
+      const [late, missed] = await Promise.all([
+        this.#changeActiveJobs(active),
+        this.#changeStoredJobs(store),
+        passing.length > 0 &&
+        (this.#change ??= Promise.withResolvers()).promise,
+      ]);
+      lost.push(...ended.map(({ offset }) => offset), ...late, ...missed.ended);
+      pending = [...passing, ...missed.postponed];
+    }
+    return lost;
+  }
+
+  #locate({ offset, isCanceled }: JobResult): Place {
+    const { state, log, dispatcher } = this.#options;
+    if (state.deadOffsets.has(offset)) return "ended";
+    if (isPassing(dispatcher.get(offset)?.state)) return "passing";
+    if (isJobActive(state, offset)) {
+      // A job can be canceled while an open transaction withholds it.
+      return isCanceled || offset < log.stableOffset ? "active" : "ended";
+    }
+    const mayWait = countWaitingJobs(state.store.summary) > 0 &&
+      !state.store.returned.has(offset);
+    return mayWait ? "store" : "ended";
+  }
+
+  /** Commits decisions on active jobs. Returns the offsets of those that ended first. */
+  async #changeActiveJobs(results: readonly JobResult[]): Promise<number[]> {
+    const { state, writer, revoke } = this.#options;
+    const outcomes = results.map((result) => {
+      revoke(result.offset);
+      const { attempts = 0, reason = "" } = state.failed.get(result.offset) ??
+        {};
+      return this.#toOutcome(result, { attempts, reason });
+    });
+    this.#pin(results, 1);
+    try {
+      await writer.write(outcomes);
+    } finally {
+      this.#pin(results, -1);
+    }
+    return outcomes.filter(({ isLate }) => isLate).map(({ offset }) => offset);
+  }
+
+  /** Commits decisions on waiting jobs, and sorts out the others. */
+  async #changeStoredJobs(
+    results: readonly JobResult[],
+  ): Promise<{ ended: number[]; postponed: JobResult[] }> {
+    const missed = { ended: [] as number[], postponed: [] as JobResult[] };
+    if (results.length === 0) return missed;
+    const { storeWriter, state } = this.#options;
+    const changed = new Set<number>();
+    await storeWriter.run(async ({ write, timeSlicer }: Draft) => {
+      for (const result of results) {
+        const { offset } = result;
+        await timeSlicer.yieldIfDue();
+        const job = await write.store.findWaiting(offset, write.signal);
+        const isLater = job === undefined
+          ? isJobActive(state, offset)
+          : changed.has(offset) || !write.fits(job.record.length);
+        if (isLater) missed.postponed.push(result);
+        else if (job === undefined) missed.ended.push(offset);
+        else await this.#changeStoredJob(write, job, result);
+        changed.add(offset);
+      }
+    });
+    return missed;
+  }
+
+  async #changeStoredJob(
+    write: StoreWrite,
+    job: PlacedJob,
+    result: JobResult,
+  ): Promise<void> {
+    const { resultWriter } = this.#options;
+    const [outcome] = await resultWriter.prepare([
+      this.#toOutcome(result, job),
+    ]);
+    write.ledgerEntries.push(...resultWriter.listEntries(outcome!, job));
+    if (outcome!.kind === "retry") {
+      // A blocked job keeps its place in the chain of its key.
+      const { attempts, reason, dueMs } = outcome!;
+      return write.update(job, { ...job, attempts, reason, dueMs });
+    }
+    write.takeBack(job);
+    write.outcomes.push(outcome!);
+  }
+
+  /** Converts a decision to an outcome. "released" makes a job due now. */
+  #toOutcome(
+    result: JobResult,
+    { attempts, reason }: {
+      readonly attempts: number;
+      readonly reason: string;
+    },
+  ): JobOutcome {
+    if (result.outcome !== "released") {
+      return toOutcome(this.#options, result, attempts);
+    }
+    const dueMs = Math.floor(this.#options.clock.wallMs());
+    return { kind: "retry", offset: result.offset, attempts, dueMs, reason };
+  }
+
+  #pin(results: readonly JobResult[], change: 1 | -1): void {
+    for (const { offset } of results) {
+      const count = (this.#pins.get(offset) ?? 0) + change;
+      if (count === 0) this.#pins.delete(offset);
+      else this.#pins.set(offset, count);
+    }
+  }
+}

@@ -1,0 +1,250 @@
+/**
+ * Plans the writes that move active jobs into the store. A plan first reads records and
+ * chains, while the jobs may still change. It then selects and withholds the jobs in one
+ * turn. The caller ends the move of each job in `write.parked`.
+ */
+import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
+import type {
+  JobDispatcher,
+  JobStatus,
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
+import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
+import type { Clock } from "../../../../core/env.ts";
+import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { readWhenWarm } from "../../cold_reads.ts";
+import { scanRecords } from "../../record_scan.ts";
+import type { ServedLog } from "../../replica.ts";
+import { STORED_RECORD_BYTES_MAX, type StoredJob } from "./store_format.ts";
+import { MOVED_BYTES_MAX, MOVED_JOBS_MAX } from "./store_write.ts";
+import type { Draft } from "./store_writer.ts";
+
+/** Maximum distance between the first and the last job of one read. */
+const READ_SPAN_OFFSETS = 256;
+
+/** The parts of an entry that come from the job's record. */
+type Content = Pick<StoredJob, "key" | "appendTimeMs" | "record">;
+
+/** The dependencies of `JobParking`. */
+export interface JobParkingOptions {
+  readonly log: ServedLog;
+  readonly dispatcher: JobDispatcher;
+  readonly clock: Clock;
+  /** Reports whether an operator's change of a job is being committed. */
+  readonly isPinned: (offset: number) => boolean;
+}
+
+/** Parks the jobs of one queue. */
+export class JobParking {
+  /** Whether a write that is in flight may create a chain. */
+  isCreatingChain = false;
+  readonly #options: JobParkingOptions;
+  /** The jobs whose records do not fit into a write. They stay on the main line. */
+  readonly #oversized = new WeakSet<JobStatus>();
+
+  constructor(options: JobParkingOptions) {
+    this.#options = options;
+  }
+
+  /** Parks the jobs that wait long for their due time, with those blocked behind them. */
+  parkLongWaits(draft: Draft): Promise<void> {
+    const jobs = this.#options.dispatcher.longWaits.values();
+    return this.#park(draft, [...jobs.take(MOVED_JOBS_MAX)]);
+  }
+
+  /** Parks the blocked jobs of some keys, whatever the first job of each does. */
+  parkBlockedJobs(draft: Draft): Promise<void> {
+    const { dispatcher } = this.#options;
+    const firstJobs = new Set<JobStatus>();
+    for (const { key } of dispatcher.blocked.values().take(MOVED_JOBS_MAX)) {
+      firstJobs.add(dispatcher.findFirstOfKey(key!)!);
+    }
+    return this.#park(draft, [...firstJobs]);
+  }
+
+  /**
+   * Checks the oldest arrivals, and returns how many it has admitted. Those whose key
+   * has a chain join it instead.
+   */
+  async checkArrivals(draft: Draft): Promise<number> {
+    const { dispatcher, clock, isPinned } = this.#options;
+    const { write, chains, timeSlicer } = draft;
+    const jobs = [...dispatcher.arrivals.values().take(MOVED_JOBS_MAX)];
+    for (const key of new Set(jobs.map(({ key }) => key!))) {
+      await chains.load(key);
+      if (write.summary.chainCount > 0) await timeSlicer.yieldIfDue();
+    }
+    const chained = jobs.filter(({ key }) => chains.has(key!));
+    const contents = await this.#readContents(draft, chained);
+    /** The keys with a job that cannot move now. Their later jobs must not pass it. */
+    const stalledKeys = new Set<string>();
+    let admittedCount = 0;
+    for (const job of jobs) {
+      const [{ offset }, key] = [job, job.key!];
+      if (job.state !== "arriving" || stalledKeys.has(key)) continue;
+      const content = contents.get(offset);
+      if (!chains.has(key)) {
+        dispatcher.admit(offset, clock.wallMs());
+        admittedCount += 1;
+      } else if (
+        content && write.fits(content.record.length) && !isPinned(offset)
+      ) {
+        if (this.#store(draft, job, { ...content, state: "blocked" })) {
+          chains.append(key, offset);
+        }
+      } else stalledKeys.add(key);
+    }
+    return admittedCount;
+  }
+
+  async #park(draft: Draft, jobs: readonly JobStatus[]): Promise<void> {
+    const { dispatcher, isPinned } = this.#options;
+    const { write, chains, timeSlicer } = draft;
+    const contents = await this.#readContents(draft, jobs);
+    // A job may be admitted during the lookups. Then it waits for the next write.
+    const loadedKeys = new Set<string>();
+    for (const { offset, key } of jobs) {
+      if (!contents.has(offset) || !dispatcher.isAdmitted(offset)) continue;
+      await chains.load(key!);
+      loadedKeys.add(key!);
+      await timeSlicer.yieldIfDue();
+    }
+    const demoted: number[][] = [];
+    for (const job of jobs) {
+      const { offset, key } = job;
+      const content = contents.get(offset);
+      if (this.#oversized.has(job)) dispatcher.keepInMemory(offset);
+      if (content === undefined || !write.fits(content.record.length)) continue;
+      if (dispatcher.get(offset) !== job || isPinned(offset)) continue;
+      if (!dispatcher.isAdmitted(offset)) {
+        const state = job.isRetry ? "retrying" : "delayed";
+        if (waitsForTime(job)) this.#store(draft, job, { ...content, state });
+      } else if (dispatcher.findFirstOfKey(key!) !== job) {
+        dispatcher.keepInMemory(offset);
+      } else if (loadedKeys.has(key!)) {
+        demoted.push(this.#parkKey(draft, job, content));
+      }
+    }
+    dispatcher.demote(demoted.flat());
+  }
+
+  /**
+   * Makes the first job of a key the guard of its chain. Returns the later jobs that are
+   * not in the store yet, which must arrive again in order to join the chain.
+   */
+  #parkKey(draft: Draft, first: JobStatus, content: Content): number[] {
+    const { dispatcher, isPinned } = this.#options;
+    const { write, chains } = draft;
+    const followers = dispatcher.listFollowers(first.offset);
+    const isChanging = followers.some((job) =>
+      (job.state !== "blocked" && !waitsForTime(job)) || isPinned(job.offset)
+    );
+    const isTimed = waitsForTime(first);
+    if (isChanging || (!isTimed && followers.length === 0)) return [];
+    if (isTimed) this.#store(draft, first, { ...content, state: "retrying" });
+    else this.#copy(draft, first, content);
+    const newIndex = followers.findIndex(({ origin, state }) =>
+      origin !== "chain" || state !== "blocked"
+    );
+    const known = followers.splice(0, newIndex === -1 ? Infinity : newIndex);
+    // Their entries are unchanged since they returned.
+    for (const job of known) {
+      dispatcher.beginMove(job.offset);
+      write.parked.push(job.offset);
+      write.countWaiting({ ...job, state: "blocked" });
+    }
+    chains.prepend(first.key!, first.offset, known.map(({ offset }) => offset));
+    this.isCreatingChain = true;
+    return followers.map(({ offset }) => offset);
+  }
+
+  /** Parks a waiting job. Reports false if it ends instead, because its record is gone. */
+  #store(
+    draft: Draft,
+    job: JobStatus,
+    content: Content & Pick<StoredJob, "state">,
+  ): boolean {
+    if (content.record.length === 0) {
+      this.#copy(draft, job, content);
+      return false;
+    }
+    this.#options.dispatcher.beginMove(job.offset);
+    const { offset, attempts, reason, dueMs } = job;
+    draft.write.park({ offset, attempts, reason, dueMs, ...content });
+    return true;
+  }
+
+  /** Stores the record of a job that stays active, so that it can be a guard. */
+  #copy({ write }: Draft, job: JobStatus, content: Content): void {
+    const { offset, attempts, reason, dueMs } = job;
+    write.copy({
+      offset,
+      attempts,
+      reason,
+      dueMs,
+      ...content,
+      state: "blocked",
+    });
+    if (content.record.length === 0) {
+      write.outcomes.push({ kind: "dropped", offset });
+    }
+  }
+
+  /**
+   * Returns the contents of the first jobs, as far as they fit into a write. The record
+   * is empty if it has been deleted or is lost.
+   */
+  async #readContents(
+    { write: { store, signal }, timeSlicer }: Draft,
+    jobs: readonly JobStatus[],
+  ): Promise<Map<number, Content>> {
+    const { returned } = store.queue.store;
+    const wanted = new Map(
+      jobs.filter((job) => !this.#oversized.has(job))
+        .map((job) => [job.offset, job]),
+    );
+    const contents = new Map<number, Content>();
+    let sizeBytes = 0;
+    const add = (
+      job: JobStatus,
+      { key, appendTimeMs, record }: Content,
+    ): void => {
+      wanted.delete(job.offset);
+      sizeBytes += record.length;
+      if (record.length > STORED_RECORD_BYTES_MAX) this.#oversized.add(job);
+      else contents.set(job.offset, { key, appendTimeMs, record });
+    };
+    for (const [offset, job] of wanted) {
+      if (sizeBytes >= MOVED_BYTES_MAX) break;
+      await timeSlicer.yieldIfDue();
+      if (returned.has(offset)) {
+        add(
+          job,
+          await readWhenWarm({ signal }, () => store.readReturned(offset)),
+        );
+        continue;
+      }
+      let end = offset + READ_SPAN_OFFSETS;
+      while (!wanted.has(end - 1)) end -= 1;
+      const context = { signal, timeSlicer };
+      const range = { from: offset, end };
+      for await (
+        const scanned of scanRecords(this.#options.log, range, context)
+      ) {
+        const other = wanted.get(scanned.offset);
+        if (other === undefined || returned.has(other.offset)) continue;
+        const { record, appendTimeMs } = scanned;
+        const key = toOrderKey(record.key);
+        add(other, { key, appendTimeMs, record: encodeRecords([record]) });
+        if (sizeBytes >= MOVED_BYTES_MAX) break;
+      }
+      if (wanted.has(offset)) {
+        add(job, { key: job.key, appendTimeMs: 0, record: EMPTY_BYTES });
+      }
+    }
+    return contents;
+  }
+}
+
+function waitsForTime({ state }: JobStatus): boolean {
+  return state === "delayed" || state === "retrying";
+}

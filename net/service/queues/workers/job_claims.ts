@@ -1,0 +1,187 @@
+/**
+ * Decides which jobs a worker that connects may keep, and which of its results count.
+ *
+ * Rules:
+ * 1. A failure counts only if it belongs to the job's current assignment.
+ * 2. The first success of an open job counts, even after its lease has expired. Any other
+ *    worker loses the job.
+ */
+import type {
+  JobDispatcher,
+  JobStatus,
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
+import { isPassing } from "../../../../core/cluster/queues/job_states.ts";
+import {
+  isJobActive,
+  type QueueState,
+} from "../../../../core/cluster/queues/queues.ts";
+import { countWaitingJobs } from "../../../../core/cluster/queues/store_state.ts";
+import type { ServedLog } from "../../replica.ts";
+import type { JobPump } from "../dispatch/job_pump.ts";
+import type { Takeover } from "../dispatch/takeover.ts";
+import type { WorkerLeases } from "../dispatch/worker_leases.ts";
+import type { StoreWriter } from "../store/store_writer.ts";
+import type { HeldJob, JobResult } from "../worker_link.ts";
+
+/** The dependencies of `JobClaims`. */
+export interface JobClaimsOptions {
+  readonly state: QueueState;
+  readonly log: ServedLog;
+  readonly dispatcher: JobDispatcher;
+  readonly pump: JobPump;
+  readonly leases: WorkerLeases;
+  readonly takeover: Takeover;
+  readonly storeWriter: StoreWriter;
+  /** Takes a job from its worker, and tells that worker. */
+  readonly revoke: (offset: number) => void;
+}
+
+/** The claims of the registered workers of one queue. */
+export class JobClaims {
+  readonly #options: JobClaimsOptions;
+
+  constructor(options: JobClaimsOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when the dispatcher has the active jobs among some claims. */
+  load(claims: readonly HeldJob[]): Promise<void> {
+    const active = claims.filter((claim) =>
+      this.#isCurrentEpoch(claim) && this.#isActive(claim.offset)
+    );
+    return this.#options.pump.loadJobs(active.map(({ offset }) => offset));
+  }
+
+  /**
+   * Returns the jobs from the store for which a claim reports a success (rule 2). The
+   * result is undefined if none can be there.
+   */
+  recall(claims: readonly HeldJob[]): Promise<void> | undefined {
+    const { state, dispatcher, storeWriter } = this.#options;
+    const mayWait = (offset: number): boolean =>
+      dispatcher.get(offset)?.state === "moving" ||
+      (countWaitingJobs(state.store.summary) > 0 &&
+        !isJobActive(state, offset));
+    const offsets = claims
+      .filter(({ outcome, epoch }) =>
+        outcome === "done" && epoch === state.epoch
+      )
+      .map(({ offset }) => offset).filter(mayWait);
+    if (offsets.length === 0) return undefined;
+    return storeWriter.run(async ({ write, timeSlicer }) => {
+      for (const offset of new Set(offsets)) {
+        await timeSlicer.yieldIfDue();
+        const job = await write.store.findWaiting(offset, write.signal);
+        // Any other job has not started yet.
+        if (job?.state === "retrying") write.takeBack(job);
+      }
+    });
+  }
+
+  /** Grants the claims that hold, and returns the offsets of the others. */
+  resolve(
+    name: string,
+    claims: readonly HeldJob[],
+  ): { lost: number[]; settled: number[] } {
+    const verdicts = {
+      granted: [] as number[],
+      lost: [] as number[],
+      settled: [] as number[],
+    };
+    for (const claim of claims) {
+      verdicts[this.#check(name, claim)].push(claim.offset);
+    }
+    this.#options.leases.extend(name, verdicts.granted);
+    return { lost: verdicts.lost, settled: verdicts.settled };
+  }
+
+  /**
+   * Reports whether a claim refers to the current assignment of its job. A worker
+   * that missed a redelivery still claims the earlier attempt.
+   */
+  matchesAssignment(claim: HeldJob): boolean {
+    if (!this.#isCurrentEpoch(claim)) return false;
+    // A success completes the job, regardless of the attempt.
+    if (claim.outcome === "done") return true;
+    const attempt = this.#options.dispatcher.get(claim.offset)?.attempt;
+    return claim.attempt === attempt && !this.#isFailureCommitted(claim);
+  }
+
+  /** Reports whether a worker's result for a job is accepted. */
+  acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
+    if (!this.#isCurrentEpoch(result) || isPassing(job.state)) return false;
+    if (result.outcome !== "done") {
+      return job.worker === name && job.attempt === result.attempt;
+    }
+    // Without an epoch, the result may belong to an earlier queue of the same name.
+    return result.epoch !== 0 ||
+      (job.lease === undefined && job.lastWorker === name);
+  }
+
+  /** Reports whether a worker may complete a job in a transaction. */
+  mayComplete(name: string, claim: Pick<HeldJob, "offset" | "epoch">): boolean {
+    const { state, dispatcher, leases } = this.#options;
+    if (!this.#isCurrentEpoch(claim) || !this.#isActive(claim.offset)) {
+      return false;
+    }
+    // The worker may have received the job from an earlier leader.
+    const isInherited = state.workers.has(name) &&
+      leases.getLeaseMs(name) === undefined;
+    const epoch = isInherited ? state.epoch : claim.epoch;
+    const job = dispatcher.get(claim.offset);
+    if (job === undefined) return epoch !== 0;
+    const { offset, attempt } = job;
+    return this.acceptsResult(name, job, {
+      offset,
+      attempt,
+      epoch,
+      outcome: "done",
+    });
+  }
+
+  /** Decides whether a worker's claim to a job is granted. */
+  #check(name: string, claim: HeldJob): "granted" | "lost" | "settled" {
+    const { log, dispatcher, pump, takeover, revoke } = this.#options;
+    if (!this.#isCurrentEpoch(claim)) return "lost";
+    const { offset } = claim;
+    if (offset < log.stableOffset && !this.#isActive(offset)) {
+      return isRunning(claim) ? "lost" : "settled";
+    }
+    if (this.#isFailureCommitted(claim)) return "settled";
+    // The worker's lease has expired, and another job may have taken its place.
+    const job = dispatcher.get(offset);
+    const isLate = isRunning(claim) && (takeover.isOver || !job?.isInherited);
+    if (isLate && !pump.admitsClaim(offset)) return "lost";
+    const isSuccess = claim.outcome === "done" && claim.epoch !== 0;
+    if (isSuccess && job?.state === "running" && job.worker !== name) {
+      revoke(offset);
+      dispatcher.release(offset);
+    }
+    return dispatcher.claim(name, claim) ? "granted" : "lost";
+  }
+
+  /** Reports whether a claim carries a failure that is already committed. */
+  #isFailureCommitted(claim: HeldJob): boolean {
+    if (isRunning(claim) || claim.outcome === "done") return false;
+    const failure = this.#options.state.failed.get(claim.offset);
+    return (failure?.attempts ?? 0) >= claim.attempt;
+  }
+
+  /** Reports whether a job may belong to this queue rather than to an earlier one of its name. */
+  #isCurrentEpoch({ epoch }: Pick<HeldJob, "epoch">): boolean {
+    return epoch === 0 || epoch === this.#options.state.epoch;
+  }
+
+  #isActive(offset: number): boolean {
+    const { state, log } = this.#options;
+    return offset < log.stableOffset && isJobActive(state, offset);
+  }
+}
+
+/**
+ * Reports whether a worker is known to be running a job that it claims. A worker
+ * of version 0.2.0 sends no epoch, and does not report whether it has a result.
+ */
+function isRunning({ outcome, epoch }: HeldJob): boolean {
+  return outcome === undefined && epoch !== 0;
+}

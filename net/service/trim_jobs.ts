@@ -1,0 +1,91 @@
+/**
+ * Extends an operator's trim of a log to the stores of its queues, which hold copies of
+ * its records. Retention does not do that, so it deletes no job that waits in a store.
+ */
+import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
+import type { Plan } from "../../core/cluster/retention/plan.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import type { LogId, Offset } from "../../core/ids.ts";
+import { getLogId } from "./logs/live_logs.ts";
+import { endStoredJobs, expireDeadJobs } from "./queues/store/store_cleanup.ts";
+import { deleteOrphanedStores } from "./queues/store_sweeper.ts";
+import type { RaftGroup } from "./raft_group.ts";
+import type { ServedLog } from "./replica.ts";
+
+/** The records that a trim deletes. */
+export interface TrimBound {
+  readonly startOffset: Offset;
+  /** The time from which `startOffset` follows, if the operator has named one. */
+  readonly beforeTimeMs?: number | undefined;
+}
+
+/** Trims a log, unless it already starts that late, and the stores of its queues. */
+export async function trimWithJobs(
+  raftGroup: RaftGroup,
+  log: ServedLog,
+  bound: TrimBound,
+): Promise<void> {
+  const { lowestOffset } = log;
+  if (bound.startOffset > lowestOffset) await log.trim(bound.startOffset);
+  await trimStores(raftGroup, getLogId(log), { ...bound, lowestOffset });
+}
+
+/**
+ * Deletes the stored jobs that a committed trim covers. `lowestOffset` is the start of the
+ * log before it. After a failure, the same trim completes the work.
+ */
+export async function trimStores(
+  { replica, consumers }: RaftGroup,
+  logId: LogId,
+  { startOffset, lowestOffset, beforeTimeMs = Infinity }: TrimBound & {
+    readonly lowestOffset: number;
+  },
+): Promise<void> {
+  try {
+    await deleteOrphanedStores(replica, logId);
+    for (const state of replica.queues.listByLog(logId)) {
+      const { store } = state;
+      // A write that parks the first job may be in flight.
+      const isEmpty =
+        countStoredJobs(store) + store.endedCount + store.summary.dead === 0;
+      if (isEmpty && !consumers.queues.get(state)?.storeWriter.isBusy) continue;
+      const { storeWriter, mover } = consumers.queues.open(state);
+      await mover.waitForLoad();
+      await endStoredJobs(storeWriter, {
+        // Retention may have deleted the record of a job that is younger than the time.
+        selects: ({ offset, appendTimeMs }) =>
+          offset < startOffset &&
+          (offset >= lowestOffset || appendTimeMs < beforeTimeMs),
+        outcome: "dropped",
+      });
+      await mover.forget([...store.returned.keys()]);
+      await expireDeadJobs(storeWriter, {
+        lowestOffset: startOffset,
+        scope: "all",
+      });
+    }
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    throw new ProglogError(
+      "unavailable",
+      `The records are deleted, but not yet the waiting jobs of their queues: ${cause.message}. Repeat the trim`,
+      { cause, outcome: "unknown" },
+    );
+  }
+}
+
+/** Adds to the plan of a trim that it covers the stored jobs of some logs. */
+export function addStoredJobs(
+  { replica: { queues } }: RaftGroup,
+  plan: Plan,
+  logs: readonly { readonly logId: LogId }[],
+): Plan {
+  const count = logs.flatMap(({ logId }) => queues.listByLog(logId))
+    .reduce((sum, { store }) => sum + countStoredJobs(store), 0);
+  if (count === 0) return plan;
+  const remark =
+    `this also deletes up to ${count} delayed, retrying or blocked ${
+      count === 1 ? "job" : "jobs"
+    }, if added before that point`;
+  return { ...plan, remarks: [...plan.remarks, remark] };
+}

@@ -5,27 +5,32 @@
  */
 import type { LogId } from "../../ids.ts";
 
-const PREFIX = ":ledger/";
+const LEDGER_PREFIX = ":ledger/";
+/**
+ * The prefix of stores. Version 0.8.0 backs up only one log with `LEDGER_PREFIX` for each
+ * owner, but takes a log with this prefix for a plain one, which a full backup includes.
+ */
+const STORE_PREFIX = ":store/";
 
 /** Returns the name of the ledger of a log. */
 export function ledgerName(ownerId: LogId): string {
-  return `${PREFIX}${ownerId}`;
+  return `${LEDGER_PREFIX}${ownerId}`;
 }
 
 /** Returns the name of the store of the queue with an epoch. */
 export function storeName(ownerId: LogId, epoch: number): string {
-  return `${PREFIX}${ownerId}/${epoch}`;
+  return `${STORE_PREFIX}${ownerId}/${epoch}`;
 }
 
 /** Reports whether a name is that of a ledger or a store. */
 export function isLedgerName(name: string): boolean {
-  return name.startsWith(PREFIX);
+  return name.startsWith(LEDGER_PREFIX) || name.startsWith(STORE_PREFIX);
 }
 
 /** Returns the ID of the log that owns a ledger or a store, or undefined for any other name. */
 export function findLedgerOwner(name: string): LogId | undefined {
   return isLedgerName(name)
-    ? Number.parseInt(name.slice(PREFIX.length)) as LogId
+    ? Number.parseInt(name.slice(name.indexOf("/") + 1)) as LogId
     : undefined;
 }
 

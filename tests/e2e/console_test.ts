@@ -355,9 +355,16 @@ async function findJob({ page, cluster, workspace }) {
   await page.locator("pre", { hasText: /<i>550<\/i>\s+at / }).waitFor();
   await checkAccessibility(page, "job-by-id");
   await page.getByRole("button", { name: /^Retry job/ }).click();
+  await page.getByRole("button", { name: "Correct the value" }).click();
+  const value = page.getByRole("dialog").getByLabel("Value");
+  assert.equal(await value.inputValue(), '"bad"');
+  await value.fill('"corrected"');
   await page.getByRole("dialog").getByRole("button", { name: "Retry" }).click();
   await page.getByText(/^Retried job/).waitFor();
-  assert.equal((await queue.get(id)).state, "ready");
+  assert.partialDeepStrictEqual(await queue.get(id), {
+    state: "ready",
+    data: "corrected",
+  });
   await page.getByRole("row", { name: /^tick/ }).getByRole("link").click();
   await page.getByText(/^tick@/).first().waitFor();
 

@@ -99,3 +99,33 @@ Deno.test("a worker rejects invalid fallbacks before it starts", async () => {
   assert.throws(() => client.topic("a").work(options), /topic "a" twice/);
   assert.throws(() => client.work(options), /worker of a log/);
 });
+
+Deno.test("Job.postpone() runs a job again after its delay, and uses no attempt", async () => {
+  const { client, run, wait } = await start();
+  const queue = client.queue("mail", { attemptsMax: 1 });
+  await run(queue.add(1, { id: "a" }));
+  const attempts = [];
+  const worker = queue.work((job) => {
+    attempts.push(job.attempt);
+    return attempts.length < 4 ? job.postpone({ afterMs: 10_000 }) : "sent";
+  });
+  await wait(9_000);
+  assert.deepEqual(attempts, [1]);
+  assert.equal(await run(queue.waitFor("a")), "sent");
+  assert.deepEqual(attempts, [1, 1, 1, 1]);
+  await run(worker.close());
+});
+
+Deno.test("JobQueue.retry() runs a dead job with corrected data", async () => {
+  const { client, run } = await start();
+  const queue = client.queue("mail");
+  await run(queue.add("nobody", { id: "a" }));
+  const worker = queue.work((job) =>
+    job.data === "nobody" ? job.dead("invalid address") : job.data
+  );
+  await assert.rejects(run(queue.waitFor("a")), /is dead: invalid address/);
+  assert.equal(await run(queue.retry("a", { data: "anna" })), true);
+  assert.equal(await run(queue.waitFor("a")), "anna");
+  assert.equal(await run(queue.retry("a", { data: "ben" })), false);
+  await run(worker.close());
+});

@@ -121,7 +121,8 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     const { code, out, err } = await run("work jobs --requeue");
     assert.deepEqual([code, out], [1, "2 to jobs\n"]);
     assert.match(err, /^[^\n]*skipped 2 records[^\n]*\n$/);
-    assert.deepEqual(await readValues(client), ["a", "b", "c", "a", "b"]);
+    assert.deepEqual(await readValues(client), ["a", "b", "c"]);
+    assert.equal((await new TestWorker(client).info()).open, 3);
   }));
 
 Deno.test("health and doctor report dead letters, and health still succeeds", () =>
@@ -272,4 +273,27 @@ Deno.test("a plan names the open jobs whose deletion health then reports", () =>
       (await run("trim --log jobs --before 3")).out,
       /open job/,
     );
+  }));
+
+Deno.test("queues retry --value corrects the value of a dead job", () =>
+  withCli(async (client, run) => {
+    await produce(client, ["wrong"]);
+    const worker = new TestWorker(client);
+    await worker.kill(1);
+    const { out, err } = await run("queues retry jobs 0 --value right");
+    assert.match(out, /and the new value/, err);
+    const [{ record }] = await worker.take();
+    assert.equal(new TextDecoder().decode(record.value), "right");
+  }));
+
+Deno.test("queues show reports a job that was dropped by offset as canceled", () =>
+  withCli(async (client, run) => {
+    await produce(client, ["a"]);
+    await client.queues.put(MAIL);
+    assert.match(
+      (await run("queues discard jobs 0 --drop")).out,
+      /1 waiting job: canceled/,
+    );
+    const { out } = await run("queues show jobs 0");
+    assert.match(out, /^state +canceled$/m);
   }));

@@ -15,9 +15,10 @@ const WALL_START_MS = 1_700_000_000_000;
  */
 export class VirtualTime implements Clock, Scheduler {
   readonly #events = new EventQueue();
+  #wallStartMs = WALL_START_MS;
 
   wallMs(): number {
-    return WALL_START_MS + Math.floor(this.#events.nowMs);
+    return this.#wallStartMs + Math.floor(this.#events.nowMs);
   }
 
   monotonicMs(): number {
@@ -31,6 +32,11 @@ export class VirtualTime implements Clock, Scheduler {
   /** The number of timers that have neither fired nor been cancelled. */
   get timerCount(): number {
     return this.#events.waitingCount;
+  }
+
+  /** Sets the wall clock ahead. The monotonic clock and the timers are not affected. */
+  stepWallClock(byMs: number): void {
+    this.#wallStartMs += byMs;
   }
 
   /** Advances the clock and fires the due timers synchronously. */

@@ -8,6 +8,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { toGroupReplica } from "../../../net/agent/group_part.ts";
 import { TopicFixture } from "../../net/service/queues/topic_fixture.ts";
 import { SeededRandom } from "../world/random.ts";
+import { interceptWrites } from "./sim_leader.ts";
 import { SimWorker } from "./sim_worker.ts";
 
 const PARTITIONS = 3;
@@ -158,13 +159,20 @@ class LimitsSim {
       end: (worker, offset) => this.#running.delete(`${worker} ${offset}`),
       addTrace: (event) => this.#trace(event),
       lost: () => undefined,
-      recordOutcome: () => undefined,
+      runHandler: (offset) => ({ outcome: this.#chooseOutcome(offset) }),
+      confirm: () => undefined,
       checkAssignment: () => undefined,
     };
     return Object.defineProperties(world, {
       queue: { get: () => this.#topic.open(partition) },
       isLivenessPhase: { get: () => this.#isLivenessPhase },
     });
+  }
+
+  #chooseOutcome(offset) {
+    if (offset % 20 === 3) return "retry";
+    if (this.#isLivenessPhase || this.#random.chance(0.7)) return "done";
+    return this.#random.chance(0.9) ? "retry" : "dead";
   }
 
   /** Checks the start of a job against both limits. */
@@ -202,9 +210,9 @@ class LimitsSim {
     // A new leader has applied everything that the previous one committed.
     await time.until(() => this.#applying === 0);
     const group = toGroupReplica(log, {});
-    const execute = (command) =>
-      this.#commit(term, () => group.execute(command));
-    this.#topic.lead({ ...group, isLeader: true, execute });
+    this.#topic.lead(
+      interceptWrites(group, (write) => this.#commit(term, write)),
+    );
   }
 
   /** Runs `apply` after a random delay, unless the leader has changed. */

@@ -1,87 +1,78 @@
 /**
- * A deterministic simulator for one work queue. Workers crash, hang, and report
- * results late or twice, reads are cold at random, and the leader changes while
- * commands are in flight. An operator pauses and resumes the queue. Some jobs are
- * delayed, and some leaders have memory for only a few.
- * The queue, its replicated state and the log are production code.
+ * A deterministic simulator for one work queue and its store. Jobs are delayed, fail and are
+ * postponed for up to weeks, and the wall clock skips those waits. Workers crash, hang, and
+ * report results late or twice. An operator pauses the queue and changes any job, retention
+ * deletes the records that the cursor has passed, and sim_leader.ts injects its faults.
+ * The queue, its replicated state and the logs are production code.
+ *
+ * A run has three phases: faults, a calm in which the queue becomes idle with its waiting
+ * jobs in the store, and a liveness phase in which all jobs must end.
  */
 import assert from "node:assert/strict";
+import { storeName } from "../../../core/cluster/logs/ledger_names.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
-import { NodeBudget } from "../../../core/node_budget.ts";
+import { countOpenJobs } from "../../../core/cluster/queues/queues.ts";
+import { QUEUES } from "../../../core/cluster/section_tags.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import {
   DEAD_HEADERS,
   withNotBefore,
 } from "../../../core/log/record/job_headers.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { decodeRecords } from "../../../core/log/record/record_walk.ts";
-import { toGroupReplica } from "../../../net/agent/group_part.ts";
-import type { GroupReplica, ServedLog } from "../../../net/service/replica.ts";
-import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
-import { LeaderQueues } from "../../../net/service/queues/leader_queues.ts";
-import type { Replica } from "../../../core/replica/replica.ts";
-import { assertWarm, withColdReads } from "../../support/cold_reads.ts";
+import { HOUR_MS } from "../../../core/timing/time.ts";
+import { listLiveKeys, readAllRecords } from "../../support/log_contents.ts";
 import { makeLogService } from "../../support/log_service.ts";
-import type { VirtualTime } from "../../support/virtual_time.ts";
 import { SeededRandom } from "../world/random.ts";
+import { ATTEMPTS_MAX, QueueModel } from "./queue_model.ts";
+import { SimLeader } from "./sim_leader.ts";
 import { SimWorker } from "./sim_worker.ts";
-import { QUEUES } from "../../../core/cluster/section_tags.ts";
-import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 
 const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
-const JOBS = 300;
-const KEYS = 6;
 const WORKERS = 4;
-const ATTEMPTS_MAX = 2;
-/** The sizes from which each leader takes its memory for jobs. */
-const JOB_MEMORY_BYTES = [8_000, 30_000, 1e9];
-/** Duration of the safety phase, in which workers and leaders fail. */
-const SAFETY_MS = 15_000;
-/** Maximum duration of the liveness phase, in which all jobs must finish. */
-const LIVENESS_MS = 120_000;
+const LONG_LEASE_MS = 12_000;
+/** The lengths of long waits and of the steps of the wall clock. */
+const WAIT_HOURS = [1, 1, 2, 3, 8, 24, 7 * 24, 21 * 24];
+const SHORT_WAIT_MAX_MS = 5_000;
+/** Duration of the phase in which workers, leaders and writes fail. */
+const SAFETY_MS = 25_000;
+/** The time without an assignment after which no lease or short wait can be pending. */
+const IDLE_MS = LONG_LEASE_MS + 5_000;
+/** Maximum duration of each later phase. */
+const LIVENESS_MS = 600_000;
 /** The number of trace lines that a failure shows. */
-const EVENTS_MAX = 40;
+const EVENTS_MAX = Number(Deno.env.get("QUEUE_SIM_EVENTS") ?? 40);
 
-/** The number of times that each kind of event occurred in a run. */
-export type Coverage = Record<
-  | "leaders"
-  | "crashes"
-  | "hangs"
-  | "lostResponses"
-  | "letters"
-  | "coldReads"
-  | "pauses",
-  number
->;
+const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
 
 /**
  * Runs the simulator with one seed and returns its coverage. Throws if an
  * invariant is violated.
  */
-export async function runQueueSeed(seed: number): Promise<Coverage> {
+export async function runQueueSeed(seed) {
   const { log, time } = await makeLogService();
   const sim = new QueueSim(log, time, new SeededRandom(seed));
   try {
     await sim.run();
     return sim.coverage;
-  } catch (error) {
-    const replay = `replay with TEST_SEED=${seed}`;
-    throw new Error(`Queue seed ${seed}, ${replay}: ${error}`, {
-      cause: error,
-    });
+  } catch (cause) {
+    const title = `Queue seed ${seed}, replay with TEST_SEED=${seed}: ${cause}`;
+    throw new Error([title, ...sim.events].join("\n"), { cause });
   } finally {
-    sim.queues.close();
+    sim.leader.queues.close();
     await log.stop();
   }
 }
 
-/** The nemesis and the checker of one run. */
+/** The nemesis of one run, and the world of its workers. */
 export class QueueSim {
-  readonly time: VirtualTime;
-  readonly random: SeededRandom;
-  readonly coverage: Coverage = {
+  readonly time;
+  readonly random;
+  readonly leader;
+  /** The number of times that each kind of event has occurred. */
+  readonly coverage = {
     leaders: 0,
     crashes: 0,
     hangs: 0,
@@ -89,304 +80,340 @@ export class QueueSim {
     letters: 0,
     coldReads: 0,
     pauses: 0,
+    rejectedWrites: 0,
+    lateCommits: 0,
+    cancellations: 0,
+    storedJobs: 0,
+    blockedJobs: 0,
+    runsAfterRetention: 0,
   };
-  readonly #log: Replica;
-  /** The worker that is running a job, by job key. */
-  readonly #running = new Map<number, string>();
-  /** The due time of each job, or 0 if it has no delay. */
-  readonly #dueTimes: number[] = [];
-  readonly #done = new Set<number>();
-  /** The number of attempts that each job has used by failing, by offset. */
-  readonly #failures = new Map<number, number>();
-  /** The number of times that a worker has lost each job, by offset. */
-  readonly #losses = new Map<number, number>();
-  #workers: SimWorker[] = [];
+  /** The last lines of the trace. */
+  readonly events = [];
+  readonly #log;
+  readonly #model;
+  readonly #isByKey;
+  readonly #keyCount;
+  /** The probability that a handler succeeds during the faults. */
+  readonly #successRate;
+  #phase = "faults";
+  #workers = [];
   #workerCount = 0;
-  /** Incremented on every leader change. */
-  #term = 0;
-  /** The number of commands that the log is applying. */
-  #applying = 0;
+  #lastAssignmentMs = 0;
+  /** The number of the operator's requests that have no response yet. */
+  #requestCount = 0;
   /** Whether a pause was confirmed, and no resumption has been requested since. */
   #isPaused = false;
-  #failure: string | undefined;
-  readonly #events: string[] = [];
-  queues: LeaderQueues;
-  /** Whether the faults have ended. */
-  isLivenessPhase = false;
+  #violation;
 
-  constructor(log: Replica, time: VirtualTime, random: SeededRandom) {
+  constructor(log, time, random) {
     this.#log = log;
     this.time = time;
     this.random = random;
-    this.queues = this.#newLeader();
+    this.#model = new QueueModel(time);
+    this.#isByKey = random.chance(0.85);
+    this.#keyCount = random.pick([2, 6, 40]);
+    this.#successRate = random.pick([0.4, 0.7, 0.9]);
+    this.leader = new SimLeader(log, this);
   }
 
-  /** Runs both phases and checks the result. */
-  async run(): Promise<void> {
-    await this.#addJobs();
-    for (let n = 0; n < WORKERS; n++) this.#addWorker();
-    while (this.time.monotonicMs() < SAFETY_MS) {
-      await this.time.run(this.random.between({ from: 50, to: 1_500 }));
-      this.#checkFailure();
-      const fault = this.random.below(6);
-      const worker = this.random.pick(this.#workers);
-      if (fault === 0) await this.#changeLeader();
-      if (fault === 1) this.#replace(worker);
-      if (fault === 2) worker.hang();
-      if (fault === 4) {
-        await this.#setPause(this.#isPaused ? "resume" : "pause");
-      }
-      if (fault === 3) {
-        // The worst case for a new leader: a worker that never comes back.
-        this.#replace(worker);
-        await this.#changeLeader();
-      }
-    }
-    await this.#setPause("resume");
-    this.isLivenessPhase = true;
-    const cursor = () => this.#log.sections.cursors.get(QUEUE)?.offset;
-    const isFinished = () => cursor() === JOBS || this.#failure !== undefined;
-    await this.time.until(isFinished, LIVENESS_MS);
-    this.#checkFailure();
-    this.#check();
-  }
-
-  async #addJobs(): Promise<void> {
-    for (let n = 0; n < JOBS; n++) {
-      const dueMs = this.time.wallMs() + this.random.below(SAFETY_MS);
-      this.#dueTimes.push(this.random.chance(0.3) ? dueMs : 0);
-    }
-    const value = new Uint8Array(1);
-    const records = encodeRecords(
-      Array.from({ length: JOBS }, (_, n) => ({
-        value,
-        key: new Uint8Array([this.getKey(n)]),
-        headers: this.#dueTimes[n] ? withNotBefore([], this.#dueTimes[n]) : [],
-      })),
-    );
-    await this.time.settled(this.#log.propose({ records, count: JOBS }));
-    const open = encodeQueueCommand({
-      ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "" },
-      ...{ attemptsMax: ATTEMPTS_MAX, retryMs: 50, isByKey: true },
-    });
-    const opened = this.#log.execute({ section: QUEUES, bytes: open });
-    assert.ok((await this.time.settled(opened)).ok);
-  }
-
-  /** Returns the key of the job at `offset`. */
-  getKey(offset: number): number {
-    return 1 + offset * 7 % KEYS;
-  }
-
-  #addWorker(): void {
-    this.#workers.push(new SimWorker(this, `w${this.#workerCount++}`));
-  }
-
-  #replace(worker: SimWorker): void {
-    worker.crash();
-    this.coverage.crashes += 1;
-    this.#workers = this.#workers.filter((other) => other !== worker);
-    this.#addWorker();
+  /** Whether the faults have ended. */
+  get isLivenessPhase() {
+    return this.#phase !== "faults";
   }
 
   /** The queue on the current leader. */
-  get queue(): LeaderQueue {
-    const state = this.#log.sections.queues.get(QUEUE);
-    assert.ok(state);
-    return this.queues.open(state);
+  get queue() {
+    return this.leader.queues.open(this.#state);
+  }
+
+  get #state() {
+    return this.#log.sections.queues.get(QUEUE);
+  }
+
+  /** Runs all phases and checks the result. */
+  async run() {
+    await this.#addJobs(100);
+    const bytes = encodeQueueCommand({
+      ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "", retryMs: 50 },
+      ...{ attemptsMax: ATTEMPTS_MAX, isByKey: this.#isByKey },
+    });
+    await this.#execute({ section: QUEUES, bytes });
+    for (let n = 0; n < WORKERS; n++) this.#addWorker();
+    await this.#injectFaults();
+    await this.#checkIdleQueue();
+    await this.#finishJobs();
+    this.#checkLetters();
+    this.#checkNothingRemains();
+  }
+
+  async #injectFaults() {
+    const { time, random, leader } = this;
+    const faults = [
+      () => this.#addJobs(1 + random.below(40)),
+      () => this.#addJobs(1 + random.below(10)),
+      () => this.#stepClock(random.pick(WAIT_HOURS)),
+      () => this.#stepClock(random.pick(WAIT_HOURS)),
+      () => this.#changeRandomJobs(),
+      () => this.#changeRandomJobs(),
+      () => this.#applyRetention(),
+      () => leader.change(),
+      () => leader.writeFailureRate = random.pick([0, 0, 0.1, 0.4]),
+      () => this.#replaceWorker(),
+      () => random.pick(this.#workers).hang(),
+      () => this.#setPause(!this.#isPaused && random.chance(0.5)),
+      () => {
+        // The new leader cannot know whether the worker will come back.
+        if (random.chance(0.5)) this.#replaceWorker();
+        else random.pick(this.#workers).hang();
+        return leader.change();
+      },
+    ];
+    while (time.monotonicMs() < SAFETY_MS) {
+      await time.run(random.below(random.pick([50, 1_000])));
+      if (this.#violation) throw this.#violation;
+      await random.pick(faults)();
+    }
+    leader.writeFailureRate = 0;
+    await this.#setPause(false);
+  }
+
+  /** Lets the queue become idle, and compares its store with the model. */
+  async #checkIdleQueue() {
+    this.#phase = "calm";
+    for (;;) {
+      this.#lastAssignmentMs = this.time.monotonicMs();
+      await this.#until(() =>
+        this.#requestCount === 0 &&
+        this.time.monotonicMs() > this.#lastAssignmentMs + IDLE_MS
+      );
+      const offsets = this.#model.listUncertainJobs().map((job) => job.offset);
+      if (offsets.length === 0) break;
+      this.#changeJobs(offsets, "canceled");
+    }
+    const { summary } = this.#state.store;
+    this.coverage.storedJobs = this.#model.checkIdleStore(summary);
+    this.coverage.blockedJobs = summary.blocked;
+  }
+
+  async #finishJobs() {
+    this.#phase = "liveness";
+    await this.#applyRetention();
+    if (this.random.chance(0.5)) await this.leader.change();
+    this.#stepClock(Math.max(...WAIT_HOURS) + 1);
+    await this.#until(() => {
+      const { finished } = this.#state;
+      const recordCount = this.#model.jobs.length - finished.floor;
+      return countOpenJobs(this.#state, recordCount) === 0;
+    });
+    // The queue deletes the entries of ended jobs in the background.
+    await this.time.run(5_000);
+  }
+
+  async #until(isDone) {
+    await this.time.until(() => this.#violation || isDone(), LIVENESS_MS);
+    if (this.#violation) throw this.#violation;
+  }
+
+  async #execute(command) {
+    assert.ok((await this.time.settled(this.#log.execute(command))).ok);
+  }
+
+  /** Appends jobs. Half of those with a key have the same one. */
+  async #addJobs(count) {
+    const { random, time } = this;
+    const records = Array.from({ length: count }, () => {
+      const number = random.chance(0.5) ? 0 : random.below(this.#keyCount);
+      const key = random.chance(0.85) ? `k${number}` : undefined;
+      const dueMs = random.chance(0.4) ? time.wallMs() + this.#drawWaitMs() : 0;
+      const offset = this.#model.jobs.length;
+      this.#model.add({ key: this.#isByKey ? key : undefined, dueMs });
+      return {
+        value: encoder.encode(`${offset}`),
+        key: key && encoder.encode(key),
+        headers: dueMs ? withNotBefore([], dueMs) : [],
+      };
+    });
+    this.addTrace(`the log grows to ${this.#model.jobs.length} jobs`);
+    await time.settled(
+      this.#log.propose({ records: encodeRecords(records), count }),
+    );
   }
 
   /**
-   * Records that a worker starts a job, and checks that no other job with its
-   * key is running.
+   * Returns a delay or a backoff. A long one and a step of the clock are whole hours, so
+   * that no job in the store becomes due while the queue is idle.
    */
-  begin(worker: string, offset: number): void {
-    const key = this.getKey(offset);
-    const other = this.#running.get(key);
-    this.addTrace(`${worker} begins ${offset} of key ${key}`);
-    if (other !== undefined) {
-      this.#failure ??= `${other} and ${worker} run jobs of key ${key}`;
-    }
-    if (this.time.wallMs() < this.#dueTimes[offset]) {
-      this.#failure ??= `job ${offset} runs before it is due`;
-    }
-    this.#running.set(key, worker);
+  #drawWaitMs() {
+    const { random } = this;
+    return random.chance(0.3)
+      ? random.below(SHORT_WAIT_MAX_MS)
+      : random.pick(WAIT_HOURS) * HOUR_MS;
+  }
+
+  #stepClock(hours) {
+    this.addTrace(`${hours} hours pass`);
+    this.time.stepWallClock(hours * HOUR_MS);
+    // The queue would notice the step within a minute.
+    this.leader.queues.get(QUEUE)?.pump.wake();
+  }
+
+  /** Deletes the records that the cursor has passed, as retention by age does. */
+  async #applyRetention() {
+    const { offset } = this.#log.sections.cursors.get(QUEUE);
+    this.addTrace(`retention deletes the records before ${offset}`);
+    if (offset <= this.#log.lowestOffset) return;
+    await this.time.settled(this.#log.trim(offset));
+  }
+
+  #addWorker() {
+    const leaseMs = this.random.chance(0.15) ? LONG_LEASE_MS : undefined;
+    this.#workers.push(new SimWorker(this, `w${this.#workerCount++}`, leaseMs));
+  }
+
+  #replaceWorker() {
+    const index = this.random.below(this.#workers.length);
+    this.#workers.splice(index, 1)[0].crash();
+    this.coverage.crashes += 1;
+    this.#addWorker();
+  }
+
+  async #setPause(isPaused) {
+    const kind = isPaused ? "pause" : "resume";
+    this.addTrace(kind);
+    this.#isPaused = false;
+    await this.#execute(encodePauseCommand({ kind, scope: "log", ...QUEUE }));
+    this.leader.queues.get(QUEUE)?.pauseChanged();
+    this.#isPaused = isPaused;
+    if (isPaused) this.coverage.pauses += 1;
+  }
+
+  #changeRandomJobs() {
+    const { random } = this;
+    const offsets = Array.from(
+      { length: 1 + random.below(8) },
+      () => random.below(this.#model.jobs.length),
+    );
+    const decision = random.pick(["canceled", "canceled", "dead", "released"]);
+    this.#changeJobs([...new Set(offsets)], decision);
+  }
+
+  /** Cancels or discards jobs, or makes them due, in the background. */
+  #changeJobs(offsets, decision) {
+    const model = this.#model;
+    const isCanceled = decision === "canceled";
+    const outcome = isCanceled ? "done" : decision;
+    for (const offset of offsets) model.request(offset, decision);
+    this.addTrace(`the operator requests that ${offsets} be ${decision}`);
+    this.#requestCount += 1;
+    this.queue.applyOperatorResults(
+      offsets.map((offset) => (
+        { offset, attempt: 0, epoch: 0, outcome, isCanceled }
+      )),
+    ).then((ended) => {
+      this.addTrace(`${offsets} are ${decision}, except for [${ended}]`);
+      for (const offset of offsets) {
+        if (ended.includes(offset)) model.refuse(offset, decision);
+        else model.confirm(offset, decision);
+      }
+      if (isCanceled) this.coverage.cancellations += offsets.length - ended.length;
+    }).catch((error) => {
+      if (!isProglogError(error)) this.#violation ??= error;
+    }).finally(() => this.#requestCount -= 1);
   }
 
   /** Adds a line to the trace, whose last lines are shown on failure. */
-  addTrace(event: string): void {
-    if (this.#failure !== undefined) return;
-    this.#events.push(`${this.time.monotonicMs()} ms: ${event}`);
-    if (this.#events.length > EVENTS_MAX) this.#events.shift();
+  addTrace(event) {
+    if (this.#violation) return;
+    this.events.push(`${this.time.monotonicMs()} ms: ${event}`);
+    if (this.events.length > EVENTS_MAX) this.events.shift();
   }
 
-  #checkFailure(): void {
-    if (this.#failure === undefined) return;
-    throw new Error([this.#failure, ...this.#events].join("\n"));
+  /** Runs a check inside a call of the queue, which must not see its failure. */
+  #check(check) {
+    try {
+      check();
+    } catch (error) {
+      this.#violation ??= error;
+    }
   }
 
-  /** Records that a worker has stopped running a job. */
-  end(worker: string, offset: number): void {
-    const key = this.getKey(offset);
-    if (this.#running.get(key) === worker) this.#running.delete(key);
-  }
-
-  /** Records the outcome of one attempt. */
-  recordOutcome(offset: number, outcome: "done" | "retry" | "dead"): void {
-    if (outcome === "done") return void this.#done.add(offset);
-    const used = outcome === "dead" ? ATTEMPTS_MAX : 1;
-    this.#failures.set(offset, (this.#failures.get(offset) ?? 0) + used);
-  }
-
-  /** Records that a worker lost a job. */
-  lost(offset: number): void {
-    this.#losses.set(offset, (this.#losses.get(offset) ?? 0) + 1);
-  }
-
-  async #setPause(kind: "pause" | "resume"): Promise<void> {
-    this.addTrace(kind);
-    this.#isPaused = false;
-    const command = encodePauseCommand({ kind, scope: "log", ...QUEUE });
-    assert.ok((await this.time.settled(this.#log.execute(command))).ok);
-    this.queues.get(QUEUE)?.pauseChanged();
-    this.#isPaused = kind === "pause";
-    if (this.#isPaused) this.coverage.pauses += 1;
-  }
-
-  /** Checks that the leader may assign jobs to a worker now. */
-  checkAssignment(): void {
-    if (this.#isPaused) this.#failure ??= "a paused queue assigned a job";
-  }
-
-  async #changeLeader(): Promise<void> {
-    this.#term += 1;
-    this.addTrace(`leader ${this.#term}`);
-    this.coverage.leaders += 1;
-    this.queues.close();
-    // A new leader has applied everything that the previous one committed.
-    await this.time.until(() => this.#applying === 0);
-    this.queues = this.#newLeader();
-  }
-
-  #newLeader(): LeaderQueues {
-    const term = this.#term;
-    const { sections } = this.#log;
-    return new LeaderQueues({
-      replica: this.#group(term),
-      ledgers: { has: () => false },
-      nodeBudget: new NodeBudget(undefined, {
-        jobs: this.random.pick(JOB_MEMORY_BYTES),
-      }),
-      log: (name) => {
-        const id = sections.logs.findId(name);
-        if (id === undefined) return undefined;
-        const log = withColdReads(this.#log.log(id), () => this.#missCache());
-        return Object.create(log, {
-          lowestOffset: { get: () => log.lowestOffset },
-          stableOffset: { get: () => log.stableOffset },
-          mayHaveGaps: { get: () => log.mayHaveGaps },
-          read: { value: log.read.bind(log) },
-          whenReadable: { value: log.whenReadable.bind(log) },
-          propose: {
-            value: (proposal: Parameters<ServedLog["propose"]>[0]) =>
-              this.#commit(term, () => log.propose(proposal)),
-          },
-        });
-      },
-      clock: this.time,
-      scheduler: this.time,
-      timeSlicer: new TimeSlicer({ clock: this.time, scheduler: this.time }),
+  /** Checks that the leader may send these jobs to a worker now. */
+  checkAssignment(jobs) {
+    this.#lastAssignmentMs = this.time.monotonicMs();
+    this.#check(() => {
+      assert.ok(!this.#isPaused, "a paused queue assigned a job");
+      for (const { offset, record } of jobs) {
+        const [{ value }] = decodeRecords(record);
+        assert.equal(decoder.decode(value), `${offset}`);
+        this.#model.checkAssignment(offset);
+        if (offset < this.#log.lowestOffset) this.coverage.runsAfterRetention++;
+      }
     });
   }
 
-  /** Makes one read in five cold. A few wait long enough for a leader change. */
-  #missCache(): Promise<void> | undefined {
-    if (this.random.below(5) > 0) return undefined;
-    this.coverage.coldReads += 1;
-    const delayMs = this.random.below(this.random.below(20) === 0 ? 500 : 10);
-    return new Promise((resolve) => this.time.after(delayMs, resolve));
+  /** Records that a worker starts a job. */
+  begin(worker, offset) {
+    const { key } = this.#model.jobs[offset];
+    this.addTrace(`${worker} begins ${offset} of key ${key}`);
+    this.#check(() => this.#model.begin(worker, offset));
   }
 
-  #group(term: number): GroupReplica {
-    const limits = { bytesMax: undefined, ageMaxMs: undefined };
-    const group = toGroupReplica(this.#log, limits);
-    return {
-      ...group,
-      isLeader: true,
-      featureGate: {
-        ...group.featureGate,
-        require: (feature) =>
-          this.#commit(term, () => group.featureGate.require(feature)),
-      },
-      execute: (command) => this.#commit(term, () => group.execute(command)),
-    };
+  /** Records that a worker has stopped running a job. */
+  end(worker, offset) {
+    this.#model.end(worker, offset);
   }
 
-  /**
-   * Runs `apply` with random delays before and after it. If the leader changes
-   * before, the entry is lost. If it changes after, the outcome is unknown.
-   */
-  async #commit<T>(term: number, apply: () => Promise<T>): Promise<T> {
-    await this.#pause();
-    if (term !== this.#term) throw new ProglogError("not_leader", "Replaced");
-    this.#applying += 1;
-    const result = await apply().finally(() => this.#applying -= 1);
-    await this.#pause();
-    if (term === this.#term) return result;
-    throw new ProglogError("unavailable", "Replaced");
+  /** Records that a worker has lost a job. */
+  lost(offset) {
+    this.#model.jobs[offset].lossCount += 1;
   }
 
-  #pause(): Promise<void> {
-    const delayMs = this.random.below(20);
-    return new Promise((resolve) => this.time.after(delayMs, resolve));
+  /** Returns the result of an attempt. One job in 20 always fails. */
+  runHandler(offset) {
+    const result = offset % 20 === 3 ? { outcome: "retry" } : this.#drawResult();
+    this.#model.request(offset, result.outcome);
+    return result;
   }
 
-  /**
-   * Checks that every job is done, or has exactly one dead letter and has used
-   * all its attempts.
-   */
-  #check(): void {
-    const letters = this.#letters();
+  #drawResult() {
+    const { random } = this;
+    if (this.#phase === "liveness" || random.chance(this.#successRate)) {
+      return { outcome: "done" };
+    }
+    if (random.chance(0.1)) return { outcome: "dead" };
+    const outcome = random.chance(0.3) ? "postponed" : "retry";
+    return { outcome, retryAfterMs: this.#drawWaitMs() };
+  }
+
+  /** Records that the queue has committed a result that a worker sent at `sentMs`. */
+  confirm({ offset, outcome, retryAfterMs = 0 }, sentMs) {
+    this.addTrace(`${offset} is confirmed as ${outcome}`);
+    this.#check(() => this.#model.confirm(offset, outcome, sentMs + retryAfterMs));
+  }
+
+  #checkLetters() {
+    const log = this.#log.findLog("default.dead");
+    const letters = readAllRecords(log).map(({ headers, value }) => {
+      const header = headers.find(({ name }) => name === DEAD_HEADERS.offset);
+      assert.equal(decoder.decode(value), decoder.decode(header.value));
+      return Number(decoder.decode(value));
+    });
     this.coverage.letters = letters.length;
-    assert.equal(
-      new Set(letters).size,
-      letters.length,
-      `duplicate dead letter in ${letters}`,
-    );
-    const ended = new Set([...this.#done, ...letters]);
-    const lost = Array.from({ length: JOBS }, (_, n) => n)
-      .filter((offset) => !ended.has(offset));
-    assert.deepEqual(lost, [], "jobs are lost");
-    for (const offset of letters) {
-      // A job's first loss uses no attempt (see core/cluster/queues/job_dispatcher.ts).
-      const countedLosses = Math.max(0, (this.#losses.get(offset) ?? 0) - 1);
-      const used = (this.#failures.get(offset) ?? 0) + countedLosses;
-      assert.ok(
-        used >= ATTEMPTS_MAX,
-        `job ${offset} is dead after ${used} failures`,
-      );
-    }
+    this.#model.checkEndings(letters);
   }
 
-  /** Returns the job offsets of all dead letters. */
-  #letters(): number[] {
-    const id = this.#log.sections.logs.findId("default.dead");
-    if (id === undefined) return [];
-    const log = this.#log.log(id);
-    const letters: number[] = [];
-    for (let next = 0; next < log.stableOffset;) {
-      const batch = assertWarm(log.read({
-        ...{ offset: offsetOf(next), endOffset: log.stableOffset },
-        ...{ bytesMax: 1_000_000, headroomBytes: 0 },
-      }));
-      assert.ok(batch);
-      const bytes = batch.buffer.subarray(batch.recordsStart);
-      for (const { headers } of decodeRecords(bytes)) {
-        const header = headers.find(({ name }) => name === DEAD_HEADERS.offset);
-        letters.push(Number(new TextDecoder().decode(header?.value)));
-      }
-      next = batch.baseOffset + batch.count;
-    }
-    return letters;
+  /** Checks that ended jobs take no space in the store or in the replicated state. */
+  #checkNothingRemains() {
+    const { epoch, finished, failed, dead, deletedCount, store } = this.#state;
+    const log = this.#log.findLog(storeName(QUEUE.logId, epoch));
+    assert.deepEqual(listLiveKeys(log), []);
+    assert.equal(finished.floor, this.#model.jobs.length);
+    const { runs, chainCount } = store.summary;
+    const counts = {
+      ...{ failed: failed.size, dead: dead.length, deletedCount, chainCount },
+      ...{ returned: store.returned.size, ended: store.endedCount },
+      runs: runs.length,
+    };
+    assert.deepEqual(Object.entries(counts).filter(([, n]) => n !== 0), []);
   }
 }

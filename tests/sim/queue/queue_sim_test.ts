@@ -3,25 +3,20 @@
 import assert from "node:assert/strict";
 import { scale } from "../../support/scale.ts";
 import { SEED } from "../../support/seed.ts";
-import { type Coverage, runQueueSeed } from "./queue_sim.ts";
+import { runQueueSeed } from "./queue_sim.ts";
 
 const SEEDS = Number(
   Deno.env.get("QUEUE_SIM_SEEDS") ?? scale({ small: 5, full: 15 }),
 );
 
-Deno.test("a queue finishes every job and runs one job per key at a time, despite worker and leader failures", async () => {
-  const total: Coverage = {
-    leaders: 0,
-    crashes: 0,
-    hangs: 0,
-    lostResponses: 0,
-    letters: 0,
-    coldReads: 0,
-    pauses: 0,
-  };
+Deno.test("a queue runs every job on time and in the order of its key, despite worker, leader and write failures", async () => {
+  const total = {};
   for (let seed = SEED; seed < SEED + SEEDS; seed++) {
-    const coverage = await runQueueSeed(seed);
-    for (const name in total) total[name] += coverage[name];
+    for (const [name, count] of Object.entries(await runQueueSeed(seed))) {
+      total[name] = (total[name] ?? 0) + count;
+    }
   }
-  assert.ok(Object.values(total).every((count) => count > SEEDS / 2));
+  for (const [name, count] of Object.entries(total)) {
+    assert.ok(count > SEEDS / 2, `${name}: ${count}`);
+  }
 });

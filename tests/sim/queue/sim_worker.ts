@@ -11,7 +11,7 @@ import type {
 } from "../../../net/service/queues/worker_link.ts";
 import type { QueueSim } from "./queue_sim.ts";
 
-const LEASE_MS = 1_000;
+const LEASE_DEFAULT_MS = 1_000;
 
 interface HeldJob {
   readonly attempt: number;
@@ -24,6 +24,7 @@ interface HeldJob {
 export class SimWorker {
   readonly #sim: QueueSim;
   readonly #name: string;
+  readonly #leaseMs: number;
   readonly #jobs = new Map<number, HeldJob>();
   #link: WorkerLink | undefined;
   /** The last link whose join has completed. */
@@ -37,8 +38,9 @@ export class SimWorker {
   #isDead = false;
   #hangsUntilMs = 0;
 
-  constructor(sim: QueueSim, name: string) {
+  constructor(sim: QueueSim, name: string, leaseMs = LEASE_DEFAULT_MS) {
     this.#sim = sim;
+    this.#leaseMs = leaseMs;
     this.#name = name;
     this.#connect();
     this.#heartbeat();
@@ -66,7 +68,7 @@ export class SimWorker {
   hang(): void {
     const { time, random, coverage } = this.#sim;
     coverage.hangs += 1;
-    const forMs = random.between({ from: 100, to: 3 * LEASE_MS });
+    const forMs = random.between({ from: 100, to: 3 * LEASE_DEFAULT_MS });
     this.#hangsUntilMs = time.monotonicMs() + forMs;
     this.#sim.addTrace(`${this.#name} hangs for ${forMs} ms`);
   }
@@ -91,12 +93,12 @@ export class SimWorker {
       this.#queue?.renew(this.#name);
       this.#extendLease(time.monotonicMs());
     }
-    time.after(LEASE_MS / 10, () => this.#heartbeat());
+    time.after(this.#leaseMs / 10, () => this.#heartbeat());
   }
 
   #extendLease(fromMs: number): void {
     const { time } = this.#sim;
-    this.#leaseEndMs = Math.max(this.#leaseEndMs, fromMs + LEASE_MS);
+    this.#leaseEndMs = Math.max(this.#leaseEndMs, fromMs + this.#leaseMs);
     time.after(this.#leaseEndMs - time.monotonicMs(), () => {
       if (time.monotonicMs() >= this.#leaseEndMs) this.#loseAll();
     });
@@ -109,7 +111,7 @@ export class SimWorker {
     const link: WorkerLink = {
       kind: "stream",
       deliver: (jobs) => {
-        this.#sim.checkAssignment();
+        this.#sim.checkAssignment(jobs);
         this.#receive(link, jobs);
         return true;
       },
@@ -125,7 +127,7 @@ export class SimWorker {
     }));
     try {
       const { lost, settled } = await queue.join(this.#name, {
-        leaseMs: LEASE_MS,
+        leaseMs: this.#leaseMs,
         holding,
         call: { link, capacity: 1 + random.below(3) },
       });
@@ -180,31 +182,32 @@ export class SimWorker {
     const job: HeldJob = { attempt, epoch, result: undefined };
     this.#sim.begin(this.#name, offset);
     this.#jobs.set(offset, job);
-    time.after(random.below(400), () => {
+    time.after(random.below(random.chance(0.03) ? 3_000 : 300), () => {
       if (this.#isDead) return;
-      const outcome = this.#outcome(offset);
-      const result = { offset, attempt, epoch, outcome };
-      this.#sim.recordOutcome(offset, outcome);
+      const result = { offset, attempt, epoch, ...this.#sim.runHandler(offset) };
       if (this.#jobs.get(offset) !== job) {
         // The job was revoked. Sometimes report the late result anyway, unless
         // the job has been assigned to this worker again.
         const isSent = !this.#jobs.has(offset) && random.chance(0.5);
-        if (isSent) this.#queue?.settle(this.#name, [result]);
+        if (isSent) this.#sendLate(result);
         return;
       }
       this.#sim.end(this.#name, offset);
-      this.#sim.addTrace(`${this.#name} ends ${offset}: ${outcome}`);
+      this.#sim.addTrace(`${this.#name} ends ${offset}: ${result.outcome} ${result.retryAfterMs ?? ""}`);
       job.result = result;
       this.#send(result);
       if (random.chance(0.1)) this.#send(result);
     });
   }
 
-  #outcome(offset: number): "done" | "retry" | "dead" {
-    const { random, isLivenessPhase } = this.#sim;
-    if (offset % 20 === 3) return "retry";
-    if (isLivenessPhase) return "done";
-    return random.chance(0.7) ? "done" : random.chance(0.9) ? "retry" : "dead";
+  /** Reports the result of a job that the worker has lost. */
+  #sendLate(result: JobResult): void {
+    const queue = this.#queue;
+    queue?.recallSucceededJobs([result]).then(() => {
+      if (!this.#jobs.has(result.offset)) queue.settle(this.#name, [result]);
+    }, (error) => {
+      if (!(error instanceof ProglogError)) throw error;
+    });
   }
 
   #send(result: JobResult): void {
@@ -214,9 +217,11 @@ export class SimWorker {
       return;
     }
     const settling = this.#queue?.settle(this.#name, [result]);
+    const sentMs = this.#sim.time.wallMs();
     if (settling?.lost.length) this.#sim.lost(result.offset);
     settling?.written.then(
       () => {
+        if (settling.lost.length === 0) this.#sim.confirm(result, sentMs);
         const isOpen = this.#jobs.get(result.offset)?.result === result;
         if (isOpen) this.#forget(result.offset);
       },

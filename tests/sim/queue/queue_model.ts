@@ -1,0 +1,182 @@
+/**
+ * The model of the queue simulator. It knows only what producers, workers and the operator
+ * have sent and were told. Each check throws if the queue contradicts that.
+ */
+import assert from "node:assert/strict";
+
+/** The number of failed attempts after which a job is dead. */
+export const ATTEMPTS_MAX = 3;
+
+/** What the clients know about one job. */
+class ModelJob {
+  /** The ending that the queue has confirmed: "done", "dead", "canceled" or "unknown". */
+  ending;
+  /** The endings that a client has requested, with or without a confirmation. */
+  requestedEndings = [];
+  /** The number of failures that handlers have reported. */
+  failureCount = 0;
+  /** The number of times that a worker has lost the job. */
+  lossCount = 0;
+  /** Whether the queue has confirmed a failure or a postponement. */
+  hasRetry = false;
+  /** Whether a client has requested a due time that the queue has not confirmed. */
+  isDueTimeUnknown = false;
+  /** Whether the operator has asked to make it due. */
+  isReleased = false;
+
+  constructor({ offset, key, dueMs }) {
+    Object.assign(this, { offset, key, firstDueMs: dueMs, dueMs });
+  }
+
+  get mayBeDead() {
+    // A job's first loss uses no attempt (see core/cluster/queues/job_dispatcher.ts).
+    const usedCount = this.failureCount + Math.max(0, this.lossCount - 1);
+    return usedCount >= ATTEMPTS_MAX || this.requestedEndings.includes("dead");
+  }
+
+  get mayHaveEnded() {
+    return this.requestedEndings.length > 0 || this.mayBeDead;
+  }
+}
+
+/** The jobs of one queue. */
+export class QueueModel {
+  /** The jobs by offset. */
+  readonly jobs = [];
+  readonly #clock;
+  /** The jobs that workers are running, by "worker offset". */
+  readonly #running = new Map();
+
+  constructor(clock) {
+    this.#clock = clock;
+  }
+
+  /** Adds a job. `key` is undefined if nothing orders it, and `dueMs` is 0 without a delay. */
+  add({ key, dueMs }) {
+    this.jobs.push(new ModelJob({ offset: this.jobs.length, key, dueMs }));
+  }
+
+  /** Checks that the queue may assign a job now. */
+  checkAssignment(offset) {
+    const job = this.jobs[offset];
+    assert.ok(!job.ending, `job ${offset} runs after it was ${job.ending}`);
+    // A worker that reports a success takes the job, whatever it waits for.
+    if (job.isReleased || job.requestedEndings.includes("done")) return;
+    const earlyMs = job.dueMs - this.#clock.wallMs();
+    assert.ok(earlyMs <= 0, `job ${offset} runs ${earlyMs} ms early`);
+    if (job.key === undefined) return;
+    const passed = this.jobs.slice(0, offset).find((other) =>
+      other.key === job.key && other.firstDueMs <= job.firstDueMs &&
+      !other.mayHaveEnded && !other.isReleased
+    );
+    if (passed) assert.fail(`${JSON.stringify(job)} overtakes ${JSON.stringify(passed)}`);
+  }
+
+  /** Records that a worker starts a job, and checks that no other job of its key runs. */
+  begin(worker, offset) {
+    const job = this.jobs[offset];
+    for (const [name, other] of this.#running) {
+      // The queue cannot tell a disconnected worker that it has lost its job.
+      const mayBeRevoked = other.requestedEndings.length > 0 || other.isReleased;
+      const conflicts = other === job ||
+        (job.key !== undefined && other.key === job.key);
+      assert.ok(
+        !conflicts || mayBeRevoked,
+        `"${name}" and "${worker} ${offset}" run at the same time`,
+      );
+    }
+    this.#running.set(`${worker} ${offset}`, job);
+  }
+
+  /** Records that a worker has stopped running a job. */
+  end(worker, offset) {
+    this.#running.delete(`${worker} ${offset}`);
+  }
+
+  /** Records the result of a handler, or the decision of the operator, before it is sent. */
+  request(offset, outcome) {
+    const job = this.jobs[offset];
+    if (outcome === "retry") job.failureCount += 1;
+    if (outcome === "released") job.isReleased = true;
+    if (["retry", "postponed", "released"].includes(outcome)) {
+      job.isDueTimeUnknown = true;
+    } else job.requestedEndings.push(outcome);
+  }
+
+  /** Records that the queue has committed a request. `dueMs` is the time of a retry. */
+  confirm(offset, outcome, dueMs = 0) {
+    const job = this.jobs[offset];
+    if (["retry", "postponed", "released"].includes(outcome)) {
+      job.isDueTimeUnknown = job.isReleased;
+      job.hasRetry = true;
+      job.dueMs = dueMs;
+      return;
+    }
+    assert.ok(
+      [undefined, "unknown", outcome].includes(job.ending),
+      `job ${offset} was ${job.ending}, and is ${outcome}`,
+    );
+    job.ending = outcome;
+  }
+
+  /** Records that the queue has refused a decision of the operator, because the job has ended. */
+  refuse(offset, decision) {
+    const job = this.jobs[offset];
+    const index = job.requestedEndings.indexOf(decision);
+    if (index !== -1) job.requestedEndings.splice(index, 1);
+    assert.ok(job.mayHaveEnded, `job ${offset} is open, but cannot be changed`);
+    job.ending ??= "unknown";
+  }
+
+  /** Returns the jobs whose state depends on a request that was not confirmed. */
+  listUncertainJobs() {
+    return this.jobs.filter((job) =>
+      !job.ending && (job.mayHaveEnded || job.isDueTimeUnknown)
+    );
+  }
+
+  /**
+   * Checks the totals of the store. The queue must be idle, every wait must be long, and
+   * no job may be uncertain. Returns the number of open jobs.
+   */
+  checkIdleStore({ delayed, retrying, blocked }) {
+    const nowMs = this.#clock.wallMs();
+    const open = this.jobs.filter((job) => !job.ending);
+    const { due = [], later = [] } = Object.groupBy(
+      open,
+      ({ dueMs }) => dueMs <= nowMs ? "due" : "later",
+    );
+    for (const { offset, key } of due) {
+      const isBlocked = key !== undefined &&
+        later.some((other) => other.key === key && other.hasRetry);
+      assert.ok(isBlocked, `job ${offset} is due, but does not run`);
+    }
+    assert.deepEqual(
+      { waitingForTime: delayed + retrying, blocked },
+      { waitingForTime: later.length, blocked: due.length },
+    );
+    return open.length;
+  }
+
+  /** Checks the end of every job, given the job offsets of all dead letters. */
+  checkEndings(letters) {
+    for (const job of this.jobs) {
+      const { offset, ending, requestedEndings } = job;
+      const count = letters.filter((letter) => letter === offset).length;
+      assert.ok(count <= 1, `job ${offset} has ${count} dead letters`);
+      if (count === 1) {
+        assert.ok(job.mayBeDead, `job ${offset} is dead, but has attempts left`);
+        assert.ok(
+          ending !== "done" && ending !== "canceled",
+          `job ${offset} was ${ending}, and has a dead letter`,
+        );
+        continue;
+      }
+      assert.ok(ending !== "dead", `job ${offset} has no dead letter`);
+      assert.ok(
+        requestedEndings.includes("done") || requestedEndings.includes("canceled"),
+        `job ${offset} is lost`,
+      );
+    }
+  }
+}

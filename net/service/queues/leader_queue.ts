@@ -46,7 +46,7 @@ import { JobWaiters } from "./outcomes/job_waiters.ts";
 import { OperatorResults } from "./outcomes/operator_results.ts";
 import { OutcomeWriter } from "./outcomes/outcome_writer.ts";
 import { ResultWriter } from "./outcomes/result_writer.ts";
-import { JobMover } from "./store/job_mover.ts";
+import { JobMover, type JobMoverOptions } from "./store/job_mover.ts";
 import { JobStore } from "./store/job_store.ts";
 import { endStoredJobs } from "./store/store_cleanup.ts";
 import { MOVED_JOBS_MAX, type StoreWrite } from "./store/store_write.ts";
@@ -78,6 +78,7 @@ export interface LeaderQueueOptions {
   readonly scheduler: Scheduler;
   readonly timeSlicer: TimeSlicer;
   readonly takeover: TakeoverPoint;
+  readonly waitForEarlierWrites: JobMoverOptions["waitForEarlierWrites"];
   /** Logs a warning for the operator. */
   readonly warn?:
     | ((message: string, fields: Record<string, string | number>) => void)
@@ -190,6 +191,7 @@ export class LeaderQueue {
       ...{ ...base, share, writer: this.storeWriter },
       isPinned: (offset) => this.#operator.isPinned(offset),
       getDemand: () => this.#getDemand(),
+      getOrderedEnd: () => this.#pump.orderedEnd,
       onChange: () => this.#jobsChanged(),
       warn: (message, fields) =>
         options.warn?.(message, {
@@ -236,6 +238,11 @@ export class LeaderQueue {
   /** Whether the queue has ended. */
   get isEnded(): boolean {
     return this.#ended.signal.aborted;
+  }
+
+  /** Settles when the outcomes that are in flight have been applied, or have failed. */
+  get lastOutcomes(): Promise<void> {
+    return this.#outcomeWriter.lastBatchApplied;
   }
 
   /** The replicated state of the queue. */

@@ -61,6 +61,8 @@ export class LeaderQueues {
   /** The end of each log with a queue at that time. */
   readonly #takeoverEnds = new Map<LogId, number>();
   #leaderSinceMs = 0;
+  /** The outcomes that the ended instances of each queue had in flight. */
+  readonly #lastWrites = new WeakMap<QueueState, Promise<void>>();
 
   constructor(options: LeaderQueuesOptions) {
     this.#options = options;
@@ -115,7 +117,7 @@ export class LeaderQueues {
 
   /** Returns a queue, and opens it if necessary. Throws `not_found`. */
   open(state: QueueState): LeaderQueue {
-    const { replica, log: findLog, clock, scheduler } = this.#options;
+    const { replica, ledgers, log: findLog, clock, scheduler } = this.#options;
     const key = toKey(state);
     const existing = this.#queues.get(key);
     if (existing?.state === state) return existing;
@@ -124,9 +126,10 @@ export class LeaderQueues {
     const log = findLog(logName());
     if (log === undefined) throw logDeletedError(state);
     const logQueues = this.#queuesByLog.get(state.logId) ?? new Set();
-    const queue = new LeaderQueue({
+    const earlierWrites = this.#lastWrites.get(state);
+    const queue: LeaderQueue = new LeaderQueue({
       ...{ state, replica, log, findLog, logName, clock, scheduler },
-      ledgers: this.#options.ledgers,
+      ledgers,
       memory: this.#memory,
       findThrottle: () => this.#findThrottle(state),
       recordBytesMax: this.#options.recordBytesMax,
@@ -134,7 +137,11 @@ export class LeaderQueues {
       timeSlicer: this.#options.timeSlicer,
       warn: this.#options.warn,
       takeover: this.#getTakeoverPoint(state.logId),
+      waitForEarlierWrites: earlierWrites &&
+        (() => earlierWrites.then(() => ledgers.waitForFailedWrites())),
       onEnd: () => {
+        const writes = Promise.allSettled([earlierWrites, queue.lastOutcomes]);
+        this.#lastWrites.set(state, writes.then(() => undefined));
         if (queue.state.workers.size > 0) {
           this.#takeoverMs = clock.monotonicMs();
           this.#takeoverEnds.set(state.logId, log.endOffset);

@@ -69,7 +69,9 @@ export class QueueModel {
       other.key === job.key && other.firstDueMs <= job.firstDueMs &&
       !other.mayHaveEnded && !other.isReleased
     );
-    if (passed) assert.fail(`${JSON.stringify(job)} overtakes ${JSON.stringify(passed)}`);
+    if (passed) {
+      assert.fail(`${JSON.stringify(job)} overtakes ${JSON.stringify(passed)}`);
+    }
   }
 
   /** Records that a worker starts a job, and checks that no other job of its key runs. */
@@ -77,7 +79,8 @@ export class QueueModel {
     const job = this.jobs[offset];
     for (const [name, other] of this.#running) {
       // The queue cannot tell a disconnected worker that it has lost its job.
-      const mayBeRevoked = other.requestedEndings.length > 0 || other.isReleased;
+      const mayBeRevoked = other.requestedEndings.length > 0 ||
+        other.isReleased;
       const conflicts = other === job ||
         (job.key !== undefined && other.key === job.key);
       assert.ok(
@@ -165,7 +168,10 @@ export class QueueModel {
       const count = letters.filter((letter) => letter === offset).length;
       assert.ok(count <= 1, `job ${offset} has ${count} dead letters`);
       if (count === 1) {
-        assert.ok(job.mayBeDead, `job ${offset} is dead, but has attempts left`);
+        assert.ok(
+          job.mayBeDead,
+          `job ${offset} is dead, but has attempts left`,
+        );
         assert.ok(
           ending !== "done" && ending !== "canceled",
           `job ${offset} was ${ending}, and has a dead letter`,
@@ -174,7 +180,8 @@ export class QueueModel {
       }
       assert.ok(ending !== "dead", `job ${offset} has no dead letter`);
       assert.ok(
-        requestedEndings.includes("done") || requestedEndings.includes("canceled"),
+        requestedEndings.includes("done") ||
+          requestedEndings.includes("canceled"),
         `job ${offset} is lost`,
       );
     }

@@ -315,7 +315,9 @@ export class QueueSim {
         if (ended.includes(offset)) model.refuse(offset, decision);
         else model.confirm(offset, decision);
       }
-      if (isCanceled) this.coverage.cancellations += offsets.length - ended.length;
+      if (isCanceled) {
+        this.coverage.cancellations += offsets.length - ended.length;
+      }
     }).catch((error) => {
       if (!isProglogError(error)) this.#violation ??= error;
     }).finally(() => this.#requestCount -= 1);
@@ -370,7 +372,9 @@ export class QueueSim {
 
   /** Returns the result of an attempt. One job in 20 always fails. */
   runHandler(offset) {
-    const result = offset % 20 === 3 ? { outcome: "retry" } : this.#drawResult();
+    const result = offset % 20 === 3
+      ? { outcome: "retry" }
+      : this.#drawResult();
     this.#model.request(offset, result.outcome);
     return result;
   }
@@ -388,7 +392,9 @@ export class QueueSim {
   /** Records that the queue has committed a result that a worker sent at `sentMs`. */
   confirm({ offset, outcome, retryAfterMs = 0 }, sentMs) {
     this.addTrace(`${offset} is confirmed as ${outcome}`);
-    this.#check(() => this.#model.confirm(offset, outcome, sentMs + retryAfterMs));
+    this.#check(() =>
+      this.#model.confirm(offset, outcome, sentMs + retryAfterMs)
+    );
   }
 
   #checkLetters() {

@@ -22,7 +22,8 @@ export function interceptWrites(group, commit) {
       require: (feature) => commit(() => featureGate.require(feature)),
     },
     atomicWriter: {
-      execute: (...args) => commit(() => atomicWriter.execute(...args), "atomic"),
+      execute: (...args) =>
+        commit(() => atomicWriter.execute(...args), "atomic"),
       flush: (...args) => commit(() => atomicWriter.flush(...args)),
     },
   };

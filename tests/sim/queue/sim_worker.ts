@@ -184,7 +184,12 @@ export class SimWorker {
     this.#jobs.set(offset, job);
     time.after(random.below(random.chance(0.03) ? 3_000 : 300), () => {
       if (this.#isDead) return;
-      const result = { offset, attempt, epoch, ...this.#sim.runHandler(offset) };
+      const result = {
+        offset,
+        attempt,
+        epoch,
+        ...this.#sim.runHandler(offset),
+      };
       if (this.#jobs.get(offset) !== job) {
         // The job was revoked. Sometimes report the late result anyway, unless
         // the job has been assigned to this worker again.
@@ -193,7 +198,11 @@ export class SimWorker {
         return;
       }
       this.#sim.end(this.#name, offset);
-      this.#sim.addTrace(`${this.#name} ends ${offset}: ${result.outcome} ${result.retryAfterMs ?? ""}`);
+      this.#sim.addTrace(
+        `${this.#name} ends ${offset}: ${result.outcome} ${
+          result.retryAfterMs ?? ""
+        }`,
+      );
       job.result = result;
       this.#send(result);
       if (random.chance(0.1)) this.#send(result);

@@ -124,6 +124,7 @@ export class JobPump implements ThrottledPartition {
       canPark: () => options.mover.canPark,
       inheritedEnd: options.takeover.inheritedEnd,
       ignoresDelays: () => options.findLimits()?.ignoresDelays === 1,
+      onAdvance: (offset) => options.mover.placeJobsBefore(offset),
       onLost: (range) => this.#skip("deleted", range),
       onGap: (range) => this.#skip("done", range),
     });
@@ -149,6 +150,15 @@ export class JobPump implements ThrottledPartition {
     const { takeover, log } = this.#options;
     const end = Math.min(takeover.inheritedEnd, log.stableOffset);
     return !takeover.isOver && this.#scanner.nextOffset < end;
+  }
+
+  /**
+   * The offset below which a delayed job may return from the store. With order by key, the
+   * scan must first have found the earlier jobs of its key, and those that may be running.
+   */
+  get orderedEnd(): number {
+    if (!this.#options.state.isByKey || this.#scanner.isAtEnd) return Infinity;
+    return this.#hasUnreadInheritedJobs ? 0 : this.#scanner.nextOffset;
   }
 
   get isReading(): boolean {
@@ -239,6 +249,7 @@ export class JobPump implements ThrottledPartition {
       if (result === "at_end" || this.#scanner.nextOffset > last) break;
       await this.#pauseAfter(result);
     }
+    mover.placeJobsBefore(last + 1);
     // An earlier leader may have had more memory or a faster clock, so a job may be
     // deferred or ahead of the scan.
     let readCount = 0;
@@ -308,6 +319,7 @@ export class JobPump implements ThrottledPartition {
     const waitMs = takeover.poll();
     if (waitMs === 0) dispatcher.releaseHeldJobs(MOVED_JOBS_MAX);
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
+    mover.placeJobsBefore(this.#scanner.nextOffset);
     dispatcher.activateDueJobs(nowMs, MOVED_JOBS_MAX);
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;

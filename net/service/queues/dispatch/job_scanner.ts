@@ -48,6 +48,8 @@ export interface JobScannerOptions {
   readonly canPark: () => boolean;
   /** The offset below which a worker of an earlier leader may be running a job. */
   readonly inheritedEnd: number;
+  /** Called when a step has added all open jobs below an offset. */
+  readonly onAdvance: (offset: number) => void;
   /** Called for jobs that the scan skips because their loss has been accepted. */
   readonly onLost: (range: OffsetRange) => void;
   /** Called for offsets without a record, such as those of an aborted transaction. */
@@ -77,18 +79,20 @@ export class JobScanner {
   /** Reads up to `countMax` new records, and adds or defers their open jobs. */
   step(nowMs: number, countMax: number): ScanResult {
     if (this.isAtEnd) return "at_end";
-    const { dispatcher, deferred } = this.#options;
+    const { dispatcher, deferred, onAdvance } = this.#options;
     const range = { fromOffset: this.nextOffset, endOffset: Infinity };
     const next = this.#scan(
       range,
       Math.min(countMax, this.#recordsPerStep),
       (job) => {
+        onAdvance(job.offset);
         if (this.#mustDefer(job, nowMs)) deferred.add(job.offset, job.dueMs);
         else dispatcher.add(job, nowMs);
       },
     );
     if (typeof next !== "number") return next;
     this.#nextOffset = next;
+    onAdvance(this.nextOffset);
     this.#recordsPerStep = Math.min(STEP_RECORDS_MAX, 2 * this.#recordsPerStep);
     return "read";
   }

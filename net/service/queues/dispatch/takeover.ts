@@ -66,7 +66,7 @@ export class Takeover {
     this.#absent = new Map(workers);
     this.inheritedEnd = workers.size === 0
       ? 0
-      : Math.min(store.assignedEnd ?? Infinity, point.endOffset);
+      : Math.min(findAssignedEnd(options.state), point.endOffset);
     this.#assignedEnd = this.inheritedEnd;
     this.#requestedEnd = store.assignedEnd;
   }
@@ -129,4 +129,14 @@ export class Takeover {
     this.#firstBound ||= endOffset;
     commitBound(endOffset);
   }
+}
+
+/**
+ * Returns the offset from which no job of the main line is inherited. With order by key,
+ * a job that precedes a returned one may have the key of a job that is running.
+ */
+function findAssignedEnd({ isByKey, store }: QueueState): number {
+  const { assignedEnd = Infinity, returned } = store;
+  if (!isByKey) return assignedEnd;
+  return returned.keys().reduce((a, b) => Math.max(a, b), assignedEnd);
 }

@@ -6,6 +6,7 @@
  * Only a queue that has had a worker parks and returns jobs, so that inspecting a queue
  * or importing its progress has no side effects.
  */
+import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
 import type {
   JobStatus,
   StoreView,
@@ -68,6 +69,13 @@ export interface JobMoverOptions extends JobParkingOptions {
   readonly hasHadWorker: () => boolean;
   /** Returns the number of returned jobs that should be ready. */
   readonly getDemand: () => number;
+  /** Returns the offset below which a delayed job may return (`JobPump.orderedEnd`). */
+  readonly getOrderedEnd: () => number;
+  /**
+   * Resolves when the writes of an earlier instance of the queue can no longer change a
+   * job. It is undefined if this node has had no such instance.
+   */
+  readonly waitForEarlierWrites: (() => Promise<void>) | undefined;
   /** Called when jobs have changed their state without a write. */
   readonly onChange: () => void;
   /** Logs a warning about the queue. */
@@ -92,6 +100,8 @@ export class JobMover implements StoreView {
   readonly #tasks: readonly Task[];
   /** Whether workers of an earlier leader may hold the jobs that had returned. */
   readonly #hasInheritedJobs: boolean;
+  /** The loaded jobs that wait for the scan of the main line, highest offset first. */
+  #unplacedJobs: PlacedJob[] = [];
   #firstTimer: Timer | undefined;
   #isLoaded: boolean;
   /** The current pass over the tasks, if there is one. */
@@ -113,7 +123,7 @@ export class JobMover implements StoreView {
     this.#firstTimer = findEarliest(store.queue.store.summary.runs);
     this.#hasInheritedJobs = store.queue.workers.size > 0;
     this.#isLoaded = store.queue.store.returned.size === 0 &&
-      !store.needsRepair;
+      !store.needsRepair && options.waitForEarlierWrites === undefined;
     this.#tasks = this.#listTasks();
     options.signal.addEventListener("abort", () => this.#cancelTimer());
   }
@@ -212,6 +222,20 @@ export class JobMover implements StoreView {
       this.#activate(job, { isInherited: false });
     }
     this.#firstTimer = findEarliest(this.#state.summary.runs);
+  }
+
+  /**
+   * Adds to the dispatcher the delayed jobs below an offset that had returned before the
+   * queue was loaded. They must follow the earlier jobs of their keys on the main line, so
+   * call it as the scan advances.
+   */
+  placeJobsBefore(endOffset: number): void {
+    const { dispatcher, clock } = this.#options;
+    const jobs = this.#unplacedJobs;
+    while ((jobs.at(-1)?.offset ?? Infinity) < endOffset) {
+      this.#activate(jobs.pop()!, { isInherited: this.#hasInheritedJobs });
+      dispatcher.activateDueJobs(clock.wallMs(), MOVED_JOBS_MAX);
+    }
   }
 
   /** Deletes the entries of the ended jobs among some offsets, and releases their keys. */
@@ -333,6 +357,7 @@ export class JobMover implements StoreView {
   async #load(): Promise<void> {
     const { replica, writer, signal, warn } = this.#options;
     const { store } = writer;
+    await this.#options.waitForEarlierWrites?.();
     if (store.needsRepair) {
       const lostEnd = store.id === undefined
         ? 0
@@ -344,6 +369,7 @@ export class JobMover implements StoreView {
     }
     await writer.run(async ({ timeSlicer }) => {
       const isInherited = this.#hasInheritedJobs;
+      const unplaced: PlacedJob[] = [];
       for (const [offset, { isOpen }] of this.#state.returned) {
         if (!isOpen) continue;
         await timeSlicer.yieldIfDue();
@@ -351,8 +377,13 @@ export class JobMover implements StoreView {
           { signal },
           () => store.readReturned(offset),
         );
-        this.#activate(job, { isInherited });
+        if (
+          store.queue.isByKey && !this.#isRetry(job) && job.state === "delayed"
+        ) {
+          unplaced.push({ ...job, record: EMPTY_BYTES });
+        } else this.#activate(job, { isInherited });
       }
+      this.#unplacedJobs = unplaced.sort((a, b) => b.offset - a.offset);
     });
     this.#isLoaded = true;
   }
@@ -367,8 +398,7 @@ export class JobMover implements StoreView {
     if (!isJobActive(queue, offset) || dispatcher.get(offset)) return;
     const failure = queue.failed.get(offset);
     const { attempts, dueMs } = failure ?? job;
-    const isRetry = state === "retrying" || attempts > job.attempts ||
-      (state === "blocked" && failure !== undefined);
+    const isRetry = this.#isRetry(job);
     const origin = state === "blocked" ? "chain" : "timer";
     dispatcher.add(
       {
@@ -381,10 +411,22 @@ export class JobMover implements StoreView {
     );
   }
 
+  /** Reports whether a returned job has started before, and so has a place in its key. */
+  #isRetry({ offset, state, attempts }: PlacedJob): boolean {
+    const { clock, writer: { store: { queue } } } = this.#options;
+    const failure = queue.failed.get(offset);
+    if (state === "retrying") return true;
+    if (failure === undefined) return false;
+    // Without a failed attempt, it was postponed, or an operator has made it due.
+    return state === "blocked" || failure.attempts > attempts ||
+      failure.dueMs > clock.wallMs();
+  }
+
   #getReturnDelayMs(): number {
-    const { clock, hasHadWorker } = this.#options;
+    const { clock, hasHadWorker, getOrderedEnd } = this.#options;
     const timer = this.#firstTimer;
     if (timer === undefined || !hasHadWorker()) return Infinity;
+    if (timer.offset >= getOrderedEnd()) return Infinity;
     const delayMs = timer.dueMs - clock.wallMs();
     return delayMs > 0 || this.#countRoom() > 0 ? delayMs : Infinity;
   }
@@ -404,11 +446,12 @@ export class JobMover implements StoreView {
   async #returnDueJobs({ write, timers, timeSlicer }: Draft): Promise<void> {
     const nowMs = this.#options.clock.wallMs();
     const countMax = this.#countRoom();
+    const endOffset = this.#options.getOrderedEnd();
     const taken = new Set<number>();
     let sizeBytes = 0;
     for (let count = 0; count < MOVED_JOBS_MAX; count++) {
       if (taken.size >= countMax || sizeBytes >= RETURNED_BYTES_MAX) return;
-      const timer = await timers.takeDue(nowMs);
+      const timer = await timers.takeDue({ nowMs, endOffset });
       if (timer === undefined) return;
       await timeSlicer.yieldIfDue();
       const job = await write.store.findWaiting(timer.offset, write.signal);

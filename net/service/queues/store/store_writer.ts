@@ -4,7 +4,11 @@
  */
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { Clock, Scheduler } from "../../../../core/env.ts";
-import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  ProglogError,
+} from "../../../../core/errors.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import type { JobStore } from "./job_store.ts";
@@ -22,6 +26,8 @@ export interface StoreWriterOptions extends StoreWriteHost {
   readonly timeSlicer: TimeSlicer;
   /** Called when a write is readable, before the next one is planned. */
   readonly onCommitted: (write: StoreWrite) => void;
+  /** Ends the queue after a write with an unknown outcome. */
+  readonly onFailure: (cause: unknown) => void;
 }
 
 /** A write that is being planned. */
@@ -122,6 +128,11 @@ export class StoreWriter {
     this.#isCommitting = true;
     try {
       await write.commit();
+    } catch (error) {
+      // The write may still move jobs, and then their outcomes would miss them.
+      const mayCommit = isProglogError(error) && outcomeOf(error) === "unknown";
+      if (mayCommit) this.#options.onFailure(error);
+      throw error;
     } finally {
       this.#isCommitting = false;
     }

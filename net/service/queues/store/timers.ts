@@ -50,10 +50,16 @@ export class Timers {
     return this.#isChanged;
   }
 
-  /** Removes and returns the earliest timer, unless it is due after `nowMs`. */
-  async takeDue(nowMs: number): Promise<Timer | undefined> {
+  /** Removes and returns the earliest timer, if it is due and its job is below `endOffset`. */
+  async takeDue(
+    { nowMs, endOffset }: {
+      readonly nowMs: number;
+      readonly endOffset: number;
+    },
+  ): Promise<Timer | undefined> {
     const run = findEarliest(this.#runs);
-    return run && run.dueMs <= nowMs ? await this.#take(run) : undefined;
+    const isDue = run && run.dueMs <= nowMs && run.offset < endOffset;
+    return isDue ? await this.#take(run) : undefined;
   }
 
   /** Discards all runs. The caller must delete their pages. */

@@ -87,6 +87,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     flags: ["--no-lock"],
   },
   {
+    name: "waiting-jobs",
+    file: "waiting_jobs.ts",
+    summary: "work queues with millions of delayed or dead jobs",
+  },
+  {
     name: "manifest",
     file: "manifest_bench.ts",
     summary: "pack jobs with a large manifest",

@@ -223,7 +223,7 @@ export const QUEUE_LEASE_MAX_MS = 12 * HOUR_MS;
 /**
  * Maximum number of waiting jobs that the leader tracks per queue: jobs that
  * are delayed, await a retry, or are blocked by an earlier job with the same
- * key. At the limit, later jobs are not dispatched.
+ * key. At the limit, later jobs are not dispatched. A queue with a store stays below it.
  */
 export const QUEUE_WAITING_JOBS_MAX = 250_000;
 /**
@@ -232,8 +232,8 @@ export const QUEUE_WAITING_JOBS_MAX = 250_000;
  */
 export const QUEUE_DEFERRED_JOBS_MAX = 10_000_000;
 /**
- * Maximum size of the expired records that a log retains because their jobs are
- * unfinished.
+ * Maximum size of the expired records that a log retains for the unfinished jobs of an
+ * abandoned queue.
  */
 export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
 /** The time without a worker or progress after which a queue counts as abandoned. */

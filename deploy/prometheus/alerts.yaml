@@ -330,7 +330,7 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is at its limit of waiting jobs"
-          description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. Discard some, or move long delays to a separate topic. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
+          description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogScheduleLate

@@ -225,8 +225,7 @@ function listQueueLimits(): Row[] {
     row`lease | ${duration(LIMITS.QUEUE_LEASE_MIN_MS)} to ${
       duration(LIMITS.QUEUE_LEASE_MAX_MS)
     }`,
-    row`delayed, failed or blocked jobs | ${LIMITS.QUEUE_WAITING_JOBS_MAX} for a queue, within the leader's memory pool \`jobs\`; later jobs then wait too`,
-    row`delayed jobs with no finished job between them | ${LIMITS.QUEUE_DEFERRED_JOBS_MAX} for a queue, instead of the limit above`,
+    row`delayed, failed or blocked jobs | only the disk; below feature level 15, ${LIMITS.QUEUE_WAITING_JOBS_MAX} for a queue, or ${LIMITS.QUEUE_DEFERRED_JOBS_MAX} delayed ones with no finished job between them`,
     row`schedules | ${LIMITS.SCHEDULES_PER_TOPIC_MAX} for a topic, each with an ID of ${LIMITS.SCHEDULE_ID_BYTES_MAX} bytes and a record of ${
       size(LIMITS.SCHEDULE_RECORD_BYTES_MAX)
     }`,

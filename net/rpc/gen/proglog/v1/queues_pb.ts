@@ -1118,7 +1118,8 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   dueMs: bigint;
 
   /**
-   * The worker that holds it; empty if none does.
+   * The worker that holds it, or that may hold a ready job and has been absent since an
+   * election; empty if there is none.
    *
    * @generated from field: string worker = 6;
    */
@@ -1190,7 +1191,7 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   finishedMs: bigint;
 
   /**
-   * Whether it is done because it was canceled.
+   * Whether it is done because it was canceled, dropped, or skipped by a reset.
    *
    * @generated from field: bool is_canceled = 17;
    */
@@ -1511,7 +1512,7 @@ export const RequeueLettersRequestSchema: GenMessage<RequeueLettersRequest> = /*
  */
 export type RequeueLettersResponse = Message<"proglog.v1.RequeueLettersResponse"> & {
   /**
-   * Number of jobs that were appended, by log.
+   * Number of jobs that were retried, by log.
    *
    * @generated from field: map<string, uint32> requeued = 1;
    */
@@ -1976,8 +1977,8 @@ export const Queues: GenService<{
     output: typeof PauseQueueResponseSchema;
   },
   /**
-   * Lists the open or dead jobs of a queue, oldest first. Dead jobs need the permission
-   * "consume" on the dead-letter log.
+   * Lists the open or dead jobs of a queue, oldest first, except that jobs which wait
+   * long come last. Dead jobs need the permission "consume" on the dead-letter log.
    *
    * @generated from rpc proglog.v1.Queues.ListJobs
    */
@@ -1997,7 +1998,7 @@ export const Queues: GenService<{
     output: typeof JobInfoSchema;
   },
   /**
-   * Makes open jobs due now, and appends dead jobs to their log again, which needs the
+   * Makes open jobs due now, and opens dead jobs again in their queue, which needs the
    * permission "produce". A running job is taken from its worker. Changing an open job
    * needs the permission "admin" if another subject created the queue.
    *
@@ -2020,7 +2021,7 @@ export const Queues: GenService<{
     output: typeof ChangeJobsResponseSchema;
   },
   /**
-   * Appends the unresolved dead letters of a dead-letter log to their logs again, and moves
+   * Retries the jobs of the unresolved dead letters of a dead-letter log, and moves
    * the cursor "requeue" past them. It needs the permission "produce" on those logs.
    *
    * @generated from rpc proglog.v1.Queues.RequeueLetters

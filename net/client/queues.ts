@@ -411,7 +411,16 @@ export class Queues {
   async import(
     request: MessageInitShape<typeof PutQueueRequestSchema>,
   ): Promise<void> {
-    await this.#callLeader(QueueService.method.putQueue, request);
+    const { storedCount } = await this.#callLeader(
+      QueueService.method.putQueue,
+      request,
+    );
+    if (storedCount === (request.stored?.length ?? 0)) return;
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot import the waiting jobs of a queue: the leader runs a version before 0.9.0",
+      { details: { kind: "older_agent" } },
+    );
   }
 
   /**

@@ -23,6 +23,7 @@ import {
   takeBackup,
   writeBackup,
 } from "./take_backup.ts";
+import { describeMissingStores } from "./stored_jobs.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { copyPermissions } from "../../../net/os/files.ts";
@@ -332,8 +333,9 @@ export function* formatContents(contents: BackupContents) {
     const bytes = ledgers.reduce((sum, log) => sum + log.recordBytes, 0);
     yield `${
       formatSize(bytes)
-    } of idempotency keys, job IDs, results and schedules`;
+    } of idempotency keys, job IDs, results, schedules and waiting jobs`;
   }
+  yield* describeMissingStores(sections);
   yield* formatAccess(reportAccess(sections.access));
 }
 

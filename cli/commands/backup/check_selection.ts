@@ -11,6 +11,7 @@ import {
 import { isExpired } from "../../../core/cluster/logs/log_lifetime.ts";
 import { findFeature } from "../../../core/cluster/topics/name_features.ts";
 import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
+import { hasStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import { fitsTable } from "../../../core/cluster/tables.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -47,11 +48,13 @@ export function findObstacles(
     const gapsReason = mayHaveGaps(log)
       ? checkFeature(context.status, FEATURES.queuesWithGaps)
       : undefined;
-    const hasQueues =
-      context.contents.sections.queues.listByLog(log.id).length > 0;
+    const queues = context.contents.sections.queues.listByLog(log.id);
+    const feature = queues.some(({ store }) => hasStoredJobs(store))
+      ? FEATURES.jobStores
+      : FEATURES.queues;
     const reasons = {
-      queues: hasQueues &&
-        (gapsReason ?? checkFeature(context.status, FEATURES.queues)),
+      queues: queues.length > 0 &&
+        (gapsReason ?? checkFeature(context.status, feature)),
       stream: log.labels.has(STREAM_TYPE_LABEL) && gapsReason,
     };
     return (["queues", "stream"] as const).flatMap((part) =>

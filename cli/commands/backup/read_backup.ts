@@ -56,7 +56,7 @@ export interface BackupContents {
   /** The replicated cluster state: logs, cursors, producers and queues. */
   readonly sections: Sections;
   readonly logs: readonly BackupLog[];
-  /** The ledgers of the logs. */
+  /** The hidden logs: the ledgers of the logs, and the stores of their queues. */
   readonly ledgers: readonly BackupLog[];
   readonly fileBytes: number;
 }

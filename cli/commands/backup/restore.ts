@@ -34,6 +34,7 @@ import {
 import { checkTarget, hasOwnAccess, restoreBackup } from "./restore_backup.ts";
 import {
   addPartitions,
+  addStoredJobs,
   checkTargetNames,
   createLabels,
   getOffsetShift,
@@ -42,6 +43,7 @@ import {
   type SelectionContext,
   toRestoredLog,
 } from "./restore_logs.ts";
+import { describeMissingStores } from "./stored_jobs.ts";
 import {
   canPauseRetention,
   createReport,
@@ -384,12 +386,15 @@ async function restoreSelected(
           skipped,
         );
       }
-      const selections = skipObstacles(contents, requested, skipped);
+      const { selections, stored } = await addStoredJobs(
+        context,
+        skipObstacles(contents, requested, skipped),
+      );
       checkTables(context, await checkTargetNames(context, selections));
       return {
         selections,
         skipped,
-        retention: await runSelection({ ...context, selections }),
+        retention: await runSelection({ ...context, selections, stored }),
       };
     },
   );
@@ -411,12 +416,12 @@ async function restoreSelected(
     });
     return;
   }
-  for (const { log, name } of selections) {
+  for (const { log, name, expired = [] } of selections) {
     const shift = getOffsetShift(log);
     const count = countRecords([log]);
-    const offsetNote = shift === 0
+    const offsetNote = shift === expired.length
       ? ""
-      : `; offset ${shift} in the backup becomes offset 0`;
+      : `; offset ${shift} in the backup becomes offset ${expired.length}`;
     const outcome = isDryRun ? "can be restored" : "restored";
     printEscaped(
       `${name}: ${outcome}, ${formatRecordCount(count)}${offsetNote}`,
@@ -433,6 +438,7 @@ async function restoreSelected(
 
 /** Prints a notice if a log has state that only the restore of a whole cluster brings back. */
 function printOmissions({ sections }: BackupContents, log: BackupLog): void {
+  for (const line of describeMissingStores(sections, log.id)) printNotice(line);
   const hasLimits = sections.topics.find(log.name) !== undefined &&
     sections.queues.listByLog(log.id).some((queue) =>
       findQueueLimits(sections, queue)

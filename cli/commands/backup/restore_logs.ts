@@ -1,7 +1,8 @@
 /**
  * Restores selected logs of a backup into a running cluster. They are created
  * as new logs, and existing logs are never modified. A log that may have gaps keeps
- * its offsets, and those of any other log start at 0.
+ * its offsets. Those of any other log start at 0, or after the offsets of the open jobs
+ * whose records have left it.
  * An interrupted restore resumes by the same mechanism as `proglog copy`.
  */
 import {
@@ -24,9 +25,13 @@ import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
 import { skipRecords } from "../../../core/log/record/record_walk.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
-import type { ConsumeBatch, ProglogClient } from "../../../net/client/mod.ts";
+import type {
+  ConsumeBatch,
+  LogInfo,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { findLog } from "../copy/copy_side.ts";
 import {
@@ -45,8 +50,19 @@ import {
   type BackupLog,
   readBackupRecords,
 } from "./read_backup.ts";
-import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
+import {
+  listExpiredJobs,
+  type OffsetMapping,
+  restoreQueueLimits,
+  restoreQueues,
+} from "./restore_queues.ts";
 import { canPauseRetention } from "./retention_report.ts";
+import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
+
+/** The record that reserves the offset of a job. A compacted log requires its key. */
+const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
+/** Maximum number of such records in one append. */
+const PLACEHOLDERS_PER_APPEND = 10_000;
 
 /** A log in the backup, and the name to restore it under. */
 export interface LogSelection {
@@ -56,6 +72,8 @@ export interface LogSelection {
   readonly omitsQueues?: boolean;
   /** Whether a Durable Stream is restored as a plain log. */
   readonly omitsStream?: boolean;
+  /** The offsets of its open jobs that precede its records. `addStoredJobs` sets it. */
+  readonly expired?: readonly number[];
 }
 
 /** A backup, and the status of its target if the caller may read that. */
@@ -70,6 +88,7 @@ export interface RestoreLogsOptions extends SelectionContext {
   readonly disk: BackupDisk;
   readonly path: string;
   readonly selections: readonly LogSelection[];
+  readonly stored: StoredJobs;
   readonly onRecords: (count: number) => void;
 }
 
@@ -125,7 +144,24 @@ export async function checkTargetNames(
   return missing;
 }
 
-/** Returns the offset in the backup that becomes offset 0 of a restored log. */
+/** Reads the stored jobs of the selections, and adds `expired` to each. */
+export async function addStoredJobs(
+  backup: Pick<RestoreLogsOptions, "disk" | "path" | "contents">,
+  selections: readonly LogSelection[],
+): Promise<Pick<RestoreLogsOptions, "selections" | "stored">> {
+  const listQueues = ({ log, omitsQueues }: LogSelection) =>
+    omitsQueues ? [] : backup.contents.sections.queues.listByLog(log.id);
+  const stored = await readStoredJobs(backup, selections.flatMap(listQueues));
+  const complete = (selection: LogSelection): LogSelection => {
+    const fromOffset = getOffsetShift(selection.log);
+    const queues = listQueues(selection);
+    const expired = listExpiredJobs(queues, { stored, fromOffset });
+    return { ...selection, expired };
+  };
+  return { selections: selections.map(complete), stored };
+}
+
+/** Returns the offset in the backup that becomes the lowest offset of a restored log. */
 export function getOffsetShift(log: BackupLog): number {
   return mayHaveGaps(log) && log.recordCount > 0 ? 0 : log.firstOffset;
 }
@@ -187,6 +223,7 @@ export async function restoreLogs(
     const range = {
       fromOffset,
       endOffset: endOffsets.get(selection.log.id) ?? fromOffset,
+      expired: selection.expired ?? [],
     };
     await restoreCursors(options, selection, range);
     if (selection.omitsQueues) continue;
@@ -194,6 +231,7 @@ export async function restoreLogs(
       ...selection,
       range,
       sections: contents.sections,
+      stored: options.stored,
     });
   }
   for (const selection of selections) {
@@ -307,21 +345,45 @@ async function openRestoreTarget(
       { details: { kind: "older_agent" } },
     );
   }
+  await reserveOffsets(client, info, selection.expired?.length ?? 0);
   return await CopyTarget.resume({ ...side, info }, position);
+}
+
+/**
+ * Makes a new log begin at `startOffset`, by appending and trimming records. A job is
+ * identified by its offset, so those without a record need the offsets before it.
+ */
+async function reserveOffsets(
+  client: ProglogClient,
+  { name: log, lowestOffset, nextOffset }: LogInfo,
+  startOffset: number,
+): Promise<void> {
+  for (let next = nextOffset; next < startOffset;) {
+    const count = Math.min(startOffset - next, PLACEHOLDERS_PER_APPEND);
+    const records = encodeRecords(Array(count).fill(PLACEHOLDER));
+    await client.produce({ records, count }, { log, expectNextOffset: next });
+    next += count;
+  }
+  if (lowestOffset < startOffset) {
+    await client.trim({ log, before: startOffset });
+  }
 }
 
 /** Returns the initial labels of a restored log. They pause its retention if they can. */
 export function createLabels(
   { contents, status }: SelectionContext,
-  { log, omitsStream }: LogSelection,
+  { log, omitsStream, expired = [] }: LogSelection,
 ): Record<string, string> {
   const labels = {
     ...Object.fromEntries(inheritLabels("restore", log.labels)),
     ...(!omitsStream &&
-      streamLabels(Object.fromEntries(log.labels), log.firstOffset)),
+      streamLabels(
+        Object.fromEntries(log.labels),
+        log.firstOffset - expired.length,
+      )),
     [positionLabel(toSourceId(contents, log))]: formatPosition({
       nextSourceOffset: log.firstOffset,
-      endOffset: 0,
+      endOffset: expired.length,
       createdMs: undefined,
       keepsOffsets: mayHaveGaps(log),
     }),
@@ -357,17 +419,25 @@ async function restoreTopic(
 
 async function restoreCursors(
   { client, contents }: RestoreContext,
-  { log, name }: LogSelection,
-  { fromOffset, endOffset }: OffsetRange,
+  { log, name, omitsQueues }: LogSelection,
+  { fromOffset, endOffset, expired }: OffsetMapping,
 ): Promise<void> {
   for (const cursor of contents.sections.cursors.values()) {
     if (cursor.logId !== log.id) continue;
+    // A queue reports the jobs before its start as skipped, so it starts where the
+    // original did. Its progress is imported later.
+    const queue = omitsQueues
+      ? undefined
+      : contents.sections.queues.get(cursor);
     // The cursor of a Kafka consumer group can be past the end of its log.
-    const offset = Math.min(cursor.offset, endOffset);
+    const offset = Math.min(
+      queue?.store.startOffset ?? cursor.offset,
+      endOffset,
+    );
     await client.cursors.put({
       log: name,
       cursor: cursor.name,
-      offset: Math.max(offset - fromOffset, 0),
+      offset: Math.max(offset - fromOffset, 0) + expired.length,
       holdBytesMax: cursor.holdBytesMax,
     });
   }

@@ -19,10 +19,14 @@ import type {
   LogInfo,
 } from "../../../net/client/mod.ts";
 import { splitBatch } from "../records/split_batch.ts";
-import { type CopySide, describeSameLog } from "./copy_side.ts";
+import {
+  type CopyClient,
+  type CopySide,
+  describeSameLog,
+} from "./copy_side.ts";
 import { type CopyTarget, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
-import { isCopyOf, readRecord } from "./same_offsets.ts";
+import { allowsGaps, isCopyOf, readRecord } from "./same_offsets.ts";
 import { type OutageOptions, retryOutages } from "./outages.ts";
 import { DeltaExpander, readSourceProducers } from "./stream_deltas.ts";
 
@@ -92,7 +96,7 @@ export const IDLE_CHECK_INTERVAL_MS = 5_000;
  */
 export async function copyLog(options: CopyOptions): Promise<number> {
   const copy = new LogCopy(options);
-  const warning = warnOfSchedules(options, options.source.log);
+  const warning = warnOfOmissions(options, options.source.log);
   try {
     await retryOutages(options, () => copy.run());
   } catch (error) {
@@ -108,21 +112,48 @@ export async function copyLog(options: CopyOptions): Promise<number> {
   return copy.nextSourceOffset;
 }
 
-/** Warns if the source has schedules, which a copy leaves behind. A failed lookup is ignored. */
-export async function warnOfSchedules(
-  { source, onWarning }: Pick<CopyOptions, "onWarning"> & {
+/** Warns of the schedules and waiting jobs that a copy leaves behind. A failed lookup is ignored. */
+export async function warnOfOmissions(
+  { source: { client }, onWarning }: Pick<CopyOptions, "onWarning"> & {
     readonly source: Pick<CopyOptions["source"], "client">;
   },
   topic: string,
 ): Promise<void> {
-  try {
-    if ((await source.client.queues.schedules(topic)).length === 0) return;
-    onWarning?.(
-      `${topic}: its schedules, job IDs and results are not copied; declare the schedules again on the target`,
-    );
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
+  for (const describe of [describeSchedules, describeWaitingJobs]) {
+    try {
+      const omission = await describe(client, topic);
+      if (omission !== undefined) onWarning?.(`${topic}: ${omission}`);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+    }
   }
+}
+
+async function describeSchedules(
+  client: CopyClient,
+  topic: string,
+): Promise<string | undefined> {
+  if ((await client.queues.schedules(topic)).length === 0) return undefined;
+  return "its schedules, job IDs and results are not copied; declare the schedules again on the target";
+}
+
+/** Returns a warning if a queue may have open jobs whose records have left the topic. */
+async function describeWaitingJobs(
+  client: CopyClient,
+  topic: string,
+): Promise<string | undefined> {
+  const { partitions } = await client.topics.describe(topic, {
+    partitions: true,
+  });
+  for (const { log } of partitions) {
+    for await (const { queue, open } of client.queues.list({ log })) {
+      if (open === 0) continue;
+      const info = await client.logs.describe(log);
+      if (info.lowestOffset === 0 && !allowsGaps(info)) continue;
+      return `queue "${queue}" has open jobs, and those whose records have left the topic are not copied; \`proglog backup restore --topic\` keeps them`;
+    }
+  }
+  return undefined;
 }
 
 /** A copy of one log. It keeps its state across retries. */

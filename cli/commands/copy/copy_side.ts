@@ -13,7 +13,7 @@ export type CopyClient =
       ProglogClient["logs"],
       "alter" | "create" | "describe" | "getStreamBase"
     >;
-    readonly queues: Pick<ProglogClient["queues"], "schedules">;
+    readonly queues: Pick<ProglogClient["queues"], "list" | "schedules">;
   };
 
 /** A log name and a client of its cluster. */

@@ -18,7 +18,7 @@ import {
   clusterReplacedError,
   type CopyOptions,
   LogCopy,
-  warnOfSchedules,
+  warnOfOmissions,
 } from "./copy_log.ts";
 import { readPositions } from "./copy_target.ts";
 import { formatSourceId } from "./open_target.ts";
@@ -65,7 +65,7 @@ export async function copyTopic(
   options: CopyTopicOptions,
 ): Promise<CopiedPartition[]> {
   const copy = new TopicCopy(options);
-  const warning = warnOfSchedules(options, options.source.topic);
+  const warning = warnOfOmissions(options, options.source.topic);
   try {
     await retryOutages(options, () => copy.run());
   } catch (error) {

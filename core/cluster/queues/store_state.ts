@@ -160,6 +160,11 @@ export function countStoredJobs(store: Readonly<StoreState>): number {
     store.endedCount;
 }
 
+/** Reports whether a store has open or dead jobs. */
+export function hasStoredJobs(store: Readonly<StoreState>): boolean {
+  return countStoredJobs(store) + store.summary.dead > 0;
+}
+
 /** Reports whether the first timer precedes the second. */
 export function isEarlier(a: Timer, b: Timer): boolean {
   return a.dueMs === b.dueMs ? a.offset < b.offset : a.dueMs < b.dueMs;

@@ -16,6 +16,7 @@ import type {
   StreamOperation,
   UnaryOperation,
 } from "../../service/requests/dispatcher.ts";
+import { STORED_RECORD_BYTES_MAX } from "../../service/queues/store/store_format.ts";
 import type { Service } from "../../service/service.ts";
 import {
   plainCodec,
@@ -100,7 +101,7 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Consumers.method.deleteCursor, cursors.delete),
 
     ...workerMethods(service),
-    binder.unary(Queues.method.putQueue, queues.put),
+    binder.unary(Queues.method.putQueue, queues.put, PUT_QUEUE_BYTES_MAX),
     binder.unary(Queues.method.pauseQueue, queues.pause),
     binder.unary(Queues.method.resumeQueue, queues.resume),
     binder.unary(Queues.method.listQueues, queues.list),
@@ -320,6 +321,8 @@ class Binder {
 
 /** Maximum size of a Fetch request. It fits a position in 10,000 partitions. */
 const FETCH_REQUEST_BYTES_MAX = 384 * 1024;
+/** Maximum size of a PutQueue request, which may import a job with its record. */
+const PUT_QUEUE_BYTES_MAX = STORED_RECORD_BYTES_MAX + SMALL_REQUEST_BYTES_MAX;
 
 /**
  * Returns the handlers of the methods of TopicRecords. Records pass through in

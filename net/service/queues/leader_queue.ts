@@ -500,8 +500,12 @@ export class LeaderQueue {
    * Commits imported outcomes, such as those from a backup. The caller must
    * restart the queue afterwards.
    */
-  async import(outcomes: readonly Outcome[]): Promise<void> {
+  async import(
+    outcomes: readonly Outcome[],
+    { keepsStored = false }: { readonly keepsStored?: boolean } = {},
+  ): Promise<void> {
     await this.#outcomeWriter.write(outcomes);
+    if (keepsStored || outcomes.length === 0) return;
     if (countWaitingJobs(this.#state.store.summary) === 0) return;
     const done = new OffsetRuns(0);
     for (const outcome of outcomes) {

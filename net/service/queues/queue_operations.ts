@@ -1,10 +1,12 @@
 /** The operations on work queues. They need the permission "consume" on the log. */
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Outcome } from "../../../core/cluster/queues/queue_commands.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { checkRecords } from "../../../core/log/record/record_walk.ts";
 import { compareText } from "../../../core/pack/sorted_list.ts";
 import {
   collectInSteps,
@@ -37,6 +39,7 @@ import {
   type DuplexOperation,
   type UnaryOperation,
 } from "../requests/dispatcher.ts";
+import { raiseForRequest } from "../requests/level_raise.ts";
 import { ANY_LOG } from "../node.ts";
 import { isLogExpired } from "../logs/live_logs.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -59,7 +62,12 @@ import {
 } from "./stats/queue_stats.ts";
 import { retentionHeldMs } from "./stats/retention_hold.ts";
 import { putTopicQueue } from "./setup/topic_queue.ts";
+import { STORED_RECORD_BYTES_MAX } from "./store/store_format.ts";
+import { type ImportedJob, importStoredJobs } from "./store/store_import.ts";
 import { serveWorkStream } from "./workers/work_stream.ts";
+
+/** Maximum number of ranges and jobs in one import. */
+const IMPORTED_ITEMS_MAX = 32_768;
 
 /** The operations on work queues. All of them run on the leader. */
 export interface QueueOperations extends JobOperations {
@@ -191,9 +199,14 @@ async function putQueue(
   }
   const options = requireOptions(request);
   const log = openLog(raftGroup, options.log, call);
+  checkImportSize(request);
   const outcomes = parseProgress(request, log);
   const existing = raftGroup.replica.queues.get(cursorRef(log, options.queue));
-  if (existing !== undefined && outcomes.length > 0) {
+  const stored = parseStoredJobs(request, log);
+  if (stored.length > 0) {
+    raftGroup.guard.authorize(call.peer, log.name, "produce");
+  }
+  if (existing !== undefined && outcomes.length + stored.length > 0) {
     authorizeCursor(raftGroup, call.peer, {
       cursor: existing,
       access: "manage",
@@ -201,10 +214,55 @@ async function putQueue(
   }
   const queue = await openQueue(raftGroup, log, { options, call });
   if (isCold(queue)) return queue;
-  if (outcomes.length === 0) return {};
-  await queue.import(outcomes);
+  if (outcomes.length + stored.length === 0) return {};
+  if (stored.length > 0) {
+    const { replica } = raftGroup;
+    await raiseForRequest({ replica, call }, FEATURES.jobStores);
+  }
+  await queue.import(outcomes, request);
+  await importStoredJobs(raftGroup, queue.storeWriter, stored);
   raftGroup.consumers.queues.restart(queue.state);
-  return {};
+  return { storedCount: stored.length };
+}
+
+/** Throws `too_large` if a request imports too many items for one turn. */
+function checkImportSize(
+  { finished, failed, stored = [] }: Plain<PutQueueRequest>,
+): void {
+  const count = finished.length + failed.length + stored.length;
+  if (count <= IMPORTED_ITEMS_MAX) return;
+  throw new ProglogError(
+    "too_large",
+    `Cannot import ${count} ranges and jobs in one request: the limit is ${IMPORTED_ITEMS_MAX}`,
+  );
+}
+
+/** Validates the jobs for a queue's store. Throws `invalid_argument`. */
+function parseStoredJobs(
+  { stored = [] }: Plain<PutQueueRequest>,
+  { log, name }: OpenedLog,
+): ImportedJob[] {
+  return stored.map((job) => {
+    const check = checkRecords(job.record);
+    const isValid = check.ok && check.count === (job.isDead ? 0 : 1) &&
+      job.record.length <= STORED_RECORD_BYTES_MAX;
+    if (!isValid || job.offset >= log.endOffset) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot import job ${job.offset}: ${
+          isValid
+            ? `log "${name}" ends at ${log.endOffset}`
+            : "its record is invalid or too large"
+        }`,
+      );
+    }
+    return {
+      ...job,
+      reason: truncateReason(job.reason),
+      dueMs: Math.min(job.dueMs, Number.MAX_SAFE_INTEGER),
+      appendTimeMs: Math.min(job.appendTimeMs, Number.MAX_SAFE_INTEGER),
+    };
+  });
 }
 
 /**

@@ -83,7 +83,8 @@ function checkRequest(request: Request): void {
   const options = requireOptions(request);
   checkCursorName(options.queue);
   parseSettings(options);
-  if (request.finished.length + request.failed.length > 0) {
+  const { finished, failed, stored = [] } = request;
+  if (finished.length + failed.length + stored.length > 0) {
     const message = "Cannot import jobs with is_topic: name their log instead";
     throw new ProglogError("invalid_argument", message);
   }

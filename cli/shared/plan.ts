@@ -181,7 +181,7 @@ function needsConfirmation(
   { records, voters, cursors, isDestructive = false }: ConfirmablePlan,
 ): boolean {
   return isDestructive || records > 0 || voters !== undefined ||
-    cursors.some(({ repeated }) => repeated === 0);
+    cursors.some(({ repeated, skipped }) => repeated === 0 || skipped > 0);
 }
 
 /**

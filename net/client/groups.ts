@@ -192,6 +192,8 @@ export interface DeletedGroups {
   readonly deleted: readonly string[];
   /** The number of selected groups that were kept because they have members. */
   readonly activeCount: number;
+  /** The number of waiting records that the deleted share groups drop, unless it is 0. */
+  readonly waitingCount?: number;
   /** The names of the first 100 of them. */
   readonly active: readonly string[];
 }
@@ -382,11 +384,16 @@ export class Groups {
       return { deletedCount: 0, deleted: [], activeCount: 0, active: [] };
     }
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
-    const { deletedCount, deleted, activeCount, active } = await call(
-      Service.method.delete,
-      { filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) }, dryRun },
-    );
-    return { deletedCount, deleted, activeCount, active };
+    const { deletedCount, deleted, activeCount, active, waitingCount } =
+      await call(
+        Service.method.delete,
+        {
+          filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) },
+          dryRun,
+        },
+      );
+    const waiting = waitingCount > 0 && { waitingCount: Number(waitingCount) };
+    return { deletedCount, deleted, activeCount, active, ...waiting };
   }
 
   /**

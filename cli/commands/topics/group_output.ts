@@ -2,6 +2,7 @@
  * Formats consumer groups and other readers as text and JSON. Clients choose the names of groups and
  * members, so cells are escaped before their width is measured.
  */
+import { describeDroppedJobs } from "../../../core/cluster/retention/plan_records.ts";
 import { escapeInvisible, quoteName } from "../../../core/names.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type {
@@ -212,7 +213,8 @@ export function formatReset(result: GroupResetResult): string[] {
 
 /** Formats the groups that a deletion removes, and those that it keeps. */
 export function formatDeletion(
-  { deleted, deletedCount, active, activeCount }: DeletedGroups,
+  { deleted, deletedCount, active, activeCount, waitingCount = 0 }:
+    DeletedGroups,
   { done }: { readonly done: boolean },
 ): string[] {
   const verbs = done ? ["deleted", "kept"] : ["would delete", "would keep"];
@@ -220,6 +222,7 @@ export function formatDeletion(
   return [
     `${verbs[0]} ${formatGroupCount(deletedCount)}`,
     ...formatNames(deleted, deletedCount),
+    ...describeDroppedJobs({ count: waitingCount }),
     ...activeCount === 0 ? [] : [kept, ...formatNames(active, activeCount)],
   ];
 }

@@ -15,6 +15,7 @@ import {
   type PlanRejection,
 } from "./plan.ts";
 import type { QueueState } from "../queues/queues.ts";
+import { countStoredJobs } from "../queues/store_state.ts";
 
 /**
  * Maximum number of cursors listed in a plan. Further cursors are only counted.
@@ -95,7 +96,9 @@ export function planTrim(
 }
 
 /** Returns the plan for deleting a log with its records and cursors. */
-export function planDeletion({ log, cursors }: LogWithCursors): Plan {
+export function planDeletion(
+  { log, cursors, queues = [] }: LogWithCursors,
+): Plan {
   const { name, nextOffset, startOffset } = log;
   return {
     change: `delete log ${name}`,
@@ -103,7 +106,7 @@ export function planDeletion({ log, cursors }: LogWithCursors): Plan {
     ...summarizeAffectedCursors(
       cursors.map((cursor) => describeMove(log, cursor, nextOffset)),
     ),
-    remarks: [],
+    remarks: describeStoredJobs(queues),
     rejection: log.id === DEFAULT_LOG_ID ? DEFAULT_LOG_REJECTION : undefined,
   };
 }
@@ -117,7 +120,10 @@ export function planTopicDeletion(
   return {
     change: `delete topic ${name}`,
     ...sumPlans(plans),
-    remarks: plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
+    remarks: [
+      ...plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
+      ...describeStoredJobs(partitions.flatMap(({ queues = [] }) => queues)),
+    ],
     rejection: plans[0]?.rejection,
   };
 }
@@ -194,12 +200,33 @@ export function planCursorMoves(
 /**
  * Returns the plan for deleting a cursor. Its unread records count as skipped.
  */
-export function planCursorDeletion(log: LogState, cursor: CursorState): Plan {
+export function planCursorDeletion(
+  log: LogState,
+  cursor: CursorState,
+  queue?: QueueState,
+): Plan {
   return {
     ...NO_EFFECT,
+    remarks: describeStoredJobs(queue ? [queue] : []),
     change: `delete cursor ${cursor.name} of ${log.name}`,
     ...summarizeAffectedCursors([describeMove(log, cursor, log.nextOffset)]),
   };
+}
+
+/** Returns a remark on the open jobs in the stores of queues that a change deletes. */
+function describeStoredJobs(queues: readonly QueueState[]): string[] {
+  const count = queues.reduce((sum, it) => sum + countStoredJobs(it.store), 0);
+  return describeDroppedJobs({ count });
+}
+
+/** Returns a remark on the waiting jobs that a change drops, unless there are none. */
+export function describeDroppedJobs(
+  { count, isBound }: { readonly count: number; readonly isBound?: boolean },
+): string[] {
+  if (count === 0) return [];
+  const jobs = count === 1 ? "job" : "jobs";
+  const amount = isBound ? `up to ${count}` : count;
+  return [`this drops ${amount} delayed, retrying or blocked ${jobs}`];
 }
 
 function summarizeDeletedRecords(log: LogState, records: number) {

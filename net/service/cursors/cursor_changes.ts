@@ -8,6 +8,7 @@ import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Plan } from "../../../core/cluster/retention/plan.ts";
 import {
+  describeDroppedJobs,
   planCursorDeletion,
   planCursorMove,
 } from "../../../core/cluster/retention/plan_records.ts";
@@ -18,7 +19,8 @@ import {
 } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { Start } from "../../rpc/gen/log/v1/log_pb.ts";
 import type {
   CommitRequest as CommitMessage,
   Cursor,
@@ -38,7 +40,7 @@ import {
 import type { RaftGroup } from "../raft_group.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
-import { executeCommand } from "../replica.ts";
+import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { commitError } from "./commit_queue.ts";
 import { authorizeCursor, checkCursorNotDenied } from "./cursor_access.ts";
@@ -49,6 +51,7 @@ import {
   resolveShift,
   toDestination,
 } from "./destination.ts";
+import { type DroppedJobs, planDroppedJobs } from "./dropped_jobs.ts";
 import {
   cursorRef,
   type OpenedLog,
@@ -175,11 +178,41 @@ export async function resetCursor(
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const plan = planMove(cursor, toDestination(openedLog, position, offset));
-  if (!request.dryRun) {
-    const ref = cursorRef(openedLog, request.name);
-    await changeCursor(raftGroup, { kind: "reset", ...ref, offset });
+  const ref = cursorRef(openedLog, request.name);
+  const reset = () =>
+    changeCursor(raftGroup, { kind: "reset", ...ref, offset });
+  const { replica } = raftGroup;
+  const queue = replica.queues.get(cursor);
+  if (queue === undefined) {
+    if (!request.dryRun) await reset();
+    return { plan: planReport(plan, request) };
   }
-  return { plan: planReport(plan, request) };
+  const isReplay = position.start === Start.EARLIEST;
+  const move = { queue, toOffset: offset, isReplay };
+  const dropped = await planDroppedJobs(raftGroup, call, move);
+  const scope = { replica, call };
+  if (!skipsJobs(queue, offset)) {
+    if (!request.dryRun) await reset();
+  } else if (request.dryRun) previewFeature(scope, FEATURES.jobStores);
+  else await withFeature(scope, FEATURES.jobStores, reset);
+  return { plan: planReport(addDroppedJobs(plan, dropped), request) };
+}
+
+/** Adds the stored jobs that a reset drops to its plan. They count as skipped. */
+function addDroppedJobs(plan: Plan, dropped: DroppedJobs): Plan {
+  return {
+    ...plan,
+    remarks: [...plan.remarks, ...describeDroppedJobs(dropped)],
+    cursors: plan.cursors.map((move) => ({
+      ...move,
+      skipped: Math.max(move.skipped, dropped.count),
+    })),
+  };
+}
+
+/** Reports whether a reset moves a queue past jobs of its main line. */
+function skipsJobs(queue: QueueState, toOffset: number): boolean {
+  return toOffset > queue.finished.floor;
 }
 
 /** Moves a cursor relative to its committed offset, which ends its lease. */
@@ -255,7 +288,11 @@ export async function deleteCursor(
   checkNoGroupMembers(raftGroup, cursor);
   const info = describeCursor(raftGroup, openedLog, request.name);
   if (isCold(info)) return info;
-  const plan = planCursorDeletion(openedLog.state, cursor);
+  const plan = planCursorDeletion(
+    openedLog.state,
+    cursor,
+    raftGroup.replica.queues.get(cursor),
+  );
   const ref = cursorRef(openedLog, request.name);
   if (!request.dryRun) {
     await changeCursor(raftGroup, { kind: "delete", ...ref });
@@ -297,11 +334,20 @@ export async function changeCursor(
   { replica, consumers: { commits, leases, queues } }: RaftGroup,
   command: Exclude<CursorCommand, { kind: "commit" }>,
 ): Promise<void> {
+  const findQueue = () =>
+    command.kind === "reset" ? replica.queues.get(command) : undefined;
+  if (
+    command.kind === "reset" &&
+    replica.features.level < FEATURES.jobStores.level
+  ) {
+    const queue = findQueue();
+    if (queue && skipsJobs(queue, command.offset)) {
+      await tryEnableStores(replica);
+    }
+  }
   commits.flush();
   const bytes = encodeCursorCommand(command);
-  const queue = command.kind === "reset"
-    ? replica.queues.get(command)
-    : undefined;
+  const queue = findQueue();
   // A reset removes the cursor's work queue, so the next entry recreates it.
   await Promise.all([
     executeCommand(replica, { section: CURSORS, bytes }),
@@ -309,6 +355,19 @@ export async function changeCursor(
   ]);
   leases.cursorChanged(command);
   queues.cursorChanged(command);
+}
+
+/**
+ * Raises the feature level if possible. A new queue then records its start, and so can
+ * distinguish the jobs that it has skipped from those that are done.
+ */
+async function tryEnableStores(replica: GroupReplica): Promise<void> {
+  try {
+    await replica.featureGate.require(FEATURES.jobStores);
+  } catch (error) {
+    // The level cannot be raised while it is pinned or a member runs an older version.
+    if (!isProglogError(error)) throw error;
+  }
 }
 
 /** Throws `conflict` if a cursor is a work queue. */

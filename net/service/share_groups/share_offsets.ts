@@ -4,6 +4,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { isDenial } from "../access/guard.ts";
 import { changeCursor, checkCommitOffset } from "../cursors/cursor_changes.ts";
+import { planDroppedJobs } from "../cursors/dropped_jobs.ts";
 import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
 import { deleteCursors } from "../kafka/consumer_groups/deletions.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
@@ -85,7 +86,8 @@ async function describeOffsets(
 
 /**
  * Moves start offsets, which discards the state of their records, and creates the group
- * if necessary. A negative offset deletes the queue. Throws like `ensureShareGroup`, and
+ * if necessary. A negative offset deletes the queue. A partition fails like
+ * `planDroppedJobs`. Throws like `ensureShareGroup`, and
  * `conflict` if the group has members.
  */
 async function alterOffsets(
@@ -102,6 +104,20 @@ async function alterOffsets(
     const log = replica.logById(logId);
     checkCommitOffset({ log, name: replica.logs.name(logId)! }, startOffset);
     const offset = Math.max(startOffset, log.lowestOffset);
+    const queue = replica.queues.get(ref);
+    if (queue !== undefined) {
+      // Kafka's tools send "earliest" as an offset.
+      const isReplay = offset === log.lowestOffset && offset < log.stableOffset;
+      const move = { queue, toOffset: offset, isReplay };
+      const { count } = await planDroppedJobs(raftGroup, call, move);
+      if (count > 0) {
+        raftGroup.warn?.("the reset of a share group drops waiting records", {
+          group: groupId,
+          log: replica.logs.name(logId) ?? "",
+          count,
+        });
+      }
+    }
     if (replica.cursors.get(ref) !== undefined) {
       await changeCursor(raftGroup, { kind: "reset", ...ref, offset });
     }

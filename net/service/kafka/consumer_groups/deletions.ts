@@ -3,6 +3,8 @@ import {
   type CursorRef,
   encodeCursorCommand,
 } from "../../../../core/cluster/cursors/cursor_commands.ts";
+import { isShareQueue } from "../../../../core/cluster/queues/queue_limits.ts";
+import { countStoredJobs } from "../../../../core/cluster/queues/store_state.ts";
 import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 import {
   isProglogError,
@@ -84,6 +86,7 @@ export async function deleteGroups(
     selectGroups(raftGroup, call, { filter, access: "delete" }),
   );
   const names = { deleted: [] as string[], active: [] as string[] };
+  const waitingCounts = countWaitingRecords(raftGroup);
   try {
     for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
       await groupBarrier(raftGroup, call, chunk);
@@ -113,7 +116,20 @@ export async function deleteGroups(
     deleted: names.deleted.slice(0, LISTED_GROUPS_MAX),
     activeCount: names.active.length,
     active: names.active.slice(0, LISTED_GROUPS_MAX),
+    waitingCount: names.deleted
+      .reduce((sum, id) => sum + (waitingCounts.get(toCursorName(id)) ?? 0), 0),
   };
+}
+
+/** Returns the number of open jobs in the stores of share groups, by the name of the queue. */
+function countWaitingRecords({ replica }: RaftGroup): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const queue of replica.queues.values()) {
+    const count = countStoredJobs(queue.store);
+    if (count === 0 || !isShareQueue(replica, queue)) continue;
+    counts.set(queue.name, count + (counts.get(queue.name) ?? 0));
+  }
+  return counts;
 }
 
 function checkDeletionFilter(

@@ -1,0 +1,76 @@
+/** Plans what the reset of a queue does to the jobs in its store, which it discards. */
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { JobStore } from "../queues/store/job_store.ts";
+import { KEY_KINDS } from "../queues/store/store_format.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
+
+/** Maximum number of records that a plan reads from a store in order to be exact. */
+const SCANNED_RECORDS_MAX = 500_000;
+
+/** The number of open jobs in a store that a reset drops. */
+export interface DroppedJobs {
+  readonly count: number;
+  /** Whether `count` is only an upper bound. */
+  readonly isBound: boolean;
+}
+
+/**
+ * Counts the stored jobs before the new start of a queue. Later ones run again from its
+ * log. Throws `conflict` if `isReplay` is set and there are any: the operator wants all
+ * jobs to run, and the log no longer has their records.
+ */
+export async function planDroppedJobs(
+  raftGroup: RaftGroup,
+  call: Call,
+  { queue, toOffset, isReplay }: {
+    readonly queue: QueueState;
+    readonly toOffset: number;
+    readonly isReplay: boolean;
+  },
+): Promise<DroppedJobs> {
+  const dropped = await countJobsBelow(raftGroup, call, { queue, toOffset });
+  if (!isReplay || dropped.count === 0) return dropped;
+  throw new ProglogError(
+    "conflict",
+    `Cannot reset queue "${queue.name}" to offset ${toOffset}: it would drop ${
+      dropped.isBound ? "up to " : ""
+    }${dropped.count} of its waiting jobs, whose records have left log "${
+      raftGroup.replica.logs.name(queue.logId)
+    }". Let them run or discard them first, or delete the queue`,
+    { details: { cursor: queue.name }, outcome: "not_done" },
+  );
+}
+
+async function countJobsBelow(
+  { replica, scheduler, timeSlicer }: RaftGroup,
+  { signal }: Call,
+  { queue, toOffset }: {
+    readonly queue: QueueState;
+    readonly toOffset: number;
+  },
+): Promise<DroppedJobs> {
+  const total = countStoredJobs(queue.store);
+  if (total === 0 || toOffset === 0) {
+    return { count: 0, isBound: false };
+  }
+  if (toOffset >= queue.finished.end) return { count: total, isBound: false };
+  const store = new JobStore(replica, queue);
+  const end = await store.waitForEnd(scheduler);
+  if ((store.log?.countRecords(0) ?? 0) > SCANNED_RECORDS_MAX) {
+    return { count: Math.min(total, toOffset), isBound: true };
+  }
+  const offsets = new Set<number>();
+  const records = store.scan({ from: 0, end }, { signal, timeSlicer });
+  for await (const { key, value } of records) {
+    if (!key.startsWith(KEY_KINDS.job)) continue;
+    const offset = Number(key.slice(KEY_KINDS.job.length));
+    const hasEnded = value === undefined ||
+      queue.store.returned.get(offset)?.isOpen === false;
+    if (hasEnded) offsets.delete(offset);
+    else if (offset < toOffset) offsets.add(offset);
+  }
+  return { count: offsets.size, isBound: false };
+}

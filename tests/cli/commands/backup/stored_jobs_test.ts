@@ -1,0 +1,101 @@
+/** Tests that backups, restores, copies and resets lose no job that waits in a store. */
+import assert from "node:assert/strict";
+import {
+  checkStoredJobs,
+  writeStoredJobs,
+} from "../../../support/stored_jobs_sample.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function run(cluster: TestCluster, line: string) {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out + err;
+}
+
+Deno.test("no command silently loses the jobs in a store", async (t) => {
+  await using cluster = await TestCluster.start();
+  const file = `${cluster.directory}/f`;
+  const sample = await writeStoredJobs(cluster.client, "mail");
+  await run(cluster, `backup ${file} --topic mail`);
+
+  await t.step("plans count them", async () => {
+    for (
+      const [line, count] of [
+        ["groups reset workers --kind queue -t mail --to latest", 6],
+        ["groups reset workers --kind queue -t mail --to 7", 5],
+        ["groups delete workers --kind queue -t mail", 6],
+        ["topics delete mail", 6],
+      ]
+    ) {
+      const output = await run(cluster, `${line} --dry-run`);
+      assert.match(output, RegExp(`drops ${count} delayed`), line);
+    }
+  });
+
+  await t.step("a reset to the earliest offset is rejected", async () => {
+    const line = "groups reset workers --kind queue -t mail --to earliest";
+    const { code, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 1);
+    assert.match(err, /would drop 4 of its waiting jobs/);
+  });
+
+  await t.step("a copy warns", async () => {
+    assert.match(
+      await run(cluster, "copy --topic mail --to copied"),
+      /queue "workers" has open jobs/,
+    );
+  });
+
+  await t.step("restore --topic keeps them", async () => {
+    const output = await run(cluster, `backup restore ${file} --topic mail=r`);
+    assert.match(output, /offset 6 in the backup becomes offset 4/);
+    assert.deepEqual(await cluster.values("r"), await cluster.values("mail"));
+    await checkStoredJobs(cluster.client, "r", sample);
+  });
+
+  await t.step("the restore of a cluster keeps them", async () => {
+    await cluster.replace();
+    await run(cluster, `backup restore ${file}`);
+    await checkStoredJobs(cluster.client, "mail", sample);
+  });
+});
+
+Deno.test("a repeated import of stored jobs changes nothing", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  await cluster.create("a", "x", "y");
+  const [{ records }] = await Array.fromAsync(client.consume({ log: "a" }));
+  const options = { log: "a", queue: "kafka/g" };
+  const record = records.subarray(0, records.length / 2);
+  const stored = [
+    { offset: 0n, dueMs: 4_102_444_800_000n, record },
+    { offset: 1n, attempts: 2, reason: "bad", isDead: true },
+  ];
+  for (let round = 0; round < 2; round++) {
+    const finished = [{ offset: 0n, count: 2n }];
+    await client.queues.import({ options, finished, keepsStored: true });
+    await client.queues.import({ options, stored });
+  }
+  const [info] = await Array.fromAsync(client.queues.list({ log: "a" }));
+  assert.equal(info.open, 1);
+  await assert.rejects(
+    client.queues.import({
+      options,
+      stored: [{ offset: 0n, record: records }],
+    }),
+    /its record is invalid/,
+  );
+
+  // The dead job of a share group survives restore --topic, and gets no letter.
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  await run(cluster, `backup restore ${file} --topic a=b`);
+  assert.match(
+    await run(cluster, "queues show b 1 --queue kafka/g"),
+    /^state +dead[^]*bad/m,
+  );
+  assert.doesNotMatch(await run(cluster, "topics"), /\.dead/);
+  await run(cluster, "queues retry b --queue kafka/g --all dead --yes");
+  const [restored] = await Array.fromAsync(client.queues.list({ log: "b" }));
+  assert.equal(restored.open, 2);
+});

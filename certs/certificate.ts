@@ -149,17 +149,51 @@ export function readExtension(
   return matches.length === 0 ? "missing" : matches.flatMap((it) => it ?? []);
 }
 
-/** The bit of the key usage that allows signing certificates (RFC 5280, 4.2.1.3). */
-const KEY_CERT_SIGN = 0x04;
+/** The bits in the first byte of the key usage (RFC 5280 section 4.2.1.3). */
+const KEY_USAGE = {
+  digitalSignature: 0x80,
+  keyEncipherment: 0x20,
+  keyAgreement: 0x08,
+  keyCertSign: 0x04,
+} as const;
 
 /** Reports whether the key usage of a certificate, if it has one, includes keyCertSign. */
-export function maySignCertificates({ tbsFields }: Certificate): boolean {
+export function maySignCertificates(certificate: Certificate): boolean {
+  return allowsAnyUsage(certificate, KEY_USAGE.keyCertSign);
+}
+
+/** Reports whether the key usage of a leaf, if it has one, allows a TLS handshake. */
+export function allowsTls(certificate: Certificate): boolean {
+  const { digitalSignature, keyEncipherment, keyAgreement } = KEY_USAGE;
+  return allowsAnyUsage(
+    certificate,
+    digitalSignature | keyEncipherment | keyAgreement,
+  );
+}
+
+function allowsAnyUsage({ tbsFields }: Certificate, bits: number): boolean {
   const usages = listExtensions(tbsFields)
     ?.filter(({ oid }) => oid === KEY_USAGE_OID);
   return usages?.every(({ value }) => {
     const flags = readDer(value)?.[0]?.content[1] ?? 0;
-    return (flags & KEY_CERT_SIGN) !== 0;
+    return (flags & bits) !== 0;
   }) ?? false;
+}
+
+/** The encoded object identifiers of the extended key usages of TLS, in hex. */
+const PURPOSE_OID = {
+  serverAuth: "2b06010505070301",
+  clientAuth: "2b06010505070302",
+} as const;
+
+/** Reports whether the extended key usage of a certificate, if it has one, includes a purpose. */
+export function hasPurpose(
+  { tbsFields }: Certificate,
+  purpose: keyof typeof PURPOSE_OID,
+): boolean {
+  const purposes = readExtension(EXTENSION.extendedKeyUsage, tbsFields);
+  if (typeof purposes === "string") return purposes === "missing";
+  return purposes.map(decodeOid).includes(PURPOSE_OID[purpose]);
 }
 
 /** Reports whether a certificate has a critical extension that TLS does not know. */

@@ -8,7 +8,8 @@
  *
  * A chain is trusted if:
  *
- * 1. its leaf has an encoding for which the runtime checks possession of the key;
+ * 1. its leaf has an encoding for which the runtime checks possession of the key, and
+ *    a key usage that allows TLS;
  * 2. a path of valid signatures leads from a trusted CA to the leaf;
  * 3. every issuer on the path is a CA whose key usage and path length allow the rest; and
  * 4. every certificate on the path, including the trusted CA, is within its validity period.
@@ -17,6 +18,7 @@
  */
 import { Buffer } from "node:buffer";
 import {
+  allowsTls,
   type Certificate,
   EXTENSION,
   maySignCertificates,
@@ -89,6 +91,11 @@ export class ChainVerifier {
       .filter((certificate) => !this.#isTrustAnchor(certificate));
     const result = this.#findPath(leaf, intermediates, nowMs);
     if (!result.ok) return result;
+    if (!allowsTls(leaf)) {
+      return reject(
+        "the certificate is invalid: its key usage does not allow TLS",
+      );
+    }
     if (this.#cache.size >= CACHED_PATHS_MAX) this.#cache.clear();
     this.#cache.set(key, result.path);
     return result;

@@ -4,6 +4,8 @@
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import {
+  allowsTls,
+  hasPurpose,
   hasUnknownCriticalExtension,
   parseCertificate,
 } from "./certificate.ts";
@@ -46,6 +48,11 @@ export interface CertificateMaterial {
    * trusted root. It is undefined if the files contain no issuer of the leaf.
    */
   readonly firstCaToExpire: CertificateMaterial["firstToExpire"] | undefined;
+  /**
+   * The first to expire among the leaf and its CAs, which ends the use of the
+   * certificate. Unlike `firstToExpire`, it ignores unrelated certificates in the file.
+   */
+  readonly expiry: CertificateMaterial["firstToExpire"];
   /** The SHA-256 fingerprints of the trusted CAs. */
   readonly caFingerprints: readonly string[];
 }
@@ -70,6 +77,7 @@ export function parseMaterial(
     firstCaToExpire: issuers.length > 0
       ? findFirstToExpire(issuers)
       : undefined,
+    expiry: findFirstToExpire([keyPair.certificate, ...issuers]),
     caFingerprints: trustedCas.map(({ fingerprint256 }) => fingerprint256),
   };
 }
@@ -211,6 +219,9 @@ export function findRejectionReason(
   if (parsed && hasUnknownCriticalExtension(parsed)) {
     return "cannot be checked: it has an unsupported critical extension, such as certificatePolicies";
   }
+  if (parsed && !allowsTls(parsed)) {
+    return "has a key usage that lacks digitalSignature";
+  }
   const identity = readIdentity(certificate);
   if (!identity.ok) return `has no valid identity: ${identity.message}`;
   return use === "peer" && identity.role !== "peer"
@@ -228,6 +239,32 @@ export function findChainProblem(
 ): string | undefined {
   const result = new ChainVerifier(ca).verify(decodeCertificates(cert), nowMs);
   return result.ok ? undefined : result.reason;
+}
+
+/** Returns a phrase that names the CA of a certificate that has expired, if one has. */
+export function describeExpiredCa(
+  { firstCaToExpire: ca }: Partial<
+    Pick<CertificateMaterial, "firstCaToExpire">
+  >,
+  nowMs: number,
+): string | undefined {
+  if (ca === undefined || nowMs < ca.atMs) return undefined;
+  return `its CA ${ca.subject} expired on ${formatIsoTime(ca.atMs)}`;
+}
+
+/**
+ * Returns the reason why an agent that trusts the CAs of `material` would reject its
+ * chain as that of a peer, or undefined if it would not.
+ */
+export function findPeerProblem(
+  material: Pick<CertificateMaterial, "cert" | "ca">,
+  nowMs: number,
+): string | undefined {
+  const leaf = parseCertificate(decodeCertificates(material.cert)[0]!);
+  if (leaf !== undefined && !hasPurpose(leaf, "clientAuth")) {
+    return "the certificate lacks the purpose clientAuth";
+  }
+  return findChainProblem(material, nowMs);
 }
 
 function formatIsoTime(atMs: number): string {

@@ -1,17 +1,20 @@
 /**
  * Checks that a trusted path allows its leaf to serve a host: the extended key usages
  * and the name constraints (RFC 5280 sections 4.2.1.12 and 4.2.1.10). The runtime does
- * this too, except in the case that chain_verifier.ts describes.
+ * this too, except in the case that chain_verifier.ts describes, and for a common name.
  */
-import { type Certificate, EXTENSION, readExtension } from "./certificate.ts";
+import {
+  type Certificate,
+  EXTENSION,
+  hasPurpose,
+  readExtension,
+} from "./certificate.ts";
 import type { TrustedPath } from "./chain_verifier.ts";
-import { decodeLatin1, decodeOid, type DerValue, readDer, TAG } from "./der.ts";
+import { decodeLatin1, type DerValue, readDer, TAG } from "./der.ts";
 
 /** A DNS name, or the 4 or 16 bytes of an IP address. */
 export type Host = string | Uint8Array;
 
-/** The encoded object identifier of the purpose "TLS server", in hex. */
-const SERVER_PURPOSE_OID = "2b06010505070301";
 /** The tags of the two lists in the name constraints. */
 const SUBTREES_TAG = { permitted: 0xa0, excluded: 0xa1 } as const;
 
@@ -20,10 +23,12 @@ const SUBTREES_TAG = { permitted: 0xa0, excluded: 0xa1 } as const;
  * the purpose.
  */
 export function checkServerConstraints(
-  { certificates }: TrustedPath,
+  { certificates }: Pick<TrustedPath, "certificates">,
   host: Host | undefined,
 ): string | undefined {
-  if (!certificates.every(allowsServers)) {
+  if (
+    !certificates.every((certificate) => hasPurpose(certificate, "serverAuth"))
+  ) {
     return "the certificate is not valid for a server: it or one of its CAs lacks the purpose serverAuth";
   }
   const issuers = certificates.slice(0, -1);
@@ -31,12 +36,6 @@ export function checkServerConstraints(
     return undefined;
   }
   return "the certificate's CA may not issue certificates for this host";
-}
-
-function allowsServers({ tbsFields }: Certificate): boolean {
-  const purposes = readExtension(EXTENSION.extendedKeyUsage, tbsFields);
-  if (typeof purposes === "string") return purposes === "missing";
-  return purposes.map(decodeOid).includes(SERVER_PURPOSE_OID);
 }
 
 function allowsHost({ tbsFields }: Certificate, host: Host): boolean {

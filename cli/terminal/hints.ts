@@ -242,6 +242,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   no_leader: "`proglog status` shows the missing nodes",
   handshake_closed:
     "The agent logs why it rejects a connection. If it is not restarting, check --tls-cert-file and --tls-key-file, or the token",
+  handshake_failure:
+    "Give the server a certificate with an RSA, P-256, P-384 or Ed25519 key, or check that it needs no client certificate",
   no_tls:
     "Check that this is the client port (8400 by default), not the gossip port; if the agent runs with --insecure, add that flag here too",
   no_quorum: "Start them or repair their network",
@@ -265,6 +267,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Run this command again when the agents have loaded the files: it continues where it stopped",
   server_certificate:
     "This concerns the server's certificate: replace it or its CA, or check this machine's clock",
+  server_untrusted:
+    "Select the CA of this cluster with --tls-ca-file. If the server's certificate has intermediate CAs, append them to its certificate file",
   silent:
     "Check that the agent is running and that no firewall blocks its port, or raise --timeout",
   spawn: "Check that sh is in PATH, and the limits on processes and open files",

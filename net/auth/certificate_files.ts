@@ -6,6 +6,7 @@ import { X509Certificate } from "node:crypto";
 import {
   type CertificateMaterial,
   type CertificateUse,
+  describeExpiredCa,
   findRejectionReason,
   parseMaterial,
 } from "../../certs/material.ts";
@@ -79,11 +80,16 @@ export function readOwnCertificate(
   const material = readCertificateFiles(source);
   const certificate = new X509Certificate(material.cert);
   const reason = findRejectionReason(certificate, { use, nowMs });
-  if (reason === undefined) return material;
+  // The CA file of a client need not be the one that its servers trust.
+  const expiredCa = use === "client"
+    ? undefined
+    : describeExpiredCa(material, nowMs);
+  const problem = reason === undefined ? expiredCa : `it ${reason}`;
+  if (problem === undefined) return material;
   const path = "cert" in source ? "tls.cert" : source.certFile;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot use the certificate ${path}: it ${reason}`,
+    `Cannot use the certificate ${path}: ${problem}`,
     { details: { path, kind: "own_certificate" } },
   );
 }

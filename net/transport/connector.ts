@@ -159,11 +159,9 @@ function getFailureKind(error: Error, reason: string): ErrorKind | undefined {
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "no_tls";
   if (code === HOST_MISMATCH_CODE) return "certificate_host";
   if (isHangUp(error)) return "handshake_closed";
-  // The general remedy for `unauthenticated` covers a wrong CA.
-  const isWrongCa = reason.startsWith(NOT_SIGNED_REASON);
-  if (reason.startsWith("the certificate") && !isWrongCa) {
-    return "server_certificate";
-  }
+  if (`${code}`.endsWith("HANDSHAKE_FAILURE")) return "handshake_failure";
+  if (reason.startsWith(NOT_SIGNED_REASON)) return "server_untrusted";
+  if (reason.startsWith("the certificate")) return "server_certificate";
   return isConnectionRefused(error) ? "refused" : undefined;
 }
 

@@ -2,8 +2,9 @@
  * Opens every outgoing TLS connection, and decides whether its server is trusted.
  * scripts/check/tls_rules.ts keeps other files from opening one.
  *
- * Node verifies a server completely, and so does Deno with its built-in CAs. With
- * configured CAs, Deno's `node:tls` accepts some servers that lack the private key or a
+ * Node verifies a server completely, except for the name constraints on a common name.
+ * So does Deno with its built-in CAs. With configured CAs,
+ * Deno's `node:tls` accepts some servers that lack the private key or a
  * signature of the CA. Those connections also pass `ChainVerifier`.
  *
  * Invariants:
@@ -17,6 +18,7 @@ import { connect, type TLSSocket } from "node:tls";
 import { ChainVerifier, UNCHECKED_REASON } from "../../certs/chain_verifier.ts";
 import { checkServerConstraints } from "../../certs/server_constraints.ts";
 import { checkCertificateHost, parseAddress } from "./certificate_hosts.ts";
+import { checkCommonNameConstraints } from "./common_name_constraints.ts";
 import { guardChainReads, readPeerChain } from "./peer_chain.ts";
 import { UNSUPPORTED_CHAIN_REASON } from "./tls_errors.ts";
 
@@ -83,6 +85,8 @@ export class TlsClient {
       servername: isIP(host) === 0 ? host : fallbackName,
       ALPNProtocols: protocol === undefined ? undefined : [protocol],
       minVersion: "TLSv1.2",
+      // A configured CA is a trust anchor even if it is not a root, as it is on Deno.
+      allowPartialTrustChain: ca !== undefined,
       // Deno reports most failures with one code, and hides the chain if it ends the
       // handshake. The verifier can name the cause, so the rejection is left to it.
       rejectUnauthorized: this.#verifier === undefined &&
@@ -113,9 +117,14 @@ export class TlsClient {
     return checkCertificateHost(host, socket.getPeerCertificate());
   }
 
-  /** Returns the reason if the additional verifier rejects the chain of a socket. */
+  /** Returns the reason if the additional checks reject the chain of a socket. */
   #checkChain(socket: TLSSocket, host: string | undefined): string | undefined {
-    if (this.#verifier === undefined) return undefined;
+    const isAddress = host !== undefined && isIP(host) !== 0;
+    if (this.#verifier === undefined) {
+      if (host === undefined || isAddress) return undefined;
+      const { ca } = this.#options;
+      return checkCommonNameConstraints(readPeerChain(socket), { host, ca });
+    }
     const chain = readPeerChain(socket);
     // A server always sends a certificate, so the runtime has failed to parse it.
     if (chain.length === 0) {
@@ -123,7 +132,6 @@ export class TlsClient {
     }
     const result = this.#verifier.verify(chain, Date.now());
     if (!result.ok) return result.reason;
-    const isAddress = host !== undefined && isIP(host) !== 0;
     return checkServerConstraints(
       result.path,
       isAddress ? parseAddress(host) : host,

@@ -100,6 +100,9 @@ function explainAlert(code: string): string {
   if (/UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_UNKNOWN/.test(code)) {
     return "the server rejected our certificate: it is not signed by a CA that the server trusts";
   }
+  if (code.endsWith("HANDSHAKE_FAILURE")) {
+    return "the server rejected the handshake: it may have no algorithm in common with this client, as with an Ed448 or RSA-PSS key";
+  }
   if (code.endsWith("NO_APPLICATION_PROTOCOL")) {
     return "the server does not speak the protocol";
   }
@@ -114,13 +117,15 @@ function explainVerification(code: string, message = code): string {
   switch (code) {
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
       // The runtime reports this code for each of these causes.
-      return "the certificate is not signed by the given CA, or it has expired, or its algorithm is not supported";
+      return "the certificate is not signed by the given CA, or it has expired, or its algorithm is not supported, or its holder must also send the intermediate CA";
     case "UNABLE_TO_GET_ISSUER_CERT_LOCALLY":
-    case "UNABLE_TO_GET_ISSUER_CERT":
     case "SELF_SIGNED_CERT_IN_CHAIN":
     case "DEPTH_ZERO_SELF_SIGNED_CERT":
     case "CERT_SIGNATURE_FAILURE":
       return "the certificate is not signed by the given CA";
+    case "UNABLE_TO_GET_ISSUER_CERT":
+      // Node before 20.18 and 22.9 accepts only a root as a trust anchor.
+      return "the certificate is not signed by the given CA alone: the CA file has its issuer, but not the root above it";
     case "CERT_HAS_EXPIRED":
       return "the certificate has expired";
     case "CERT_NOT_YET_VALID":

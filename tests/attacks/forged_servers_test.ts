@@ -76,8 +76,13 @@ for (const port of process.argv.slice(2)) {
 }`;
 
 Deno.test("TlsClient on Node reaches only servers that have proved their key", async () => {
+  const valid = ENDPOINTS.filter(({ name }) =>
+    /^a (valid certificate$|common name without|trusted intermediate)/.test(
+      name,
+    )
+  );
   const reached = await findReached(
-    [ENDPOINTS[0], ...FORGED],
+    [...valid, ...FORGED],
     async (ports, directory) => {
       const output = join(directory, "tls_client.mjs");
       const source = "net/transport/tls_client.ts";
@@ -87,5 +92,6 @@ Deno.test("TlsClient on Node reaches only servers that have proved their key", a
     },
   );
   // Node checks the key of a version 1 certificate, so its true holder is accepted.
-  assert.deepEqual(reached, [ENDPOINTS[0].name, "version 1"]);
+  assert.equal(valid.length, 3);
+  assert.deepEqual(reached, [...valid.map(({ name }) => name), "version 1"]);
 });

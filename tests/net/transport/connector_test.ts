@@ -265,3 +265,14 @@ Deno.test("an outgoing connection closes when the server's CA is no longer trust
   certificates.remove();
   others.remove();
 });
+
+Deno.test("toConnectError() selects a remedy for a missing intermediate and for an unsupported key", () => {
+  const convert = (fields) =>
+    toConnectError({ host: "a", port: 1 }, Object.assign(new Error(), fields));
+  const untrusted = convert({ code: "UNABLE_TO_GET_ISSUER_CERT_LOCALLY" });
+  assert.equal(untrusted.details.kind, "server_untrusted");
+  const unsupported = convert({
+    code: "ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE",
+  });
+  assert.equal(unsupported.details.kind, "handshake_failure");
+});

@@ -65,6 +65,7 @@ const LOCALHOST = extension("11", sequence(dnsName("localhost")));
 const IS_CA = extension("13", sequence(hex("0101ff")));
 const IS_NO_CA = extension("13", sequence());
 const ONLY_CLIENTS = extension("25", sequence(hex("06082b06010505070302")));
+const ONLY_CRLS = extension("0f", hex("03020102"));
 const ONLY_EXAMPLE = extension(
   "1e",
   sequence(der(0xa0, [sequence(dnsName("example.net"))])),
@@ -126,9 +127,10 @@ const impostor = issueCa("ca");
 const leaf = issueLeaf(ca);
 const [tbs, algorithm, signature] = leaf.parts;
 const middle = issueCa("middle", ca);
+const trustedMiddle = issueCa("issuing", issueCa("absent root"));
 const forgedMiddle = issueCa("middle", impostor);
 const noCa = issue("user", ca, { extensions: [IS_NO_CA] });
-const signsOnlyCrls = issueCa("crl", ca, extension("0f", hex("03020102")));
+const signsOnlyCrls = issueCa("crl", ca, ONLY_CRLS);
 const constrained = issueCa("team", ca, ONLY_EXAMPLE);
 const version1 = issueLeaf(ca, { edit: toVersion1 });
 const withUniqueId = issueLeaf(ca, {
@@ -218,6 +220,12 @@ const INVALID: Endpoint[] = [
     isAcceptedByRuntime: true,
   },
   {
+    name: "a key that may sign only revocation lists",
+    ...holderOf(issueLeaf(ca, { extensions: [LOCALHOST, ONLY_CRLS] })),
+    reason: /key usage does not allow TLS/,
+    isAcceptedByRuntime: true,
+  },
+  {
     name: "an expired certificate",
     ...holderOf(issueLeaf(ca, { days: [-2, -1] })),
     reason: /has expired/,
@@ -244,6 +252,14 @@ const INVALID: Endpoint[] = [
     name: "a name that its CA, in another encoding, may not issue",
     ...holderOf(issueLeaf(constrained), reencode(constrained)),
     reason: /may not issue certificates for this host/,
+  }, {
+    name: "a common name that its CA may not issue",
+    ...holderOf(
+      issueLeaf(constrained, { extensions: [IS_NO_CA] }),
+      constrained,
+    ),
+    reason: /may not issue certificates for this host/,
+    isAcceptedByRuntime: true,
   }].map((row) => ({ ...row, isForServers: true })),
 ];
 
@@ -303,6 +319,14 @@ export const ENDPOINTS: readonly Endpoint[] = [
     name: "a valid certificate and a malformed one",
     ...holderOf(leaf, { der: hex("3000") }),
   },
+  {
+    name: "a common name without alternative names",
+    ...holderOf(issueLeaf(middle, { extensions: [IS_NO_CA] }), middle),
+  },
+  {
+    name: "a trusted intermediate without its root",
+    ...holderOf(issueLeaf(trustedMiddle), trustedMiddle),
+  },
   ...OPENSSL_CHAINS,
   ...WITHOUT_KEY,
   ...INVALID,
@@ -315,6 +339,7 @@ export const TEST_CAS = encodeChain([
   oldCa.der,
   pinned.der,
   expiredCa.der,
+  trustedMiddle.der,
 ]);
 
 /** The material of a valid server or peer. */

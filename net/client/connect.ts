@@ -298,8 +298,8 @@ function createDial(options: {
     options.onDial?.();
     try {
       const credentials = options.getCredentials();
-      return await credentials.connect((tls) =>
-        dialGrpc({
+      return await credentials.connect(async (tls) => {
+        const link = await dialGrpc({
           ...requireEndpoint(address),
           tls,
           getToken: () => credentials.getToken(),
@@ -312,8 +312,13 @@ function createDial(options: {
           messageSizeMaxBytes: options.messageBytesMax,
           pumpLimits: PUMP_LIMITS,
           trace: options.trace,
-        })
-      );
+        });
+        return {
+          client: link.client,
+          close: () => link.close(),
+          isOutdated: () => credentials.isReplaced(tls),
+        };
+      });
     } catch (error) {
       if (isProglogError(error)) options.onUnreachable?.(error);
       throw error;

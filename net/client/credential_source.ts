@@ -1,8 +1,10 @@
 /** Keeps a client's credentials up to date with their files. */
 import { X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
+import { describeExpiredCa } from "../../certs/material.ts";
 import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { getFileSignature } from "../os/files.ts";
 import {
   type CredentialOptions,
   type Credentials,
@@ -27,6 +29,9 @@ export class CredentialSource {
   #nextReloadMs: number;
   /** The time at which a read last had a different result than the one before. */
   #changedMs = -Infinity;
+  /** The signature of the certificate and key files when `isReplaced` last read them. */
+  #fileSignature = "";
+  #nextPollMs = -Infinity;
 
   /** Reads the credentials. Throws a `ProglogError` if they are unusable. */
   constructor(options: CredentialOptions, clock: Clock) {
@@ -44,6 +49,12 @@ export class CredentialSource {
     return this.#credentials.token;
   }
 
+  /** Reports whether the client certificate of a connection is no longer the current one. */
+  isReplaced(tls: Credentials["tls"]): boolean {
+    this.#reloadIfChanged();
+    return tls?.cert !== this.#credentials.tls?.cert;
+  }
+
   /**
    * Opens a connection with the current TLS material.
    *
@@ -56,7 +67,8 @@ export class CredentialSource {
     try {
       this.#checkExpiry();
       return await dial(this.#credentials.tls);
-    } catch (cause) {
+    } catch (error) {
+      const cause = this.#explainRejection(error);
       if (!isProglogError(cause, "unauthenticated")) throw cause;
       if (this.#clock.monotonicMs() >= this.#changedMs + ROTATION_GRACE_MS) {
         throw cause;
@@ -68,6 +80,39 @@ export class CredentialSource {
         cause,
       });
     }
+  }
+
+  /** Names an expired CA of the client certificate, for which an agent just disconnects. */
+  #explainRejection(cause: unknown): unknown {
+    const isRejected = isProglogError(cause) &&
+      cause.details["kind"] === "handshake_closed";
+    if (!isRejected) return cause;
+    const problem = describeExpiredCa(
+      this.#credentials.tls ?? {},
+      this.#clock.wallMs(),
+    );
+    if (problem === undefined) return cause;
+    return new ProglogError(
+      "unauthenticated",
+      `Cannot use the client certificate: ${problem}`,
+      {
+        details: { kind: "own_certificate" },
+        cause,
+      },
+    );
+  }
+
+  /** Reloads the certificate if its files have changed, which is far cheaper to check. */
+  #reloadIfChanged(): void {
+    const { tls } = this.#options;
+    if (tls === undefined || !("certFile" in tls)) return;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < Math.max(this.#nextPollMs, this.#nextReloadMs)) return;
+    this.#nextPollMs = nowMs + RELOAD_INTERVAL_MS;
+    const signature = [tls.certFile, tls.keyFile].map(getFileSignature).join();
+    if (signature === this.#fileSignature) return;
+    this.#fileSignature = signature;
+    this.#reload();
   }
 
   #reload(): void {

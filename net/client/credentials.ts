@@ -14,6 +14,7 @@ import {
   type CertificateTexts,
   readOwnCertificate,
 } from "../auth/certificate_files.ts";
+import type { CertificateMaterial } from "../../certs/material.ts";
 import { formatCertificates, parseCertificates } from "../../certs/pem.ts";
 import { readPem } from "../auth/pem_file.ts";
 import { readText } from "../os/files.ts";
@@ -52,7 +53,9 @@ export interface CredentialOptions {
 
 /** The TLS material and the bearer token of a connection. */
 export interface Credentials {
-  readonly tls: DialMaterial | undefined;
+  readonly tls:
+    | DialMaterial & Partial<Pick<CertificateMaterial, "firstCaToExpire">>
+    | undefined;
   readonly token: string | undefined;
 }
 

@@ -12,6 +12,8 @@ export interface PooledConnection {
   readonly client: GrpcClient;
   /** Closes the connection immediately, which fails the calls in flight. */
   close(): void;
+  /** Reports whether new calls should use a new connection, as after a change of credentials. */
+  isOutdated?(): boolean;
 }
 
 /** Connects to "host:port", or rejects with ProglogError (`unavailable`, `unauthenticated`). */
@@ -43,6 +45,8 @@ export class ConnectionPool {
    */
   readonly #connections = new Map<string, PooledConnection[]>();
   readonly #dialling = new Map<string, PendingDial>();
+  /** The outdated connections that stay in use, because their replacement failed. */
+  readonly #retained = new WeakSet<PooledConnection>();
   #isClosed = false;
 
   constructor(options: PoolOptions) {
@@ -71,10 +75,22 @@ export class ConnectionPool {
    */
   acquire(address: string): Promise<PooledConnection> {
     const { callsMax, connectionsMax = Infinity } = this.#options;
-    const connections = this.getConnections(address).filter(({ client }) =>
+    const usable = this.getConnections(address).filter(({ client }) =>
       isUsable(client)
     );
-    this.#setConnections(address, connections);
+    const outdated = usable.filter((connection) =>
+      connection.isOutdated?.() && !this.#retained.has(connection)
+    );
+    const connections = usable.filter((connection) =>
+      !outdated.includes(connection)
+    );
+    this.#setConnections(address, [...connections, ...outdated]);
+    if (outdated.length > 0 && connections.length === 0) {
+      return this.#dialReplacement(address, outdated);
+    }
+    for (const connection of outdated) {
+      if (connection.client.callCount === 0) connection.close();
+    }
     const available =
       connections.find(({ client }) => client.callCount < callsMax) ??
         (connections.length < connectionsMax
@@ -145,6 +161,21 @@ export class ConnectionPool {
     if (connections.length > 0) {
       this.#connections.set(address, connections);
     } else this.#connections.delete(address);
+  }
+
+  /** Dials a successor of outdated connections. If that fails, they remain in use. */
+  async #dialReplacement(
+    address: string,
+    outdated: readonly PooledConnection[],
+  ): Promise<PooledConnection> {
+    try {
+      return await this.#dialOnce(address);
+    } catch (error) {
+      for (const connection of outdated) this.#retained.add(connection);
+      const fallback = outdated.find(({ client }) => isUsable(client));
+      if (fallback === undefined) throw error;
+      return fallback;
+    }
   }
 
   /** Starts a dial, or joins the one that is in progress for the address. */

@@ -3,6 +3,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { CredentialSource } from "../../../net/client/credential_source.ts";
+import { installCertificate } from "../../support/private_ca.ts";
 import { certificateFiles } from "../../support/agent_in_process.ts";
 
 /** Creates a source with a certificate for 10 days, and renewed files for 100 days. */
@@ -19,6 +20,9 @@ function setUp() {
     monotonicMs: () => nowMs,
   });
   return {
+    source,
+    directory: `${root}/10`,
+    advance: (delayMs: number) => nowMs += delayMs,
     /** Replaces a file with the first `length` characters of its renewed version. */
     renew: (name: string, length = Infinity) =>
       Deno.writeTextFileSync(
@@ -76,5 +80,28 @@ Deno.test("CredentialSource makes a rejected handshake retryable only just after
   });
   await assert.rejects(files.connectAfter(5_000, reject), {
     code: "unauthenticated",
+  });
+});
+
+Deno.test("CredentialSource notices a renewal without a new connection", async () => {
+  using files = setUp();
+  const tls = await files.connectAfter(0);
+  files.advance(1_000);
+  assert.equal(files.source.isReplaced(tls), false);
+  for (const name of ["certFile", "keyFile"]) files.renew(name);
+  files.advance(1_000);
+  assert.equal(files.source.isReplaced(tls), true);
+});
+
+Deno.test("CredentialSource names its expired intermediate CA if the server closes the handshake", async () => {
+  using files = setUp();
+  installCertificate(files.directory, "root-client", { issuerDays: 1 });
+  const details = { kind: "handshake_closed" };
+  const close = () =>
+    Promise.reject(new ProglogError("unavailable", "Closed", { details }));
+  await assert.rejects(files.connectAfter(1_000, close), { message: "Closed" });
+  await assert.rejects(files.connectAfter(2 * DAY_MS, close), {
+    code: "unauthenticated",
+    message: /its CA .*CN=Issuing CA expired on/,
   });
 });

@@ -11,6 +11,7 @@ import type { AgentOptions } from "./agent_config.ts";
 import { afterGrants } from "./anonymous_access.ts";
 import { ArchiveAccess } from "./archive_access.ts";
 import { type AssembledNode, assembleNode } from "./assemble_node.ts";
+import { UnfitLeaderTransfer } from "./unfit_leader.ts";
 import { DiskMonitor } from "./disk_monitor.ts";
 import type { Host } from "./host.ts";
 import { HttpPart } from "./http_part.ts";
@@ -180,16 +181,25 @@ function createReadiness(
     readonly updateTags: ReturnType<typeof createTagPublisher>;
   },
 ): Readiness {
+  const members = () => node.gossip.members();
+  const isDraining = () => drain.isDraining;
+  const transfer = new UnfitLeaderTransfer({ host, members, isDraining });
   return new Readiness({
     host,
     nodeName: options.nodeName,
-    members: () => node.gossip.members(),
+    members,
     advertise: (tags) => updateTags({ readiness: tags }),
     replica: () => node.groups.replica,
     accessAge: () => node.rpc.service?.authenticator?.age,
     waitReason: () => node.cluster.waitReason,
     certificateExpiryMs: () => security.expiryMs,
-    isDraining: () => drain.isDraining,
+    certificateProblem: () => security.certificateProblem,
+    onCertificateExpired: () => {
+      const { replica } = node.groups;
+      if (replica === undefined) return;
+      transfer.run(replica, "certificate").catch((cause) => host.fail(cause));
+    },
+    isDraining,
     onChange: (isReady) => node.rpc.setReady(isReady),
     onFallingBehind: () => node.rpc.reportFallingBehind(),
   });

@@ -46,6 +46,14 @@ export class CertificateExpiries {
     return times.length === 0 ? undefined : Math.min(...times);
   }
 
+  /** The earliest expiry time of the certificates and their CAs, or undefined if there are none. */
+  get earliestMs(): number | undefined {
+    const times = [...this.#loaded.values()].map(({ material }) =>
+      material.expiry.atMs
+    );
+    return times.length === 0 ? undefined : Math.min(...times);
+  }
+
   /** Replaces the certificate for a use. */
   record(use: CertificateUse, certificate: LoadedCertificate): void {
     this.#loaded.set(use, certificate);

@@ -11,9 +11,8 @@ import {
   DiskHealth,
   type DiskProblem,
 } from "../../core/membership/disk_health.ts";
-import { TAG_NODE_ID } from "../../core/membership/node_view.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 import type { Histogram } from "../../core/collections/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
@@ -25,17 +24,11 @@ import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Metric } from "../telemetry/metrics.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
+import { TAG_DISK, UnfitLeaderTransfer } from "./unfit_leader.ts";
 
 const INTERVAL_MS = 1_000;
 /** The interval while appends wait for segments to move to the archive. */
 const ARCHIVING_INTERVAL_MS = 50;
-/**
- * How long to wait after a leadership transfer timed out. Each attempt blocks
- * writes, so it must not be repeated often.
- */
-const TRANSFER_BACKOFF_MS = 60_000;
-/** The gossip tag that holds a node's disk problem, if it has one. */
-export const TAG_DISK = "disk";
 /**
  * The default minimum of free space: enough for one more segment, but at most
  * 5% of the disk.
@@ -96,17 +89,17 @@ export interface DiskMonitorOptions {
 export class DiskMonitor implements Part {
   readonly name = "disk monitor";
   readonly #options: DiskMonitorOptions;
+  readonly #transfer: UnfitLeaderTransfer;
   readonly #health = new DiskHealth();
   #freeBytesMin: number | undefined;
   #problem: DiskProblem | undefined;
-  #isTransferring = false;
-  #nextTransferAtMs = -Infinity;
   /** Bytes that may be written before the free space is checked again. */
   #uncheckedBytesLeft = Infinity;
   #cancelTimer: () => void = () => undefined;
 
   constructor(options: DiskMonitorOptions) {
     this.#options = options;
+    this.#transfer = new UnfitLeaderTransfer(options);
     this.#freeBytesMin = options.freeBytesMin;
   }
 
@@ -170,8 +163,8 @@ export class DiskMonitor implements Part {
     if (this.#problem === "low" && currentReplica.isArchivingSegments) {
       return this.#scheduleCheck(ARCHIVING_INTERVAL_MS);
     }
-    if (this.#problem === undefined || !currentReplica.isLeader) return;
-    this.#transferLeadership(currentReplica, this.#problem).catch((cause) =>
+    if (this.#problem === undefined) return;
+    this.#transfer.run(currentReplica, this.#problem).catch((cause) =>
       host.fail(cause)
     );
   }
@@ -215,57 +208,6 @@ export class DiskMonitor implements Part {
     }
     advertise(problem === undefined ? {} : { [TAG_DISK]: problem });
   }
-
-  /** Transfers leadership to a voter with a healthier disk, if there is one. */
-  async #transferLeadership(
-    replica: MonitoredReplica,
-    problem: DiskProblem,
-  ): Promise<void> {
-    const { host: { clock, logger }, members, isDraining } = this.#options;
-    if (this.#isTransferring || isDraining()) return;
-    if (clock.monotonicMs() < this.#nextTransferAtMs) return;
-    const excludedIds = findUnsuitableNodes(members(), problem);
-    const isCandidate = ({ id, role }: { id: string; role: string }) =>
-      role === "voter" && id !== replica.nodeId && !excludedIds.has(id);
-    const { configuration } = replica.status();
-    if (!configuration.members.some(isCandidate)) return;
-    this.#isTransferring = true;
-    try {
-      const outcome = await replica.transferBeforeStop(excludedIds);
-      // The election of the successor can outlast the deadline.
-      const hasSteppedDown = outcome === "timed_out" && !replica.isLeader;
-      if (outcome === "transferred" || hasSteppedDown) {
-        logger.info(LOG_MESSAGES.transferredForDisk, { disk: problem });
-      } else if (outcome === "timed_out") {
-        this.#nextTransferAtMs = clock.monotonicMs() + TRANSFER_BACKOFF_MS;
-      }
-      if (!isDraining()) await replica.resumeCampaigning();
-    } catch (error) {
-      // The replica is stopping or has stopped serving, so there is nothing to
-      // transfer.
-      if (!isProglogError(error)) throw error;
-    } finally {
-      this.#isTransferring = false;
-    }
-  }
-}
-
-/**
- * Returns the IDs of nodes that are not alive or whose disk problem is at least
- * as severe as the given one.
- */
-function findUnsuitableNodes(
-  members: readonly MemberView[],
-  problem: DiskProblem,
-): ReadonlySet<string> {
-  const severity = PROBLEMS_BY_SEVERITY.indexOf(problem);
-  const isUnsuitable = ({ status, tags }: MemberView) =>
-    status !== "alive" ||
-    PROBLEMS_BY_SEVERITY.findIndex((kind) => kind === tags[TAG_DISK]) >=
-      severity;
-  return new Set(
-    members.filter(isUnsuitable).map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
-  );
 }
 
 function lowSpaceError(

@@ -33,7 +33,10 @@ export interface StatusSources {
   readonly tables: Steps<readonly TableReport[]>;
   readonly isMemoryExhausted: boolean;
   readonly kafka: NodeStatus["kafka"];
-  readonly security: Pick<Security, "expiryMs" | "chainExpiries" | "digests">;
+  readonly security: Pick<
+    Security,
+    "leafExpiryMs" | "chainExpiries" | "digests"
+  >;
   /** The rules of the option --limit. */
   readonly limitRules: readonly LimitRule[];
 }
@@ -66,7 +69,7 @@ export async function getNodeStatus(
     failedChecks: sources.checks.flatMap(({ name, problem }) =>
       problem === undefined ? [] : [{ name, problem }]
     ),
-    certificateEndsMs: security.expiryMs ?? 0,
+    certificateEndsMs: security.leafExpiryMs ?? 0,
     caEndsMs: security.chainExpiries.get("ca") ?? 0,
     settingDigests: {
       ...security.digests,

@@ -19,6 +19,7 @@ import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
+import { TAG_CERTIFICATE } from "./unfit_leader.ts";
 import type { AccessAge } from "../service/access/access_age.ts";
 
 /** Interval between runs of the checks. */
@@ -77,10 +78,14 @@ export interface ReadinessOptions {
   /** Advertises through gossip whether this node is stale. */
   readonly advertise: (tags: Tags) => void;
   /**
-   * Returns the earliest expiry time of the node's certificates, or undefined
-   * without TLS.
+   * Returns the earliest expiry time of the node's certificates and their CAs, or
+   * undefined without TLS.
    */
   readonly certificateExpiryMs: () => number | undefined;
+  /** Returns the reason why a certificate file is unusable, if one is. */
+  readonly certificateProblem: () => string | undefined;
+  /** Called at each run of the checks while a certificate has expired. */
+  readonly onCertificateExpired: () => void;
   /** Reports whether an operator has drained this node. */
   readonly isDraining: () => boolean;
   readonly onChange: (isReady: boolean) => void;
@@ -102,8 +107,8 @@ export class Readiness implements Part {
   #startedAtMs = 0;
   /** The most recently logged summary of failing checks, if any. */
   #loggedSummary: string | undefined;
-  #isStaleAdvertised = false;
-  #isAccessAdvertised = false;
+  /** The names of the tags that were last advertised. */
+  #advertisedNames = "";
   #isProbing = false;
   #cancelTimer: () => void = () => undefined;
 
@@ -133,6 +138,7 @@ export class Readiness implements Part {
     }
     const { appendBlocked, gap } = replica.stats;
     const age = this.#options.accessAge?.();
+    const fileProblem = this.#options.certificateProblem();
     return [
       requiredCheck(
         "started",
@@ -153,7 +159,10 @@ export class Readiness implements Part {
         problem: this.#describeStaleness(),
         affectsReadiness: this.#doesStalenessAffectReadiness,
       },
-      requiredCheck("certificate_valid", this.#describeCertificateProblem()),
+      requiredCheck("certificate_valid", this.#describeExpiry()),
+      ...fileProblem === undefined
+        ? []
+        : [advisoryCheck("certificate_usable", fileProblem)],
       ...age?.isInUse ? [requiredCheck("access_current", age.problem)] : [],
     ];
   }
@@ -179,6 +188,9 @@ export class Readiness implements Part {
       () => this.update(),
     );
     this.#publish();
+    if (this.#describeExpiry() !== undefined) {
+      this.#options.onCertificateExpired();
+    }
     this.#probe().catch((cause) => this.#options.host.fail(cause));
   }
 
@@ -220,22 +232,23 @@ export class Readiness implements Part {
   }
 
   /**
-   * Advertises whether this node is stale, so that other nodes can compare
-   * themselves with it, and whether it stores access, which a new node must know.
+   * Advertises whether this node is stale or has an expired certificate, so that other
+   * nodes can compare themselves with it,
+   * and whether it stores access, which a new node must know.
    */
   #advertiseTags(): void {
     const isStale = this.#describeStaleness() !== undefined;
     const hasAccess = this.#options.accessAge?.()?.hasRules ?? false;
-    if (
-      isStale === this.#isStaleAdvertised &&
-      hasAccess === this.#isAccessAdvertised
-    ) return;
-    this.#isStaleAdvertised = isStale;
-    this.#isAccessAdvertised = hasAccess;
-    this.#options.advertise({
+    const tags = {
       ...(isStale && { [TAG_STALE]: "1" }),
       ...(hasAccess && { [TAG_ACCESS]: "1" }),
-    });
+      ...(this.#describeExpiry() !== undefined &&
+        { [TAG_CERTIFICATE]: "expired" }),
+    };
+    const names = Object.keys(tags).join();
+    if (names === this.#advertisedNames) return;
+    this.#advertisedNames = names;
+    this.#options.advertise(tags);
   }
 
   /**
@@ -306,12 +319,14 @@ export class Readiness implements Part {
       } s`;
   }
 
-  #describeCertificateProblem(): string | undefined {
+  #describeExpiry(): string | undefined {
     const { host, certificateExpiryMs } = this.#options;
     const expiryMs = certificateExpiryMs();
     return expiryMs === undefined || expiryMs > host.clock.wallMs()
       ? undefined
-      : `the certificate expired at ${new Date(expiryMs).toISOString()}`;
+      : `a certificate or its CA expired at ${
+        new Date(expiryMs).toISOString()
+      }`;
   }
 }
 

@@ -7,11 +7,13 @@ import { CertificateExpiries } from "./certificate_expiries.ts";
 import { digestSet } from "../auth/digest.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
+import { concatPem } from "../../certs/pem.ts";
 import { UNCHECKED_REASON } from "../../certs/chain_verifier.ts";
 import {
   type CertificateMaterial,
   type CertificateUse,
   findChainProblem,
+  findPeerProblem,
 } from "../../certs/material.ts";
 import {
   type CertificateFiles,
@@ -63,6 +65,10 @@ export class SecurityPart implements Part {
   readonly #watches: Watch[] = [];
   readonly #expiries: CertificateExpiries;
   readonly #caFingerprints = new Map<CertificateUse, readonly string[]>();
+  /** The reason why the last reload of a certificate failed, if it did. */
+  readonly #reloadErrors = new Map<CertificateUse, string>();
+  /** The reason why other agents reject the peer certificate in use, if they do. */
+  #peerProblem: string | undefined;
   #filePolicy: Pick<Authorizer, "digest"> | undefined;
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
   #guard: GuardSource = createAllowAllGuard();
@@ -105,13 +111,23 @@ export class SecurityPart implements Part {
     return this.#peerTls;
   }
 
-  /**
-   * The earliest expiry time of the leaf certificates, or undefined without
-   * TLS. CA certificates are ignored, because peers may trust the leaf through
-   * another chain.
-   */
+  /** The earliest expiry time of the certificates and their CAs, or undefined without TLS. */
   get expiryMs(): number | undefined {
+    return this.#expiries.earliestMs;
+  }
+
+  /** The earliest expiry time of the leaf certificates, or undefined without TLS. */
+  get leafExpiryMs(): number | undefined {
     return this.#expiries.leafMs;
+  }
+
+  /**
+   * The reason why the certificate files were not reloaded, or why other agents reject
+   * the peer certificate in use. It is undefined if there is no such problem.
+   */
+  get certificateProblem(): string | undefined {
+    return this.#peerProblem ?? this.#reloadErrors.get("peer") ??
+      this.#reloadErrors.get("server");
   }
 
   /**
@@ -143,6 +159,7 @@ export class SecurityPart implements Part {
     const peer = this.#readCertificate(security.peer, "peer");
     const trustedConnections = this.#createTrustedConnections(peer.ca);
     this.#peerTls = { ...peer, trustMonitor: trustedConnections };
+    this.#checkPeer();
     this.#watchCertificate(security.server, "server", (material) => {
       this.#tls = material;
       for (const listener of this.#rotationListeners) listener(material);
@@ -246,6 +263,7 @@ export class SecurityPart implements Part {
   ): void {
     this.#caFingerprints.set(use, material.caFingerprints);
     this.#expiries.record(use, { files, material });
+    this.#reloadErrors.delete(use);
     // The agent still uses it, because its clients may trust other CAs.
     const problem = findChainProblem(material, this.#host.clock.wallMs());
     if (problem === undefined) return;
@@ -268,21 +286,67 @@ export class SecurityPart implements Part {
       scheduler: createSecondAlignedScheduler(this.#host),
       onChange: (material) => {
         rejectUncheckedChain(files, findChainProblem(material, clock.wallMs()));
+        if (use === "peer") this.#rejectUnusablePeer(files, material);
         listener(material);
         this.#recordMaterial(files, { use, material });
+        this.#checkPeer();
         logger.info("reloaded the certificates", {
           file: files.certFile,
-          valid_until: new Date(material.notAfterMs).toISOString(),
+          valid_until: new Date(material.expiry.atMs).toISOString(),
         });
       },
-      onError: (error) =>
+      onError: (error) => {
+        this.#reloadErrors.set(
+          use,
+          `the previous certificate is still in use: ${error.message}`,
+        );
         logger.error(
           "kept the old certificates because the new ones are invalid",
           {
             error,
           },
-        ),
+        );
+      },
     }));
+  }
+
+  /**
+   * Throws `invalid_argument` if other agents would reject a new peer certificate, but
+   * accept the current one. It does not throw if the trusted CAs have changed too: a
+   * step of a rotation, such as the removal of a CA, must take effect. A certificate
+   * that arrives before its CA is loaded when the CA file changes.
+   */
+  #rejectUnusablePeer(
+    files: CertificateFiles,
+    material: CertificateMaterial,
+  ): void {
+    const problem = this.#findPeerProblem(material);
+    if (problem === undefined || material.ca !== this.#peerTls!.ca) return;
+    if (this.#peerProblem !== undefined) return;
+    throw unusableCertificateError(
+      files,
+      `other agents would reject it: ${problem}`,
+    );
+  }
+
+  /** Records whether other agents reject the peer certificate in use. */
+  #checkPeer(): void {
+    const { cert, ca } = this.#peerTls!;
+    const problem = this.#findPeerProblem({ cert: cert!, ca });
+    this.#peerProblem = problem &&
+      `other agents reject the peer certificate: ${problem}`;
+  }
+
+  /**
+   * Returns the reason why an agent with the same CA files would reject a peer
+   * certificate. Its listener verifies peers with the CA file of the server.
+   */
+  #findPeerProblem(
+    { cert, ca }: Pick<CertificateMaterial, "cert" | "ca">,
+  ): string | undefined {
+    // Either file counts, because the two are not reloaded at the same moment.
+    const trusted = concatPem(this.#tls!.ca, ca);
+    return findPeerProblem({ cert, ca: trusted }, this.#host.clock.wallMs());
   }
 
   async #startAcl(
@@ -333,13 +397,24 @@ export class SecurityPart implements Part {
 
 /** Throws `invalid_argument` if the problem of a chain is that no agent can check it. */
 function rejectUncheckedChain(
-  { certFile: path }: CertificateFiles,
+  files: CertificateFiles,
   problem: string | undefined,
 ): void {
   if (!problem?.startsWith(UNCHECKED_REASON)) return;
-  throw new ProglogError("invalid_argument", `Cannot use ${path}: ${problem}`, {
-    details: { path, kind: "own_certificate" },
-  });
+  throw unusableCertificateError(files, problem);
+}
+
+function unusableCertificateError(
+  { certFile: path }: CertificateFiles,
+  problem: string,
+): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot use ${path}: ${problem}`,
+    {
+      details: { path, kind: "own_certificate" },
+    },
+  );
 }
 
 /** Matches the name of the CA that `proglog certs init` creates. */

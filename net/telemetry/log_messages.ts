@@ -20,6 +20,8 @@ export const LOG_MESSAGES = {
   diskDegraded: "the disk is not good enough to lead",
   diskRecovered: "the disk is good enough again",
   transferredForDisk: "left the lead to a node with a better disk",
+  transferredForCertificate:
+    "transferred leadership because a certificate has expired",
   packingFailed: "cannot pack old records",
   packDamaged: "found a missing or damaged pack",
   packRepaired: "repaired a pack",

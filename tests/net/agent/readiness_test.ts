@@ -23,6 +23,9 @@ function newNode() {
     members: [] as MemberView[],
     hasQuorum: true,
     behindCount: 0,
+    expiryMs: undefined,
+    certificateProblem: undefined,
+    expiredCount: 0,
     replica: {
       leadership: { leaderId: "a" as string | undefined },
       fencedError: undefined as ProglogError | undefined,
@@ -52,7 +55,9 @@ function newNode() {
     replica: () => node.replica,
     waitReason: () => undefined,
     onFallingBehind: () => void node.behindCount++,
-    certificateExpiryMs: () => undefined,
+    certificateExpiryMs: () => node.expiryMs,
+    certificateProblem: () => node.certificateProblem,
+    onCertificateExpired: () => void node.expiredCount++,
     isDraining: () => false,
     members: () => node.members,
     advertise: (tags) => {
@@ -194,5 +199,20 @@ Deno.test("Readiness logs the failing checks of a start without a leader", async
     await node.readiness.start();
     await node.time.run(5_000);
     assert.match(node.lines.join(""), /not ready problem="leader_known/);
+  });
+});
+
+Deno.test("Readiness reports an unusable certificate, and gives up leadership only for an expired one", async () => {
+  await withNode(async (node) => {
+    await node.readiness.start();
+    node.certificateProblem = "it lacks the purpose clientAuth";
+    await node.time.run(2_000);
+    assert.deepEqual(node.failed(), ["certificate_usable"]);
+    assert.deepEqual([node.isServing, node.expiredCount], [true, 0]);
+    node.expiryMs = node.time.wallMs();
+    await node.time.run(2_000);
+    assert.equal(node.isServing, false);
+    assert.deepEqual(node.tags, { cert: "expired" });
+    assert.ok(node.expiredCount > 0);
   });
 });

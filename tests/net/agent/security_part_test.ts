@@ -6,9 +6,12 @@ import { createHost } from "../../../net/agent/host.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../support/renewal.ts";
 import { createCertificate } from "../../../certs/x509.ts";
+import { installCertificate } from "../../support/private_ca.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions, tlsSecurity } from "../../support/agent_in_process.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
+
+const SILENT = createLogger({ level: "error", format: "text", write() {} });
 
 interface Running {
   readonly part: SecurityPart;
@@ -231,6 +234,72 @@ Deno.test("the digest of a policy follows the loaded rules, not their layout", a
       );
       assert.equal(await load("p, invalid\n"), digest);
       assert.notEqual(await load("p, a, x, consume\n"), digest);
+    },
+  );
+});
+
+Deno.test("SecurityPart takes the expiry of a certificate from its intermediate CA", async () => {
+  await withSecurity(
+    { validityDays: 90 },
+    async ({ part, directory, lines, poll }) => {
+      const endMs = installCertificate(directory, "server", { issuerDays: 1 });
+      await poll();
+      assert.equal(part.expiryMs, endMs);
+      assert.equal(countLines(lines, new Date(endMs).toISOString()), 1);
+      installCertificate(directory, "server", { issuerDays: -1 });
+      const options = agentOptions(directory, tlsSecurity(directory));
+      const restarted = new SecurityPart(
+        options,
+        createHost(SILENT, assert.fail),
+      );
+      await assert.rejects(
+        restarted.start(),
+        /its CA .*CN=Issuing CA expired on/,
+      );
+    },
+  );
+});
+
+Deno.test("SecurityPart rejects and reports a new peer certificate that other agents would reject", async () => {
+  await withSecurity(
+    { validityDays: 90 },
+    async ({ part, directory, poll }) => {
+      const before = part.peerTls.cert;
+      initSecurityFiles({ directory: `${directory}/next` });
+      for (
+        const [options, problem] of [
+          [{ isForClients: false }, /lacks the purpose clientAuth/],
+          [{ caDirectory: `${directory}/next` }, /not signed by the given CA/],
+        ]
+      ) {
+        installCertificate(directory, "peer", options);
+        await poll();
+        assert.equal(part.peerTls.cert, before);
+        assert.match(part.certificateProblem, problem);
+      }
+      // The certificate has arrived before its CA.
+      const nextCa = Deno.readTextFileSync(`${directory}/next/ca.pem`);
+      Deno.writeTextFileSync(`${directory}/ca.pem`, nextCa, { append: true });
+      await poll();
+      assert.notEqual(part.peerTls.cert, before);
+      assert.equal(part.certificateProblem, undefined);
+    },
+  );
+});
+
+Deno.test("SecurityPart stops trusting the CA of its own peer certificate, and reports that", async () => {
+  await withSecurity(
+    { validityDays: 90 },
+    async ({ part, directory, poll }) => {
+      const before = part.peerTls.ca;
+      initSecurityFiles({ directory: `${directory}/next` });
+      Deno.copyFileSync(`${directory}/next/ca.pem`, `${directory}/ca.pem`);
+      await poll();
+      assert.notEqual(part.peerTls.ca, before);
+      assert.match(
+        part.certificateProblem,
+        /peer certificate.*not signed by the given CA/,
+      );
     },
   );
 });

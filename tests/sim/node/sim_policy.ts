@@ -98,6 +98,7 @@ export class SimPolicy {
       }),
       ...{ tls: NO_TLS, peerTls: undefined, tokens: undefined },
       ...{ chainExpiries: new Map(), expiryMs: undefined, digests: {} },
+      ...{ leafExpiryMs: undefined, certificateProblem: undefined },
       onRotation: () => {},
       start: () => Promise.resolve(),
       stop: () => Promise.resolve(),

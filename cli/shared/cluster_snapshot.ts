@@ -11,7 +11,12 @@ import type {
   ReplicaStatus,
 } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { parseSupportedLevel } from "../../core/membership/node_view.ts";
-import { type ErrorCode, isProglogError } from "../../core/errors.ts";
+import type { ErrorKind } from "../../core/error_kinds.ts";
+import {
+  type ErrorCode,
+  isProglogError,
+  type ProglogError,
+} from "../../core/errors.ts";
 import { majority } from "../../core/raft/quorum.ts";
 import { pause } from "../terminal/lines.ts";
 import { withClient } from "./connection.ts";
@@ -29,6 +34,19 @@ const UNANSWERED_CODES: readonly ErrorCode[] = [
   "overloaded",
   "unavailable",
 ];
+
+/** The kinds of errors with which a client rejects the certificate of a server. */
+const CERTIFICATE_ERROR_KINDS: readonly ErrorKind[] = [
+  "certificate_host",
+  "server_certificate",
+  "server_untrusted",
+];
+
+/** The reason why this client rejects the certificate of a node. */
+export interface CertificateError {
+  readonly kind: ErrorKind;
+  readonly message: string;
+}
 
 /** The state of one node at the time of a snapshot. */
 export interface NodeSnapshot {
@@ -53,6 +71,8 @@ export interface NodeSnapshot {
   readonly progress: ReplicaStatus | undefined;
   /** The node's own status; undefined if it is unreachable. */
   readonly status: GetStatusResponse | undefined;
+  /** Set if the node is running, and is unreachable only because of its certificate. */
+  readonly certificateError?: CertificateError | undefined;
 }
 
 /** The state of a cluster at one point in time. */
@@ -65,8 +85,10 @@ export interface ClusterSnapshot {
    * there is no leader.
    */
   readonly logs: readonly LogStatus[];
-  /** The name of the leader; undefined if there is none. */
+  /** The name of the leader; undefined if there is none that this client can reach. */
   readonly leader: string | undefined;
+  /** The name of a node with a `certificateError` that another node follows. */
+  readonly unreachableLeader?: string | undefined;
   readonly nodes: readonly NodeSnapshot[];
   /** The feature level; undefined if only agents older than 0.3.0 responded. */
   readonly featureLevel: FeatureLevel | undefined;
@@ -116,18 +138,34 @@ export async function takeClusterSnapshot(
     }),
   );
   const knownNodes = listKnownNodes(contacted, members);
-  const statuses = await fetchStatuses(options, knownNodes, contacted);
+  const contacts = await Promise.all(
+    knownNodes.map((node): NodeContact | Promise<NodeContact> =>
+      node.id === contacted.nodeId
+        ? { status: contacted }
+        : contactNode(options, node)
+    ),
+  );
+  const statuses = await confirmLeaders(options, knownNodes, {
+    statuses: contacts.map(({ status }) => status),
+    contacted,
+  });
   const leaderStatus = statuses.find((status) =>
     status?.logs[0]?.raft?.isLeader
   );
   const { logs } = leaderStatus ??
     statuses.find((status) => status?.nodeId === contacted.nodeId) ?? contacted;
   const replicas = logs[0]?.raft?.replicas ?? [];
+  const unreachableLeader = leaderStatus === undefined
+    ? knownNodes.find(({ id }, n) =>
+      contacts[n]?.certificateError !== undefined && isFollowed(id, statuses)
+    )
+    : undefined;
   return {
     clusterId: contacted.clusterId,
     log: logs[0],
     logs,
     leader: leaderStatus?.nodeName,
+    unreachableLeader: unreachableLeader?.name,
     featureLevel: leaderStatus?.featureLevel ??
       findLatestFeatureLevel(statuses),
     nodes: knownNodes.map((node, n) => {
@@ -136,25 +174,38 @@ export async function takeClusterSnapshot(
         node.id === leaderStatus.nodeId;
       return {
         ...node,
-        role: isLeader ? "leader" : toNodeRole(replica),
+        role: isLeader || node === unreachableLeader
+          ? "leader"
+          : toNodeRole(replica),
         progress: leaderStatus === undefined || isLeader ? undefined : replica,
         status: statuses[n],
+        certificateError: contacts[n]?.certificateError,
       };
     }),
   };
 }
 
-/** Returns the status of each node, or undefined for one that is unreachable. */
-async function fetchStatuses(
+/** Reports whether any node names the node with this ID as its leader. */
+function isFollowed(
+  id: string,
+  statuses: readonly (GetStatusResponse | undefined)[],
+): boolean {
+  return statuses.some((status) =>
+    status?.logs[0]?.raft?.replicas.some((replica) =>
+      replica.id === id && replica.isLeader
+    )
+  );
+}
+
+/** Returns the statuses of the nodes, after querying a leader without a majority again. */
+async function confirmLeaders(
   options: ClientOptions,
   nodes: readonly KnownNode[],
-  contacted: GetStatusResponse,
+  { statuses, contacted }: {
+    readonly statuses: readonly (GetStatusResponse | undefined)[];
+    readonly contacted: GetStatusResponse;
+  },
 ): Promise<(GetStatusResponse | undefined)[]> {
-  const statuses = await Promise.all(
-    nodes.map((node) =>
-      node.id === contacted.nodeId ? contacted : fetchStatus(options, node)
-    ),
-  );
   return await Promise.all(nodes.map(async ({ id, address }, n) => {
     const status = statuses[n];
     if (!status?.logs[0]?.raft?.isLeader) return status;
@@ -258,6 +309,7 @@ async function queryAddresses<T>(
   options: ClientOptions,
   { id, addrs }: Pick<NodeSnapshot, "id"> & Pick<ClientOptions, "addrs">,
   query: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
+  onError?: (error: ProglogError) => void,
 ): Promise<T | undefined> {
   const timeoutMs = Math.min(options.timeoutMs, NODE_TIMEOUT_MS);
   try {
@@ -272,15 +324,31 @@ async function queryAddresses<T>(
   } catch (error) {
     if (!isProglogError(error)) throw error;
     if (error.code === "permission_denied") throw error;
+    onError?.(error);
     return undefined;
   }
 }
 
-function fetchStatus(
+/** The result of requesting the status of a node. */
+type NodeContact = Pick<NodeSnapshot, "status" | "certificateError">;
+
+async function contactNode(
   options: ClientOptions,
-  node: Pick<NodeSnapshot, "id" | "address">,
-): Promise<GetStatusResponse | undefined> {
-  return queryNode(options, node, (_, status) => Promise.resolve(status));
+  { id, address }: Pick<NodeSnapshot, "id" | "address">,
+): Promise<NodeContact> {
+  let certificateError: CertificateError | undefined;
+  const status = await queryAddresses(
+    options,
+    { id, addrs: [address] },
+    (_, status) => Promise.resolve(status),
+    ({ details, message }) => {
+      const kind = CERTIFICATE_ERROR_KINDS.find((kind) =>
+        kind === details["kind"]
+      );
+      if (kind !== undefined) certificateError = { kind, message };
+    },
+  );
+  return { status, certificateError };
 }
 
 type KnownNode = Pick<

@@ -34,6 +34,7 @@ export interface NodeProblem {
   readonly kind:
     | "certificate"
     | "ca"
+    | "certificate_usable"
     | "low_disk"
     | "low_memory"
     | "full_table"
@@ -123,6 +124,16 @@ function* checkMemory(
       summary: `uses ${formatSize(usedBytes)} of ${budget}`,
     };
   }
+}
+
+/** Returns the earliest expiry time of a node's certificates and their CAs, or 0 without TLS. */
+export function getChainExpiryMs(
+  { certificateEndsMs, caEndsMs }: Pick<
+    Status,
+    "certificateEndsMs" | "caEndsMs"
+  >,
+): number {
+  return Math.min(Number(certificateEndsMs), Number(caEndsMs) || Infinity);
 }
 
 function* checkCertificates(
@@ -230,6 +241,11 @@ function describeFailedCheck(name: string): NodeProblem {
       return {
         kind: "access_current",
         summary: "rejects requests because its access rules have expired",
+      };
+    case "certificate_usable":
+      return {
+        kind: "certificate_usable",
+        summary: "has an unusable certificate file",
       };
     case "records_complete":
       return {

@@ -2,11 +2,25 @@
 
 /** How to renew a certificate. */
 export const RENEWAL_REMEDY =
-  "On the machine that has ca-key.pem, run `proglog certs renew` for its own certificates, and `proglog invite node HOST` or `proglog invite client NAME` for those of another machine";
+  "On the machine that has ca-key.pem, run `proglog certs renew` for its own certificates, and `proglog invite node HOST` or `proglog invite client NAME` for those of another machine. With your own CA, have it issue new ones";
 
 /** How to add a host to the certificate of an agent. */
 export const HOST_REMEDY =
-  "On the machine that has ca-key.pem, add the host with `proglog certs renew --host HOST` for its own agent, or with `proglog invite node HOST...` for another";
+  "On the machine that has ca-key.pem, add the host with `proglog certs renew --host HOST` for its own agent, or with `proglog invite node HOST...` for another. With your own CA, have it issue a certificate that names the host";
+
+/** Returns how to repair an agent whose handshake has failed, by the kind of the error. */
+export function getHandshakeRemedy(kind: unknown): string {
+  switch (kind) {
+    case "certificate_host":
+      return HOST_REMEDY;
+    case "server_untrusted":
+      return "Give it a certificate from the CA of the other nodes, followed by its intermediate CAs";
+    case "server_certificate":
+      return `Replace its certificate, which it reloads without a restart. ${RENEWAL_REMEDY}`;
+    default:
+      return "Give it the same CA file and tokens as the other nodes";
+  }
+}
 
 /** How to obtain the first certificates of a machine. */
 export const SETUP_REMEDY =

@@ -21,6 +21,7 @@ import {
 import type { Finding } from "./finding.ts";
 import { toFindings } from "./node_findings.ts";
 import { checkStorage } from "./storage_findings.ts";
+import { getHandshakeRemedy } from "../../terminal/certificate_remedies.ts";
 import { formatCommand } from "../../text/command_line.ts";
 
 export type { Finding };
@@ -79,7 +80,7 @@ export function formatQuorum({ nodes }: ClusterSnapshot): string {
 }
 
 function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
-  if (snapshot.leader !== undefined) return [];
+  if ((snapshot.leader ?? snapshot.unreachableLeader) !== undefined) return [];
   if (snapshot.log?.raft?.replicas.length === 0) {
     return [{
       severity: "down",
@@ -88,12 +89,18 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
       remedy: "It joins one when the problems listed below are resolved",
     }];
   }
+  const unreachable = snapshot.nodes.filter(({ status }) =>
+    status === undefined
+  );
+  const areAllRunning = unreachable.length > 0 &&
+    unreachable.every(({ certificateError }) => certificateError !== undefined);
   return [{
     severity: "down",
     node: "",
     problem: `no leader: ${formatQuorum(snapshot)}`,
-    remedy:
-      "Start the unreachable agents, and fix the problems listed below. If a majority is lost for good, see `proglog repair recover --help`",
+    remedy: areAllRunning
+      ? "All agents are running. Replace the certificates listed below"
+      : "Start the unreachable agents, and fix the problems listed below. If a majority is lost for good, see `proglog repair recover --help`",
   }, ...checkElection(snapshot)];
 }
 
@@ -159,6 +166,15 @@ function checkNode(
     problem,
     remedy,
   });
+  if (node.certificateError !== undefined) {
+    const { kind, message } = node.certificateError;
+    const state = name === snapshot.unreachableLeader
+      ? "is running and leads, but clients that reject its certificate cannot write"
+      : "is running, but its certificate is rejected";
+    return [
+      createWarning(`${state}: ${message}`, getHandshakeRemedy(kind)),
+    ];
+  }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
       ? ` (${node.state} for ${formatDuration(node.sinceMs)})`

@@ -3,7 +3,7 @@
  * certificates, limits and disk, and the version, clock and ports of each node.
  */
 import {
-  HOST_REMEDY,
+  getHandshakeRemedy,
   RENEWAL_REMEDY,
   SETUP_REMEDY,
 } from "../../terminal/certificate_remedies.ts";
@@ -141,7 +141,9 @@ export async function checkNodes(
       options.gossipAddresses.get(node.id),
     ),
     await checkPort(`the RPC port of ${node.name}`, node.address),
-    node.status === undefined ? await checkHandshake(node, options) : undefined,
+    node.status === undefined && node.certificateError === undefined
+      ? await checkHandshake(node, options)
+      : undefined,
   ]));
   return [
     {
@@ -181,7 +183,7 @@ async function checkClock(
   };
 }
 
-/** Checks whether a node is unreachable because of a certificate problem. */
+/** Checks whether a node is unreachable because of a certificate or a token. */
 async function checkHandshake(
   { name, address }: ClusterSnapshot["nodes"][number],
   options: ClientOptions,
@@ -198,8 +200,7 @@ async function checkHandshake(
     if (error.code !== "unauthenticated") return undefined;
     return {
       observation: `${name}: ${error.message}`,
-      remedy:
-        `Node certificates must come from the same CA and contain the names that others connect to. ${HOST_REMEDY}`,
+      remedy: getHandshakeRemedy(error.details["kind"]),
     };
   }
 }

@@ -30,8 +30,8 @@ interface LeaderTerm {
 /** How far before an election to search for the events that caused it. */
 const LOOKBACK_MS = 30_000;
 /**
- * How far after an election to search for evidence. A stalled process logs the
- * stall only when it resumes.
+ * How far after an election to search for evidence. The search for a stall has no
+ * limit, because a process logs it only when it resumes.
  */
 const LOOKAHEAD_MS = 30_000;
 const SLOW_SYNC_THRESHOLD_MS = 500;
@@ -146,10 +146,11 @@ type CauseWithEvidence = Pick<Explanation, "cause" | "evidence">;
 
 /**
  * Returns the first cause that matches. Deliberate changes are tried first,
- * then failures; a network problem is the fallback.
+ * then failures. Each needs evidence; the fallback says that there is none.
  */
 function findCause(change: LeaderChange): CauseWithEvidence {
   return detectDeliberateChange(change) ?? detectArchiveProblem(change) ??
+    detectExpiredCertificate(change) ?? detectRejectedCertificate(change) ??
     detectCrash(change) ??
     detectMissingEvents(change) ?? detectLostMajority(change) ??
     detectDiskProblem(change) ?? detectStall(change) ??
@@ -220,9 +221,36 @@ function detectArchiveProblem(
   };
 }
 
+/** Detects a transfer by a leader whose certificate had expired. */
+function detectExpiredCertificate(
+  { previous, current, nearbyEvents }: LeaderChange,
+): CauseWithEvidence | undefined {
+  const transfer = nearbyEvents.find(({ message, node, timeMs }) =>
+    message === LOG_MESSAGES.transferredForCertificate &&
+    node === previous.leader &&
+    Math.abs(timeMs - current.timeMs) <= TOLERANCE_MS
+  );
+  return transfer &&
+    {
+      cause: `a certificate of ${previous.leader} expired`,
+      evidence: [transfer],
+    };
+}
+
+/** Detects that the old leader runs, but that its certificate hides its events. */
+function detectRejectedCertificate(
+  { previous: { leader }, timeline }: LeaderChange,
+): CauseWithEvidence | undefined {
+  if (!timeline.rejectedNodes?.includes(leader)) return undefined;
+  const cause =
+    `${leader} is running, but its certificate is rejected, so its log lines from that time cannot be read`;
+  return { cause, evidence: [] };
+}
+
 /**
  * Detects that the old leader was killed, crashed or lost power. Its own events
- * are then lost, so the evidence comes from the other nodes.
+ * are then lost, so the evidence comes from the other nodes. Only a new process
+ * proves that the old one has ended.
  */
 function detectCrash(
   { previous, current, nearbyEvents, timeline }: LeaderChange,
@@ -237,14 +265,15 @@ function detectCrash(
       message === MEMBER_FAILED && fields["member"] === oldLeader)
   );
   const startedMs = timeline.startedMs.get(oldLeader);
-  const restartNote = startedMs === undefined
-    ? "it is still unreachable"
-    : `it was restarted ${
-      formatDuration(Math.max(0, startedMs - current.timeMs))
-    } later`;
+  if (startedMs === undefined) {
+    const cause =
+      `${oldLeader} stopped responding and is still unreachable, so the cause is not known: its process may have ended or be paused, or its machine or network may have failed`;
+    return { cause, evidence };
+  }
+  const delay = formatDuration(Math.max(0, startedMs - current.timeMs));
   return {
     cause:
-      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); ${restartNote}`,
+      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); it was restarted ${delay} later`,
     evidence,
   };
 }
@@ -341,7 +370,7 @@ function findUnavailableNodes(
       (timeline.startedMs.get(node) ?? Infinity) <=
         current.timeMs + TOLERANCE_MS)
   );
-  const stalls = nearbyEvents.filter((event) =>
+  const stalls = timeline.events.filter((event) =>
     nodes.has(event.node) && !downNodes.includes(event.node) &&
     isStallAt(event, atMs)
   );
@@ -459,11 +488,11 @@ function detectDiskProblem(
   };
 }
 
-/** Detects that the old leader's process was stalled. */
+/** Detects that the old leader's process was stalled, however much later it resumed. */
 function detectStall(
-  { previous, current, nearbyEvents }: LeaderChange,
+  { previous, current, timeline }: LeaderChange,
 ): CauseWithEvidence | undefined {
-  const stallEvent = nearbyEvents.find((event) =>
+  const stallEvent = timeline.events.find((event) =>
     event.node === previous.leader && isStallAt(event, current.timeMs)
   );
   if (stallEvent === undefined) return undefined;
@@ -475,7 +504,10 @@ function detectStall(
   };
 }
 
-/** Attributes the change to the network. */
+/**
+ * Attributes the change to the network if the old leader has logged that it stepped down,
+ * which shows that it was running. Otherwise it names no cause.
+ */
 function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
   const { previous, current, nearbyEvents } = change;
   const oldLeader = previous.leader;
@@ -483,6 +515,11 @@ function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
     message === LOG_MESSAGES.steppedDown && node === oldLeader ||
     message === LOG_MESSAGES.campaigning && timeMs <= current.timeMs
   );
+  if (!evidence.some(({ message }) => message === LOG_MESSAGES.steppedDown)) {
+    const cause =
+      `the other nodes did not hear from ${oldLeader}, and no log line shows why`;
+    return { cause, evidence };
+  }
   const { description } = findUnavailableNodes(change, findOtherNodes(change));
   const unavailable = description === "" ? "" : ` (${description})`;
   return {

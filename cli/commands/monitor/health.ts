@@ -227,9 +227,8 @@ async function checkHealthOrDown(options: ClientOptions): Promise<Health> {
 function evaluateHealth(snapshot: ClusterSnapshot): Health {
   const findings = findProblems(snapshot, Date.now());
   const isDown = findings.some(({ severity }) => severity === "down");
-  const leadership = snapshot.leader === undefined
-    ? "no leader"
-    : `${snapshot.leader} leads`;
+  const leader = snapshot.leader ?? snapshot.unreachableLeader;
+  const leadership = leader === undefined ? "no leader" : `${leader} leads`;
   return {
     status: isDown ? "down" : findings.length > 0 ? "care" : "healthy",
     summary: `${formatQuorum(snapshot)}; ${leadership}`,

@@ -36,7 +36,9 @@ function getRemedy(
     case "certificate":
       return `${RENEWAL_REMEDY}. Agents reload them without a restart`;
     case "ca":
-      return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`";
+      return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`. With your own CA, install its new certificate";
+    case "certificate_usable":
+      return "Replace the file, or add its CA to the CA file of every node, before the agent restarts. It reloads them without a restart";
     case "low_disk":
       return "Free space, lower --retention-bytes, or drop old records with `proglog topics trim NAME --before 7d`";
     case "low_memory":

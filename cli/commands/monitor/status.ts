@@ -2,6 +2,7 @@
  * `proglog status`: shows an overview of the cluster, or the details of one
  * node.
  */
+import { getChainExpiryMs } from "../../shared/node_problems.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import {
@@ -336,7 +337,7 @@ function formatVerdict(
 }
 
 function formatHeadlines(
-  { clusterId, log, leader, nodes }: ClusterSnapshot,
+  { clusterId, log, leader, unreachableLeader, nodes }: ClusterSnapshot,
 ): Line[] {
   const voters = nodes.filter(({ role }) =>
     role === "voter" || role === "leader"
@@ -351,6 +352,15 @@ function formatHeadlines(
     : faultToleranceLeft + majority(voters.length);
   const cluster = `cluster ${clusterId || "none"}`;
   const voterSummary = `${upCount} of ${voters.length} voters up`;
+  if (unreachableLeader !== undefined) {
+    return [
+      { text: `${cluster}, led by ${unreachableLeader}, term ${term}` },
+      {
+        text: `${reachable} of ${voters.length} voters reachable`,
+        color: "yellow",
+      },
+    ];
+  }
   if (leader === undefined) {
     return [
       { text: `${cluster}, term ${term}` },
@@ -379,6 +389,9 @@ function formatHeadlines(
 function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   const { name, address, role, state, sinceMs, status } = node;
   const identity = [name, address, role];
+  if (node.certificateError !== undefined) {
+    return [...identity, "BAD CERT", "?", "?", "rejected", "?"];
+  }
   if (status === undefined) {
     const downtime = state === "alive" || state === "unknown"
       ? "silent"
@@ -392,14 +405,13 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
       downtime,
     ];
   }
+  const expiryMs = getChainExpiryMs(status);
   return [
     ...identity,
     state,
     formatLag(node),
     formatSize(Number(status.diskFreeBytes)),
-    status.certificateEndsMs === 0n
-      ? "none"
-      : `${Math.floor((Number(status.certificateEndsMs) - nowMs) / DAY_MS)} d`,
+    expiryMs === 0 ? "none" : `${Math.floor((expiryMs - nowMs) / DAY_MS)} d`,
     formatDuration(Number(status.uptimeMs)),
   ];
 }
@@ -413,7 +425,7 @@ function formatLag({ progress }: NodeSnapshot): string {
 function clusterToJson({ snapshot, logs, queues, findings }: ClusterView) {
   return {
     cluster_id: snapshot.clusterId,
-    leader: snapshot.leader ?? "",
+    leader: snapshot.leader ?? snapshot.unreachableLeader ?? "",
     term: Number(snapshot.log?.raft?.term ?? 0n),
     led_for_ms: Number(snapshot.log?.ledForMs ?? 0n),
     feature_level: snapshot.featureLevel

@@ -22,6 +22,8 @@ export interface Timeline {
   readonly events: readonly TimelineEvent[];
   /** The start time of each reachable node's process, by node name. */
   readonly startedMs: ReadonlyMap<string, number>;
+  /** The running nodes whose events cannot be read, because their certificate is rejected. */
+  readonly rejectedNodes?: readonly string[];
 }
 
 /** Fetches the recent events of every reachable node and merges them. */
@@ -51,7 +53,10 @@ export async function readTimeline(
     }));
   }));
   const events = eventsPerNode.flat().sort((a, b) => a.timeMs - b.timeMs);
-  return { events, startedMs };
+  const rejectedNodes = snapshot.nodes.filter(({ certificateError }) =>
+    certificateError !== undefined
+  ).map(({ name }) => name);
+  return { events, startedMs, rejectedNodes };
 }
 
 /**

@@ -81,7 +81,10 @@ function formatHeadline(
 ): Line {
   const { leader, log, clusterId } = snapshot;
   const leadershipDuration = formatDuration(Number(log?.ledForMs ?? 0));
-  const leadership = leader === undefined
+  const { unreachableLeader } = snapshot;
+  const leadership = unreachableLeader !== undefined
+    ? `${unreachableLeader} leads, but its certificate is rejected`
+    : leader === undefined
     ? "NO LEADER"
     : `${leader} leads for ${leadershipDuration}`;
   const time = `${new Date(nowMs).toTimeString().slice(0, 8)} `;

@@ -2,6 +2,7 @@
  * Formats the slowly changing properties of a cluster: versions, certificate
  * expiry and retention.
  */
+import { getChainExpiryMs } from "../../shared/node_problems.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { formatBytes, formatDuration, pluralize } from "./format.ts";
@@ -24,7 +25,7 @@ export function summarizeCluster(
   const [firstNode] = nodes;
   if (firstNode === undefined) return [];
   const versions = [...new Set(nodes.map(({ version }) => version))].sort();
-  const expiries = nodes.map((node) => Number(node.certificateEndsMs))
+  const expiries = nodes.map(getChainExpiryMs)
     .filter((expiryMs) => expiryMs > 0);
   const daysLeft = Math.floor((Math.min(...expiries) - nowMs) / DAY_MS);
   return [

@@ -37,3 +37,21 @@ Deno.test("findProblems() offers to remove an unreachable node only if there is 
   assert.match(findRemedy("n2"), /`proglog cluster remove n1`/);
   assert.equal(findRemedy(undefined), "Start it again");
 });
+
+Deno.test("findProblems() names the certificate of a running node, and does not advise a recovery", () => {
+  const certificateError = {
+    message: "the certificate has expired",
+    kind: "server_certificate",
+  };
+  const nodes = [{ name: "n1", role: "voter", certificateError }];
+  for (
+    const [unreachableLeader, severity] of [["n1", "care"], [undefined, "down"]]
+  ) {
+    const findings = findProblems({ nodes, unreachableLeader } as never, 0);
+    assert.equal(findings[0].severity, severity);
+    assert.match(findings.at(-1).problem, /^is running.*has expired/);
+    for (const { remedy } of findings) {
+      assert.doesNotMatch(remedy, /Start |repair recover|--host/);
+    }
+  }
+});

@@ -62,6 +62,26 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       { a: 120 },
     ],
     [
+      "no cause for a leader that is still unreachable",
+      [],
+      /^a stopped responding and is still unreachable, so the cause is not known/,
+      { a: undefined },
+    ],
+    [
+      "a stall that ends long after the election",
+      [[349, "a", "the process stood still", { took_ms: 251_000 }]],
+      /^the process of a stalled for 251 s/,
+    ],
+    [
+      "an expired certificate",
+      [[
+        100.2,
+        "a",
+        "transferred leadership because a certificate has expired",
+      ]],
+      /^a certificate of a expired/,
+    ],
+    [
       "a graceful shutdown",
       [[98, "c", "member leave", { member: "a" }]],
       /^a was shut down gracefully/,
@@ -83,7 +103,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
     [
       "that the drain of another node is unrelated",
       [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
-      /^a was running, but could not reach a majority/,
+      /^the other nodes did not hear from a/,
     ],
     [
       "that the end of a drain is unrelated",
@@ -92,7 +112,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         end: true,
         subject: "root",
       }]],
-      /^a was running, but could not reach a majority/,
+      /^the other nodes did not hear from a, and no log line shows why/,
     ],
     [
       "a network that loses packets",
@@ -189,7 +209,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
     [
       "that a much earlier pause is unrelated",
       [[78, "a", "the process stood still", { took_ms: 2_000 }]],
-      /^a was running, but could not reach a majority/,
+      /^the other nodes did not hear from a/,
     ],
     [
       "a partition",
@@ -271,7 +291,7 @@ Deno.test("explain() attributes a transfer to the change that it caused, not to 
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [first, second] = explain({ events, startedMs });
   assert.match(first!.cause, /^root transferred leadership/);
-  assert.match(second!.cause, /^b was running, but could not reach a majority/);
+  assert.match(second!.cause, /^the other nodes did not hear from b/);
 });
 
 Deno.test("explain() reports each stall without a leader change once", () => {
@@ -331,4 +351,16 @@ Deno.test("explain() does not attribute a re-election to a later crash of the wi
       .cause;
   assert.match(findCauseIfStartedAt(9_000), /ended without a log line/);
   assert.doesNotMatch(findCauseIfStartedAt(17_000), /ended without a log line/);
+});
+
+Deno.test("explain() does not say that a leader with a rejected certificate has stopped", () => {
+  const events = [FIRST_ELECTION[0], ...SECOND_ELECTION].map((
+    [atS, node, message, fields],
+  ) => ({ timeMs: atS * 1_000, node, message, fields }));
+  const [change] = explain({
+    events,
+    startedMs: new Map(),
+    rejectedNodes: ["a"],
+  });
+  assert.match(change.cause, /^a is running, but its certificate is rejected/);
 });

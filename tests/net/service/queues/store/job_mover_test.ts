@@ -1,0 +1,174 @@
+/** Tests the moves of jobs into and out of a queue's store. */
+import assert from "node:assert/strict";
+import { Sections } from "../../../../../core/cluster/sections.ts";
+import { withNotBefore } from "../../../../../core/log/record/job_headers.ts";
+import { encodeRecords } from "../../../../../core/log/record/record.ts";
+import { STORED_RECORD_BYTES_MAX } from "../../../../../net/service/queues/store/store_format.ts";
+import { DAY_MS, QUEUE, testQueue } from "../queue_fixture.ts";
+import {
+  assertStoreIsEmpty,
+  countWaiting,
+  drain,
+  MOVE_MS,
+  park,
+  skip,
+} from "./store_fixture.ts";
+
+const BY_KEY = { isByKey: true };
+
+testQueue("a snapshot does not grow with 50,000 waiting jobs", async (f) => {
+  await f.join("a");
+  await park(f, 1, { delayMs: DAY_MS });
+  const sizeBytes = f.log.sections.encode().length;
+  await park(f, 50_000, { delayMs: DAY_MS });
+  const growthBytes = f.log.sections.encode().length - sizeBytes;
+  assert.ok(growthBytes < 1_000, `it has grown by ${growthBytes} bytes`);
+  assert.equal(f.log.sections.cursors.get(QUEUE).offset, 50_001);
+});
+
+testQueue(
+  "StoreSection restores timers, chains and returned jobs",
+  async (f) => {
+    const worker = await f.join("a", { capacity: 3 });
+    await park(f, 2, { delayMs: DAY_MS });
+    await park(f, 1, { delayMs: 9 * DAY_MS });
+    await f.add(3, { key: "k" });
+    await f.time.run(100);
+    const wait = { retryAfterMs: 5 * DAY_MS };
+    await f.settle("a", worker.jobs.splice(0), "retry", wait);
+    await skip(f, 2 * DAY_MS);
+    await f.settle("a", worker.jobs.slice(0, 1), "done");
+    f.queues.close();
+    const copy = new Sections({});
+    copy.reset(f.log.sections.encode());
+    const { store } = copy.queues.get(QUEUE);
+    assert.deepEqual(store, f.state.store);
+    const { delayed, retrying, blocked, chainCount } = store.summary;
+    assert.deepEqual([delayed, retrying, blocked, chainCount], [1, 1, 2, 1]);
+  },
+  BY_KEY,
+);
+
+testQueue("StoreSection restores the rows of ended jobs", async (f) => {
+  const worker = await f.join("a", { capacity: 2 });
+  await park(f, 2, { delayMs: DAY_MS });
+  await skip(f, DAY_MS);
+  await f.settle("a", worker.jobs.slice(0, 1), "done");
+  const copy = new Sections({});
+  copy.reset(f.log.sections.encode());
+  const { store } = copy.queues.get(QUEUE);
+  assert.deepEqual(store, f.state.store);
+  assert.deepEqual([store.returned.size, store.endedCount], [2, 1]);
+});
+
+/** Appends a job whose record does not fit into a write to the store. */
+async function addOversizedJob({ log, time }, { key, delayMs }) {
+  const records = encodeRecords([{
+    key: new TextEncoder().encode(key),
+    value: new Uint8Array(STORED_RECORD_BYTES_MAX + 1),
+    headers: delayMs ? withNotBefore([], time.wallMs() + delayMs) : [],
+  }]);
+  await time.settled(log.propose({ records, count: 1 }));
+}
+
+testQueue(
+  "a delayed job that is too large to park waits on the main line",
+  async (f) => {
+    const worker = await f.join("a");
+    await addOversizedJob(f, { key: "", delayMs: DAY_MS });
+    await park(f, 2, { delayMs: 2 * DAY_MS });
+    await f.time.run(MOVE_MS);
+    assert.deepEqual([f.state.finished.floor, worker.jobs], [0, []]);
+    await skip(f, 2 * DAY_MS);
+    assert.deepEqual(await drain(f, worker), [0, 1, 2]);
+    assertStoreIsEmpty(f);
+  },
+);
+
+testQueue(
+  "a blocked job that is too large to park keeps its place, and delays no other key",
+  async (f) => {
+    const worker = await f.join("a");
+    await f.add(2, { key: "k" });
+    await f.time.run(100);
+    await f.settle("a", worker.jobs.splice(0), "retry", {
+      retryAfterMs: DAY_MS,
+    });
+    await f.time.until(() => countWaiting(f) === 2);
+    await addOversizedJob(f, { key: "k" });
+    await f.add(2, { key: "k" });
+    await f.add(1, { key: "other" });
+    await f.time.run(MOVE_MS);
+    assert.deepEqual(await drain(f, worker), [5]);
+    await skip(f, DAY_MS);
+    assert.deepEqual(await drain(f, worker), [0, 1, 2, 3, 4]);
+  },
+  BY_KEY,
+);
+
+for (const place of ["waits in the store", "has returned"]) {
+  testQueue(
+    `a delayed job that ${place} follows an earlier job of its key after an election`,
+    async (f) => {
+      const first = await f.join("a");
+      await f.add(1, { key: "k" });
+      await park(f, 1, { key: "k", delayMs: DAY_MS });
+      if (place === "has returned") await skip(f, DAY_MS);
+      await first.leave("done");
+      f.time.stepWallClock(DAY_MS);
+      // The new leader can read the store before the main line.
+      const cold = new Promise((resolve) => f.time.after(500, resolve));
+      const endMs = f.time.monotonicMs() + 500;
+      const read = f.log.read.bind(f.log);
+      f.log.read = (request) =>
+        f.time.monotonicMs() < endMs ? { cold } : read(request);
+      f.lead();
+      const second = await f.join("b");
+      await f.time.run(MOVE_MS);
+      assert.deepEqual(await drain(f, second), [0, 1]);
+    },
+    BY_KEY,
+  );
+}
+
+testQueue(
+  "a job that is postponed after its return blocks its key after an election",
+  async (f) => {
+    const first = await f.join("a");
+    await park(f, 1, { key: "k", delayMs: DAY_MS });
+    await skip(f, DAY_MS);
+    await f.add(1, { key: "k" });
+    const wait = { retryAfterMs: 30_000 };
+    await f.settle("a", first.jobs, "postponed", wait);
+    await first.leave("done");
+    f.lead();
+    const second = await f.join("b");
+    await f.time.run(MOVE_MS);
+    assert.deepEqual(second.jobs, []);
+    await skip(f, 30_000);
+    assert.deepEqual(await drain(f, second), [0, 1]);
+  },
+  BY_KEY,
+);
+
+testQueue(
+  "a queue that is opened again waits for the outcomes of its previous instance",
+  async (f) => {
+    const first = await f.join("a");
+    await f.add(1);
+    await f.time.run(100);
+    const { execute } = f.group;
+    f.group.execute = async (command) => {
+      f.group.execute = execute;
+      await new Promise((resolve) => f.time.after(500, resolve));
+      return execute(command);
+    };
+    f.queue.settle("a", [{ ...first.jobs[0], outcome: "done" }]);
+    await f.time.run(10);
+    f.queues.restart(QUEUE);
+    f.queue = f.queues.open(f.state);
+    const second = await f.join("a");
+    await f.time.run(MOVE_MS);
+    assert.deepEqual([second.jobs, f.state.finished.floor], [[], 1]);
+  },
+);

@@ -30,6 +30,7 @@ import { Guest } from "./workloads/guest.ts";
 import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
 import { Importer } from "./workloads/importer.ts";
 import { JobApplication } from "./workloads/job_application.ts";
+import { ReminderApplication } from "./workloads/reminder_application.ts";
 import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
 import { KafkaHeartbeatMember } from "./workloads/kafka_heartbeat_member.ts";
 import { CachingKafkaProducer } from "./workloads/kafka_caching.ts";
@@ -158,7 +159,10 @@ export class ClientWorkloads {
       native: () => this.#startOne(NativeClient),
       queue: () => this.#startPair(QueueWorker, completedJobs),
       share_group: () => this.#startPair(ShareMember, new ShareModel()),
-      jobs: () => this.#startPair(JobApplication, new Map()),
+      jobs: () => {
+        this.#startPair(JobApplication, new Map());
+        this.#startOne(ReminderApplication);
+      },
       kafka_plain: () => {
         this.#startOne(PlainKafkaProducer);
         this.#startOne(CachingKafkaProducer);

@@ -67,12 +67,18 @@ export class JobApplication {
     const fresh = new ModelJob(Math.min(this.#jobs.size, JOBS_MAX));
     if (!this.#jobs.has(fresh.id)) this.#jobs.set(fresh.id, fresh);
     const jobs = [this.#jobs.get(fresh.id), this.#pickJob()];
-    await this.#queue.addBulk(jobs.map((job) => ({
+    const newJobs = jobs.map((job) => ({
       id: job.id,
       data: job.createInput(),
       key: `${random.below(8)}`,
       delayMs: random.pick([0, 0, 1_500]),
-    })));
+    }));
+    const checks = jobs.map((job, index) => job.beginAdd(newJobs[index].data));
+    if (random.chance(0.5)) await this.#queue.addBulk(newJobs);
+    else {
+      const results = await this.#queue.tryAddBulk(newJobs);
+      for (const [index, { added }] of results.entries()) checks[index](added);
+    }
     for (const job of jobs) job.isAdded = true;
     world.countEvent("job_added");
   }
@@ -86,14 +92,16 @@ export class JobApplication {
     if (status === undefined) return;
     world.countEvent(`job_found_${status.state}`);
     if (status.state === "dead") {
-      job.isRetrySent = true;
-      await this.#queue.retry(job.id).catch(ignoreUnknownOutcome);
-    } else if (world.isSafetyPhase && random.chance(0.2)) {
-      job.isCancelSent = true;
-      const isCanceled = await this.#queue.cancel(job.id).catch(
-        ignoreUnknownOutcome,
+      const options = random.chance(0.5)
+        ? { data: job.createCorrection() }
+        : {};
+      const check = job.beginRetry(options.data);
+      check(
+        await this.#queue.retry(job.id, options).catch(ignoreUnknownOutcome),
       );
-      if (isCanceled) job.finish("canceled");
+    } else if (world.isSafetyPhase && random.chance(0.2)) {
+      const check = job.beginCancel();
+      check(await this.#queue.cancel(job.id).catch(ignoreUnknownOutcome));
     }
   }
 
@@ -141,6 +149,7 @@ export class JobApplication {
     if (world.isSafetyPhase) {
       await this.#machine.pause(500);
       if (random.chance(0.2)) throw createJobError();
+      if (random.chance(0.1)) return delivery.postpone({ afterMs: 300 });
     }
     return result;
   }

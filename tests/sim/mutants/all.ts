@@ -21,6 +21,7 @@ import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { IMPORT_MUTANTS } from "./import_mutants.ts";
 import { JOB_MODEL_MUTANTS } from "./job_model_mutants.ts";
+import { JOB_STORE_MUTANTS } from "./job_store_mutants.ts";
 import { SHARE_MODEL_MUTANTS } from "./share_model_mutants.ts";
 import { INPUT_MUTANTS } from "./input_mutants.ts";
 import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
@@ -135,6 +136,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...JOB_STORE_MUTANTS,
   ...MEMORY_MUTANTS,
   ...CLOCK_MUTANTS,
   ...COLD_WAIT_MUTANTS,

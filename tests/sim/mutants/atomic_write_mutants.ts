@@ -70,8 +70,8 @@ export const ATOMIC_WRITE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("complete_a_job_twice", CLIENT_TEST, {
     file: SECTION,
-    find: "if (!isOpen)",
-    replace: "if (false)",
+    find: " || !isJobActive(queue, job.offset)",
+    replace: "",
   }),
   mutant(
     "skip_a_batch_that_was_too_large",

@@ -31,20 +31,34 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     find: "      await waitForRead(batch, signal, deadlineMs);\n",
     replace: "      if (isCold(batch)) return;\n",
   }),
-  mutant("treat_a_cold_dead_job_as_deleted", "queues/dead_letter_writer.ts", {
-    find: "      await scanned.cold;\n",
-    replace: "      if (isCold(scanned)) return { log, record: undefined };\n",
-  }),
-  mutant("requeue_with_a_revoked_permission", "queues/dead_letter_requeue.ts", {
-    find:
-      '    this.#raftGroup.guard.authorize(this.#call.peer, this.logName, "produce");\n',
-    replace: "",
-  }),
-  mutant("change_a_job_with_a_revoked_permission", "queues/job_changes.ts", {
-    find: "    if (offsets.length > 0) this.#authorizeOwner();\n",
-    replace: "",
-  }),
-  mutant("discard_with_a_revoked_permission", "queues/job_inspector.ts", {
+  mutant(
+    "treat_a_cold_dead_job_as_deleted",
+    "queues/dead_letters/dead_letter_writer.ts",
+    {
+      find: "() => readRecord(store, offset),",
+      replace:
+        '() => [readRecord(store, offset)].find((it) => !it || !("cold" in it)),',
+    },
+  ),
+  mutant(
+    "requeue_with_a_revoked_permission",
+    "queues/dead_letters/dead_letter_requeue.ts",
+    {
+      find:
+        '    this.#raftGroup.guard.authorize(this.#call.peer, this.logName, "produce");\n',
+      replace: "",
+    },
+  ),
+  mutant(
+    "change_a_job_with_a_revoked_permission",
+    "queues/jobs/job_changes.ts",
+    {
+      find:
+        '    if (open.length > 0 || action === "discard") this.#authorizeOwner();\n',
+      replace: "",
+    },
+  ),
+  mutant("discard_with_a_revoked_permission", "queues/jobs/job_inspector.ts", {
     find: "      authorize?.();\n",
     replace: "",
   }),

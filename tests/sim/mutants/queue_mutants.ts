@@ -77,16 +77,16 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "start_jobs_before_the_workers_of_other_partitions_reconnect",
   edits: [{
-    file: THROTTLE,
-    find: "if (delayMs > 0) return { count: 0, delayMs };",
-    replace: "",
+    file: "net/service/queues/dispatch/job_pump.ts",
+    find: "dispatcher.runningCount + dispatcher.heldCount",
+    replace: "dispatcher.runningCount",
   }],
   killers: [LIMITS],
 }, {
   name: "grant_a_late_claim_beyond_the_limit_on_running_jobs",
   edits: [{
-    file: LEADER,
-    find: "isLate && !this.#pump.admitsClaim(offset)",
+    file: "net/service/queues/workers/job_claims.ts",
+    find: "isLate && !pump.admitsClaim(offset)",
     replace: "false",
   }],
   killers: [{
@@ -137,7 +137,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
 }, {
   name: "reassign_jobs_before_workers_reconnect",
   edits: [{
-    file: LEADER,
+    file: "net/service/queues/dispatch/takeover.ts",
     find: "    if (waitMs > 0) return waitMs;",
     replace: "    if (waitMs === Infinity) return waitMs;",
   }],
@@ -146,18 +146,16 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
   name: "confirm_a_dead_letter_before_it_is_written",
   edits: [{
     file: LETTERS,
-    find:
-      "        await this.#append(job);\n        await this.#confirm(job);\n",
-    replace:
-      "        await this.#confirm(job);\n        await this.#append(job);\n",
+    find: "await this.#append(first);\n    await this.#confirm(first);",
+    replace: "await this.#confirm(first);\n    await this.#append(first);",
   }],
   killers: [WORKERS],
 }, {
   name: "write_a_dead_letter_again",
   edits: [{
     file: LETTERS,
-    find: "        producer: { id, epoch: job.letterNumber, sequence: 1 },\n",
-    replace: "        ...(id === 0n && { producer: undefined }),\n",
+    find: "        producer: {\n",
+    replace: "        producer: undefined && {\n",
   }],
   killers: [WORKERS],
 }, {

@@ -154,10 +154,16 @@ export class QueueModel {
         later.some((other) => other.key === key && other.hasRetry);
       assert.ok(isBlocked, `job ${offset} is due, but does not run`);
     }
-    assert.deepEqual(
-      { waitingForTime: delayed + retrying, blocked },
-      { waitingForTime: later.length, blocked: due.length },
+    // After an election, a delayed job can start ahead of a later one that has failed.
+    const retries = later.filter((job) =>
+      job.hasRetry && job.key !== undefined
     );
+    const keyCount = new Set(retries.map(({ key }) => key)).size;
+    const blockedCount = due.length + retries.length - keyCount;
+    assert.deepEqual({ withTimer: delayed + retrying, blocked }, {
+      withTimer: open.length - blockedCount,
+      blocked: blockedCount,
+    });
     return open.length;
   }
 

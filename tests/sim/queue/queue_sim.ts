@@ -9,6 +9,7 @@
  * jobs in the store, and a liveness phase in which all jobs must end.
  */
 import assert from "node:assert/strict";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { storeName } from "../../../core/cluster/logs/ledger_names.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
@@ -32,6 +33,9 @@ import { SimWorker } from "./sim_worker.ts";
 
 const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const WORKERS = 4;
+/** One in this many seeds begins at a feature level that has no stores. */
+const PINNED_SEED_PERIOD = 4;
+const LEVEL_WITHOUT_STORE = FEATURES.jobStores.level - 1;
 const LONG_LEASE_MS = 12_000;
 /** The lengths of long waits and of the steps of the wall clock. */
 const WAIT_HOURS = [1, 1, 2, 3, 8, 24, 7 * 24, 21 * 24];
@@ -55,7 +59,7 @@ export async function runQueueSeed(seed) {
   const { log, time } = await makeLogService();
   const sim = new QueueSim(log, time, new SeededRandom(seed));
   try {
-    await sim.run();
+    await sim.run({ isPinned: seed % PINNED_SEED_PERIOD === 0 });
     return sim.coverage;
   } catch (cause) {
     const title = `Queue seed ${seed}, replay with TEST_SEED=${seed}: ${cause}`;
@@ -130,16 +134,19 @@ export class QueueSim {
     return this.#log.sections.queues.get(QUEUE);
   }
 
-  /** Runs all phases and checks the result. */
-  async run() {
+  /** Runs all phases and checks the result. With `isPinned`, the faults precede the store. */
+  async run({ isPinned }) {
     await this.#addJobs(100);
     const bytes = encodeQueueCommand({
       ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "", retryMs: 50 },
       ...{ attemptsMax: ATTEMPTS_MAX, isByKey: this.#isByKey },
     });
     await this.#execute({ section: QUEUES, bytes });
+    const { featureGate } = this.#log;
+    if (isPinned) await this.time.settled(featureGate.pin(LEVEL_WITHOUT_STORE));
     for (let n = 0; n < WORKERS; n++) this.#addWorker();
     await this.#injectFaults();
+    if (isPinned) await this.time.settled(featureGate.unpin());
     await this.#checkIdleQueue();
     await this.#finishJobs();
     this.#checkLetters();

@@ -1,0 +1,123 @@
+/** Mutants of the store in which the jobs of a queue wait. */
+import { type Mutant, mutant } from "./mutant.ts";
+
+const QUEUES = "net/service/queues";
+const MOVER = `${QUEUES}/store/job_mover.ts`;
+const TIMERS = `${QUEUES}/store/timers.ts`;
+const WRITE = `${QUEUES}/store/store_write.ts`;
+const CLEANUP = `${QUEUES}/store/store_cleanup.ts`;
+const REPAIR = `${QUEUES}/store/store_repair.ts`;
+
+const SIMULATOR = "tests/sim/queue/queue_sim_test.ts";
+const MOVER_TEST = `tests/${QUEUES}/store/job_mover_test.ts`;
+const TIMERS_TEST = `tests/${QUEUES}/store/timers_test.ts`;
+const CLEANUP_TEST = `tests/${QUEUES}/store/store_cleanup_test.ts`;
+const REPAIR_TEST = `tests/${QUEUES}/store/store_repair_test.ts`;
+
+export const JOB_STORE_MUTANTS: readonly Mutant[] = [
+  mutant("keep_a_parked_job_in_the_dispatcher", SIMULATOR, {
+    file: MOVER,
+    find: "for (const offset of write.parked) dispatcher.finish(offset);",
+    replace: "",
+  }),
+  mutant("withhold_jobs_after_a_rejected_write", SIMULATOR, {
+    file: MOVER,
+    find: "dispatcher.abortMove(offset, clock.wallMs());",
+    replace: "void offset;",
+  }),
+  mutant("pass_the_chain_of_a_key", SIMULATOR, {
+    file: "core/cluster/queues/job_dispatcher.ts",
+    find: " || this.#getStore().hasChains",
+    replace: "",
+  }),
+  mutant("forget_a_guard_without_advancing_its_chain", CLEANUP_TEST, {
+    file: CLEANUP,
+    find: "if (isGuard && !await",
+    replace: "if (false && !await",
+  }),
+  mutant("advance_a_chain_when_any_job_of_its_key_ends", SIMULATOR, {
+    file: CLEANUP,
+    find: "?.guard === offset",
+    replace: " !== undefined",
+  }),
+  mutant("keep_the_entry_of_an_ended_job", CLEANUP_TEST, {
+    file: CLEANUP,
+    find: "    write.delete(toJobKey(offset));\n",
+    replace: "",
+  }),
+  mutant("count_a_changed_job_twice", SIMULATOR, {
+    file: WRITE,
+    find: "this.#uncount(previous);",
+    replace: "",
+  }),
+  mutant("cache_the_chains_of_a_failed_write", SIMULATOR, {
+    file: `${QUEUES}/store/store_writer.ts`,
+    find: "    chains.finish();\n",
+    replace: "    chains.finish();\n    chains.committed();\n",
+  }),
+  mutant("return_a_job_before_the_scan_reaches_it", MOVER_TEST, {
+    file: `${QUEUES}/dispatch/job_pump.ts`,
+    find: "!this.#options.state.isByKey || this.#scanner.isAtEnd",
+    replace: "true",
+  }),
+  mutant("load_a_returned_job_ahead_of_its_key", MOVER_TEST, {
+    file: MOVER,
+    find: "(jobs.at(-1)?.offset ?? Infinity) < endOffset",
+    replace: "jobs.length > 0",
+  }),
+  mutant("load_a_postponed_job_as_delayed", MOVER_TEST, {
+    file: MOVER,
+    find: "failure.dueMs > clock.wallMs()",
+    replace: "false",
+  }),
+  mutant("load_a_queue_during_the_writes_of_its_predecessor", MOVER_TEST, {
+    file: MOVER,
+    find: "await this.#options.waitForEarlierWrites?.();",
+    replace: "",
+  }),
+  mutant("restore_an_ended_job_as_open", MOVER_TEST, {
+    file: "core/cluster/queues/store_state.ts",
+    find: "(code) => code === 1",
+    replace: "() => true",
+  }),
+  mutant("store_timers_unsorted", TIMERS_TEST, {
+    file: TIMERS,
+    find: "a.dueMs - b.dueMs || a.offset - b.offset",
+    replace: "a.offset - b.offset",
+  }),
+  mutant("merge_a_run_that_is_still_a_target", TIMERS_TEST, {
+    file: TIMERS,
+    find: " && !targetIds.has(id)",
+    replace: "",
+  }),
+  mutant("never_merge_timers", TIMERS_TEST, {
+    file: TIMERS,
+    find: "      this.#startMerges();\n",
+    replace: "",
+  }),
+  mutant("keep_a_page_of_taken_timers", TIMERS_TEST, {
+    file: TIMERS,
+    find: "    this.#write.delete(key);\n",
+    replace: "",
+  }),
+  mutant("trim_a_stored_job_that_is_too_young", CLEANUP_TEST, {
+    file: "net/service/trim_jobs.ts",
+    find: "appendTimeMs < beforeTimeMs",
+    replace: "true",
+  }),
+  mutant("delete_the_store_of_a_live_queue", CLEANUP_TEST, {
+    file: `${QUEUES}/store_sweeper.ts`,
+    find: "name === storeName(ownerId, epoch)",
+    replace: "name === storeName(ownerId, epoch + 1)",
+  }),
+  mutant("salvage_a_job_that_has_ended", REPAIR_TEST, {
+    file: REPAIR,
+    find: "newest !== undefined && newest.position > position",
+    replace: "false",
+  }),
+  mutant("leave_a_job_blocked_after_a_repair", REPAIR_TEST, {
+    file: REPAIR,
+    find: 'job.state !== "blocked"',
+    replace: "true",
+  }),
+];

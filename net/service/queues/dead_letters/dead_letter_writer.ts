@@ -18,6 +18,7 @@ import {
   locateLog,
   readDeath,
 } from "../outcomes/job_entries.ts";
+import { JobRecords } from "../store/job_records.ts";
 import type { JobStore } from "../store/job_store.ts";
 import {
   DEAD_JOB,
@@ -51,7 +52,7 @@ import {
 } from "../../replica.ts";
 import { getLogId } from "../../logs/live_logs.ts";
 import { admitAppend } from "../../records/admit_append.ts";
-import { readRecord } from "../../record_scan.ts";
+import { readRecord, type ScannedRecord } from "../../record_scan.ts";
 import { LOGS, QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */
@@ -203,9 +204,11 @@ export class DeadLetterWriter {
     const logId = getLogId(await this.#ensureDeadLetterLog());
     const parts: Uint8Array[] = [];
     let [count, sizeBytes] = [0, 0];
+    const { store, signal } = this.#options;
+    const offsets = jobs.map(({ offset }) => offset);
+    const records = new JobRecords(store, offsets, { signal, timeSlicer });
     for (const job of jobs) {
-      await timeSlicer.yieldIfDue();
-      const letter = await this.#encode(job);
+      const letter = this.#encode(job, await records.take(job.offset));
       sizeBytes += letter.records.length;
       if (
         sizeBytes > (count === 0 ? STORED_RECORD_BYTES_MAX : MOVED_BYTES_MAX)
@@ -246,9 +249,14 @@ export class DeadLetterWriter {
   }
 
   async #append(job: DeadJob): Promise<void> {
-    const letter = await this.#encode(job);
+    const { store, signal } = this.#options;
+    const scanned = await readWhenWarm(
+      { signal },
+      () => readRecord(store, job.offset),
+    );
+    const letter = this.#encode(job, scanned);
     const log = await this.#ensureDeadLetterLog();
-    this.#options.signal.throwIfAborted();
+    signal.throwIfAborted();
     const append = { logId: getLogId(log), records: letter.records };
     const rejection = admitAppend(this.#options.replica, append);
     if (rejection !== undefined) throw rejection;
@@ -308,14 +316,11 @@ export class DeadLetterWriter {
   }
 
   /** Returns the letter of a job. It has no record if that was deleted. */
-  async #encode(
+  #encode(
     { offset, attempts, reason }: DeadJob,
-  ): Promise<ReturnType<typeof encodeLetter>> {
-    const { logName, state, store, signal, recordBytesMax } = this.#options;
-    const scanned = await readWhenWarm(
-      { signal },
-      () => readRecord(store, offset),
-    );
+    scanned: ScannedRecord | undefined,
+  ): ReturnType<typeof encodeLetter> {
+    const { logName, state, recordBytesMax } = this.#options;
     return encodeLetter(scanned?.record, {
       log: logName(),
       queue: state.name,

@@ -11,22 +11,16 @@ import type {
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
 import type { Clock } from "../../../../core/env.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
-import { readWhenWarm } from "../../cold_reads.ts";
-import { scanRecords } from "../../record_scan.ts";
-import type { ServedLog } from "../../replica.ts";
+import { JobRecords } from "./job_records.ts";
 import { STORED_RECORD_BYTES_MAX, type StoredJob } from "./store_format.ts";
 import { MOVED_BYTES_MAX, MOVED_JOBS_MAX } from "./store_write.ts";
 import type { Draft } from "./store_writer.ts";
-
-/** Maximum distance between the first and the last job of one read. */
-const READ_SPAN_OFFSETS = 256;
 
 /** The parts of an entry that come from the job's record. */
 type Content = Pick<StoredJob, "key" | "appendTimeMs" | "record">;
 
 /** The dependencies of `JobParking`. */
 export interface JobParkingOptions {
-  readonly log: ServedLog;
   readonly dispatcher: JobDispatcher;
   readonly clock: Clock;
   /** Reports whether an operator's change of a job is being committed. */
@@ -197,49 +191,20 @@ export class JobParking {
     { write: { store, signal }, timeSlicer }: Draft,
     jobs: readonly JobStatus[],
   ): Promise<Map<number, Content>> {
-    const { returned } = store.queue.store;
-    const wanted = new Map(
-      jobs.filter((job) => !this.#oversized.has(job))
-        .map((job) => [job.offset, job]),
-    );
+    const wanted = jobs.filter((job) => !this.#oversized.has(job));
+    const offsets = wanted.map(({ offset }) => offset);
+    const records = new JobRecords(store, offsets, { signal, timeSlicer });
     const contents = new Map<number, Content>();
     let sizeBytes = 0;
-    const add = (
-      job: JobStatus,
-      { key, appendTimeMs, record }: Content,
-    ): void => {
-      wanted.delete(job.offset);
+    for (const job of wanted) {
+      if (sizeBytes >= MOVED_BYTES_MAX) break;
+      const scanned = await records.take(job.offset);
+      const record = scanned ? encodeRecords([scanned.record]) : EMPTY_BYTES;
+      const key = scanned ? toOrderKey(scanned.record.key) : job.key;
+      const appendTimeMs = scanned?.appendTimeMs ?? 0;
       sizeBytes += record.length;
       if (record.length > STORED_RECORD_BYTES_MAX) this.#oversized.add(job);
       else contents.set(job.offset, { key, appendTimeMs, record });
-    };
-    for (const [offset, job] of wanted) {
-      if (sizeBytes >= MOVED_BYTES_MAX) break;
-      await timeSlicer.yieldIfDue();
-      if (returned.has(offset)) {
-        add(
-          job,
-          await readWhenWarm({ signal }, () => store.readReturned(offset)),
-        );
-        continue;
-      }
-      let end = offset + READ_SPAN_OFFSETS;
-      while (!wanted.has(end - 1)) end -= 1;
-      const context = { signal, timeSlicer };
-      const range = { from: offset, end };
-      for await (
-        const scanned of scanRecords(this.#options.log, range, context)
-      ) {
-        const other = wanted.get(scanned.offset);
-        if (other === undefined || returned.has(other.offset)) continue;
-        const { record, appendTimeMs } = scanned;
-        const key = toOrderKey(record.key);
-        add(other, { key, appendTimeMs, record: encodeRecords([record]) });
-        if (sizeBytes >= MOVED_BYTES_MAX) break;
-      }
-      if (wanted.has(offset)) {
-        add(job, { key: job.key, appendTimeMs: 0, record: EMPTY_BYTES });
-      }
     }
     return contents;
   }

@@ -53,17 +53,17 @@ export interface StoreRecord {
 /** The store of one queue. */
 export class JobStore {
   readonly queue: QueueState;
+  /** The queue's log. */
+  readonly source: ServedLog;
   readonly #replica: GroupReplica;
-  readonly #source: ServedLog;
   readonly #unpublished = new UnpublishedEntries();
 
-  /** Opens a store. `source` is the queue's log. */
   constructor(
     replica: GroupReplica,
     queue: QueueState,
     source: ServedLog = replica.logById(queue.logId),
   ) {
-    this.#source = source;
+    this.source = source;
     this.#replica = replica;
     this.queue = queue;
   }
@@ -151,7 +151,7 @@ export class JobStore {
     signal: AbortSignal,
   ): Promise<StoredDeadJob | undefined> {
     const { store } = this.queue;
-    const isDeleted = offset < this.#source.lowestOffset;
+    const isDeleted = offset < this.source.lowestOffset;
     if (store.summary.dead === 0 || isDeleted) return undefined;
     return await this.find(toDeadKey(offset), DEAD_JOB, signal);
   }
@@ -182,7 +182,7 @@ export class JobStore {
    */
   read(request: CommittedReadRequest): RecordBatch | undefined | Cold {
     if (!this.queue.store.returned.has(request.offset)) {
-      return this.#source.read(request);
+      return this.source.read(request);
     }
     const job = this.readReturned(request.offset);
     if (isCold(job)) return job;

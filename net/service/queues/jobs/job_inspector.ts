@@ -251,16 +251,6 @@ export class JobInspector {
       if (death?.isRetried === false) {
         return await this.addDetails(await this.#describeDeath(job, death));
       }
-      // A share group's dead job lasts as long as its record, which may outlive its entry.
-      const stored = death === undefined &&
-        await this.store.findDead(offset, this.#call.signal);
-      if (stored) {
-        return await this.addDetails({
-          ...job,
-          ...stored,
-          state: JobState.DEAD,
-        });
-      }
       // A retry may have opened the job since it was found to have ended.
       if (death && this.hasStoreChanged && count < LOOKUPS_MAX) continue;
       const ending = await this.#findEnding(job, {

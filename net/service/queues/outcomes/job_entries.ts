@@ -311,7 +311,7 @@ function decodeIdEntry(
 
 /**
  * Returns the job of an ID entry if the ID is still known: until the entry expires, while
- * the job is open, and while its outcome or last failure is kept.
+ * the job is open, and while its outcome, last failure or death is kept.
  */
 export async function resolveIdEntry(
   source: JobLedger,
@@ -324,7 +324,7 @@ export async function resolveIdEntry(
   if (await isJobOpen(replica, job, signal)) return job;
   const { logId, offset } = job;
   for (const queue of listQueues(replica, logId)) {
-    for (const kind of ["outcome", "failure"] as const) {
+    for (const kind of ["outcome", "failure", "death"] as const) {
       const entry = await readEntry(source, { queue, offset, kind }, signal);
       if (entry?.isExpired === false) return job;
     }

@@ -7,7 +7,10 @@
  */
 import { assert } from "../../../../core/assert.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
-import { getResultTtlMs } from "../../../../core/cluster/queues/queue_limits.ts";
+import {
+  getResultTtlMs,
+  isShareQueue,
+} from "../../../../core/cluster/queues/queue_limits.ts";
 import {
   type FailedJob,
   isJobActive,
@@ -55,7 +58,7 @@ export class ResultWriter {
   /** Stores the entries of a batch, and returns its effective outcomes. */
   async store(batch: readonly JobOutcome[]): Promise<readonly JobOutcome[]> {
     const outcomes = await this.prepare(batch);
-    let pending = this.#hasLedger ? outcomes.filter(hasEntry) : [];
+    let pending = this.#hasLedger ? this.#selectEntries(outcomes) : [];
     while (pending.length > 0) pending = await this.#writeFirst(pending);
     return outcomes;
   }
@@ -85,6 +88,21 @@ export class ResultWriter {
     return this.#hasLedger && hasEntry(outcome)
       ? [this.#toEntry(outcome, failure)]
       : [];
+  }
+
+  /**
+   * Returns the outcomes that need an entry. A share group's members reject whole batches,
+   * and the death entry of such a job says everything that its failure entry would.
+   */
+  #selectEntries(outcomes: readonly JobOutcome[]): JobOutcome[] {
+    const { replica, state } = this.#options;
+    const hasDeaths = replica.features.level >= FEATURES.jobStores.level &&
+      isShareQueue(replica, state);
+    // A job that has returned may have the entry of an earlier death.
+    const isRedundant = ({ kind, stack, offset }: JobOutcome): boolean =>
+      hasDeaths && kind === "dead" && !stack &&
+      !state.store.returned.has(offset);
+    return outcomes.filter((it) => hasEntry(it) && !isRedundant(it));
   }
 
   get #hasLedger(): boolean {

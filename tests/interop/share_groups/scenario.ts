@@ -152,7 +152,7 @@ class Input implements AsyncDisposable {
   }
 }
 
-/** Checks that each record was accepted, or else has exactly one dead letter. */
+/** Checks that each record was accepted, or else is listed as dead exactly once. */
 async function checkOutcomes(
   client: ProglogClient,
   history: History,
@@ -180,13 +180,16 @@ async function checkOutcomes(
       `the last delivery of ${id}`,
     );
   }
-  const letters: string[] = [];
-  for (const log of LOGS) {
-    for await (const { value } of client.records({ log: `${log}.dead` })) {
-      letters.push(new TextDecoder().decode(value));
+  const dead: string[] = [];
+  for (const [partition, log] of LOGS.entries()) {
+    const filter = { log, queue: "kafka/explicit", state: "dead" } as const;
+    for await (const { offset } of client.queues.jobs(filter)) {
+      dead.push(`${partition}:${offset}`);
     }
   }
-  assert.deepEqual(letters.sort(), failing.map((id) => values.get(id)).sort());
+  assert.deepEqual(dead.sort(), failing.sort());
+  const logs = await Array.fromAsync(client.logs.list());
+  assert.deepEqual(logs.filter(({ name }) => name.endsWith(".dead")), []);
 }
 
 /** Checks that a member runs a job of the TypeScript client, which reports its state. */

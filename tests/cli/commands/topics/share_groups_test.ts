@@ -87,13 +87,13 @@ Deno.test("a share group is a work queue", async (t) => {
     );
   });
 
-  await t.step("an operator sees it and retries its dead letter", async () => {
+  await t.step("an operator sees it and retries its dead record", async () => {
     const { member, jobs } = await start("mail");
     await jobs.addBulk([{ data: 1 }, { data: 2 }]);
     assert.deepEqual(await member.fetch(), [0, 1]);
     await member.acknowledge(0, REJECT);
     await until(
-      "the dead letter is listed",
+      "the dead record is listed",
       async () => /rejected/.test((await run("queues failures mail")).out),
     );
     const listed = JSON.parse((await run("queues --topic mail --json")).out);
@@ -105,7 +105,7 @@ Deno.test("a share group is a work queue", async (t) => {
     assert.match(metrics, /queue_running_jobs\{.*kafka\/mail.*\} 1\n/);
     assert.match(metrics, /queue_dead_jobs_total\{.*kafka\/mail.*\} 1\n/);
     await run("queues retry mail 0");
-    assert.deepEqual(await member.fetch(), [2]);
+    assert.deepEqual(await member.fetch(), [0]);
   });
 
   await t.step("a queue of a native client keeps its settings", async () => {

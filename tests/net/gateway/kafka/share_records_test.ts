@@ -1,6 +1,7 @@
 /** Tests ShareFetch and ShareAcknowledge. */
 import assert from "node:assert/strict";
 import { getFreeBytes } from "../../../../core/node_budget.ts";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
@@ -17,7 +18,7 @@ import {
 import { createTestCall } from "../../../support/test_service.ts";
 import { batchOf, testBroker, valuesOf } from "./support/partition_world.ts";
 import { format, Member, setUp } from "./support/share_member.ts";
-import { readValues, stallDisk, testSingle } from "./support/single_broker.ts";
+import { stallDisk, testSingle } from "./support/single_broker.ts";
 import { failOver } from "./support/transaction_helpers.ts";
 import { TransactionalProducer } from "./support/transactional_producer.ts";
 
@@ -71,15 +72,20 @@ testSingle("an invalid acknowledgement changes no record", async (broker) => {
 });
 
 testSingle(
-  "the last delivery of a record is alone in its response",
+  "the last delivery of a record is alone in its response if its member has vanished",
   async (broker) => {
-    const [x] = await setUp(broker, 3, { "share.delivery.count.limit": "2" });
-    await x.fetch();
-    assert.equal(await x.acknowledge([[0, 1, RELEASE]]), 0);
+    const [x, y] = await setUp(broker, 4, {
+      "share.delivery.count.limit": "2",
+    });
+    await y.fetch();
+    assert.equal(
+      await y.acknowledge([[2, 3, RELEASE]], { shareSessionEpoch: -1 }),
+      0,
+    );
     await broker.produce("a", batchOf(["new"]));
     assert.deepEqual(await x.fetch(), ["0-0/2"]);
     assert.deepEqual(await x.fetch({ acks: [[0, 0, RELEASE]] }), ["1-1/2"]);
-    assert.deepEqual(await x.fetch(), ["3-3/1"]);
+    assert.deepEqual(await x.fetch(), ["2-3/2", "4-4/1"]);
     assert.deepEqual(await x.fetch(), []);
   },
 );
@@ -101,7 +107,7 @@ testSingle("a lock expires unless it is renewed", async (broker) => {
 });
 
 testSingle(
-  "a record whose last lock expires becomes a dead letter",
+  "a record whose last lock expires is dead",
   async (broker) => {
     const [x, y] = await setUp(broker, 1, {
       "share.delivery.count.limit": "2",
@@ -111,7 +117,8 @@ testSingle(
     assert.deepEqual(await y.fetch(), ["0-0/2"]);
     await broker.world.time.run(LOCK_MS + 1_000);
     assert.deepEqual(await x.fetch(), []);
-    assert.equal((await readValues(broker, "a.dead")).length, 1);
+    const [queue] = broker.group.replica.queues.values();
+    assert.equal(queue.store.summary.dead, 1);
   },
 );
 
@@ -192,6 +199,10 @@ for (const [ending, { end, next }] of Object.entries(QUEUE_ENDINGS)) {
     `a response omits the records of a queue that is ${ending} after they were locked`,
     async (broker) => {
       const [, y] = await setUp(broker, 3);
+      // Otherwise a reset would first wait for the raise of the level.
+      await broker.settled(
+        broker.group.replica.featureGate.require(FEATURES.jobStores),
+      );
       await broker.produce("b", batchOf(["w0", "w1"]));
       const x = new Member(broker, "x", ["b", "a"]);
       // After this record of "b", the next fetch reads "a" first.

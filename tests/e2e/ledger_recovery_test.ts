@@ -1,4 +1,4 @@
-/** Tests keys, job IDs, results and schedules through the procedures of a recovery. */
+/** Tests keys, job IDs, results, schedules and stored jobs through the procedures of a recovery. */
 import assert from "node:assert/strict";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import {
@@ -6,6 +6,10 @@ import {
   sendKeyed,
   writeLedgerSample,
 } from "../support/ledger_sample.ts";
+import {
+  checkStoredJobs,
+  writeStoredJobs,
+} from "../support/stored_jobs_sample.ts";
 import { Cluster } from "./support/cluster.ts";
 import { clusterClient } from "./support/cluster_client.ts";
 import { until, Workspace } from "./support/process.ts";
@@ -43,6 +47,7 @@ Deno.test("a restore from the archive has the entries up to its point", () =>
   withSample(async ({ workspace, cluster, connect, data, run }) => {
     const archive = directoryArchive(workspace);
     await enableArchive(cluster, archive);
+    const stored = await writeStoredJobs(connect(), "waiting");
     await cluster.run("cluster", "pack");
     await sendKeyed(connect(), "mail", "unpacked");
     await untilBackedUp(cluster);
@@ -52,26 +57,29 @@ Deno.test("a restore from the archive has the entries up to its point", () =>
     await cluster.agent(NODE).stop("SIGKILL");
     await rm(data, { recursive: true });
     const restore = ["backup", "restore", archive.url, "--data-dir", data];
-    assert.match(await run(...restore, "--to", to), /logs: 2,/);
+    assert.match(await run(...restore, "--to", to), /logs: 3,/);
     await cluster.launch(NODE);
     const client = connect();
     await checkLedgerSample(client, "mail");
     assert.ok(await sendKeyed(client, "mail", "unpacked"));
     assert.ok(!await sendKeyed(client, "mail", "late"));
+    await checkStoredJobs(client, "waiting", stored);
   }));
 
 Deno.test("repair verify and repair recover keep the entries", () =>
   withSample(async ({ cluster, connect, run }) => {
+    const stored = await writeStoredJobs(connect(), "waiting");
     const survivor = await cluster.leader();
     const data = cluster.dataDirectory(survivor);
     for (const name of cluster.names) await cluster.agent(name).stop("SIGKILL");
     await run("repair", "verify", data);
     assert.doesNotMatch(
       await run("repair", "recover", data, "--yes"),
-      /:ledger/,
+      /:ledger|:store/,
     );
     await cluster.launch(survivor);
     await checkLedgerSample(connect(), "mail");
+    await checkStoredJobs(connect(), "waiting", stored);
   }, { count: 3 }));
 
 Deno.test("repair accept-loss gives up only the entries of the lost pack", () =>

@@ -11,7 +11,7 @@ export const SHARE_DIFFERENCES = [
       errorCode: [0, 40],
     },
     reason:
-      "Dead letters always go to `TOPIC.dead`, as in every queue. Level 2 of `share.version` and its settings, which choose another topic, are not supported.",
+      "A dead record stays in its partition, where `proglog queues` lists and retries it. Level 2 of `share.version` and its settings, which copy it to another topic, are not supported.",
   },
   {
     apis: ["DescribeConfigs"],
@@ -104,7 +104,7 @@ export const SHARE_DIFFERENCES = [
       "records[(4|5|6|7)]": ["absent", "present"],
     },
     reason:
-      "Only a record's last attempt is delivered alone, which suffices to keep it from taking other records to the dead letters. Kafka also shrinks the deliveries before it.",
+      "A record is delivered alone only in its last attempt, and only if its member has vanished. That keeps a record which crashes its consumer from harming others. Kafka also shrinks earlier deliveries, and those of released records.",
   },
   {
     apis: ["ShareFetch"],

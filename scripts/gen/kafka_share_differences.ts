@@ -98,10 +98,13 @@ export const SHARE_DIFFERENCES = [
   },
   {
     apis: ["ShareFetch"],
-    cases: ["failing delivery 4"],
+    cases: ["failing delivery 4", "failing delivery 5"],
     fields: {
-      acquiredRecords: ["0x4 1x4 2x4 3x4", "0x4 1x4 2x4 3x4 4x4 5x4 6x4 7x4"],
-      "records[(4|5|6|7)]": ["absent", "present"],
+      acquiredRecords: [
+        "0x4 1x4 2x4 3x4|0x5",
+        "0x4 1x4 2x4 3x4 4x4 5x4 6x4 7x4|0x5 1x5 2x5 3x5 4x5 5x5 6x5 7x5",
+      ],
+      "records[(1|2|3|4|5|6|7)]": ["absent", "present"],
     },
     reason:
       "A record is delivered alone only in its last attempt, and only if its member has vanished. That keeps a record which crashes its consumer from harming others. Kafka also shrinks earlier deliveries, and those of released records.",

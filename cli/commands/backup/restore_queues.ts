@@ -4,7 +4,7 @@ import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import type { ImportedJob } from "../../../net/service/queues/store/store_import.ts";
+import type { ImportedJob } from "../../../net/service/queues/setup/store_import.ts";
 import type { BackupLog } from "./read_backup.ts";
 import type { StoredJobs } from "./stored_jobs.ts";
 

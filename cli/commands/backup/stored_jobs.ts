@@ -22,7 +22,7 @@ import {
   KEY_KINDS,
   STORED_JOB,
 } from "../../../net/service/queues/store/store_format.ts";
-import type { ImportedJob } from "../../../net/service/queues/store/store_import.ts";
+import type { ImportedJob } from "../../../net/service/queues/setup/store_import.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
 import { type BackupContents, readBackupRecords } from "./read_backup.ts";

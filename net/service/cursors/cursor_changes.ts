@@ -51,7 +51,7 @@ import {
   resolveShift,
   toDestination,
 } from "./destination.ts";
-import { type DroppedJobs, planDroppedJobs } from "./dropped_jobs.ts";
+import { type DroppedJobs, planDroppedJobs } from "../dropped_jobs.ts";
 import {
   cursorRef,
   type OpenedLog,

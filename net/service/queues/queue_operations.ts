@@ -63,7 +63,7 @@ import {
 import { retentionHeldMs } from "./stats/retention_hold.ts";
 import { putTopicQueue } from "./setup/topic_queue.ts";
 import { STORED_RECORD_BYTES_MAX } from "./store/store_format.ts";
-import { type ImportedJob, importStoredJobs } from "./store/store_import.ts";
+import { type ImportedJob, importStoredJobs } from "./setup/store_import.ts";
 import { serveWorkStream } from "./workers/work_stream.ts";
 
 /** Maximum number of ranges and jobs in one import. */

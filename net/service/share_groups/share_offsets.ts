@@ -4,7 +4,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { isDenial } from "../access/guard.ts";
 import { changeCursor, checkCommitOffset } from "../cursors/cursor_changes.ts";
-import { planDroppedJobs } from "../cursors/dropped_jobs.ts";
+import { planDroppedJobs } from "../dropped_jobs.ts";
 import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
 import { deleteCursors } from "../kafka/consumer_groups/deletions.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";

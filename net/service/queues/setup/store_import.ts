@@ -6,8 +6,8 @@ import type { PutQueueRequest_StoredJob } from "../../../rpc/gen/proglog/v1/queu
 import type { Plain } from "../../../rpc/types.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { createDeathEntry, locateLog } from "../outcomes/job_entries.ts";
-import { DEAD_JOB, toDeadKey, toJobKey } from "./store_format.ts";
-import type { Draft, StoreWriter } from "./store_writer.ts";
+import { DEAD_JOB, toDeadKey, toJobKey } from "../store/store_format.ts";
+import type { Draft, StoreWriter } from "../store/store_writer.ts";
 
 /** A job to import. Its record has been validated. */
 export type ImportedJob = Plain<PutQueueRequest_StoredJob>;

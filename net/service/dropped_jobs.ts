@@ -1,11 +1,11 @@
 /** Plans what the reset of a queue does to the jobs in its store, which it discards. */
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
-import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
-import { ProglogError } from "../../../core/errors.ts";
-import { JobStore } from "../queues/store/job_store.ts";
-import { KEY_KINDS } from "../queues/store/store_format.ts";
-import type { RaftGroup } from "../raft_group.ts";
-import type { Call } from "../types.ts";
+import type { QueueState } from "../../core/cluster/queues/queues.ts";
+import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { JobStore } from "./queues/store/job_store.ts";
+import { KEY_KINDS } from "./queues/store/store_format.ts";
+import type { RaftGroup } from "./raft_group.ts";
+import type { Call } from "./types.ts";
 
 /** Maximum number of records that a plan reads from a store in order to be exact. */
 const SCANNED_RECORDS_MAX = 500_000;

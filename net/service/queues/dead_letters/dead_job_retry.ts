@@ -8,6 +8,7 @@ import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
 import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
+import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { readRecord } from "../../record_scan.ts";
@@ -22,6 +23,9 @@ import {
 import { STORED_RECORD_BYTES_MAX } from "../store/store_format.ts";
 import type { StoreWrite } from "../store/store_write.ts";
 import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
+
+/** A death entry, or what a letter without one says. */
+type Death = Pick<StoredDeath, "attempts" | "reason"> & Partial<StoredDeath>;
 
 /** A dead letter whose job is to run again. */
 export interface RetriedLetter {
@@ -87,11 +91,11 @@ export async function retryLetters(
 export function reopenJob(
   { replica, clock }: RaftGroup,
   write: StoreWrite,
-  { offset, job, record, death: { attempts, reason } }:
+  { offset, job, record, death }:
     & Omit<RetriedLetter, "letter">
     & {
       readonly offset: number;
-      readonly death: Pick<StoredDeath, "attempts" | "reason">;
+      readonly death: Death;
     },
 ): void {
   const { queue } = write.store;
@@ -110,8 +114,12 @@ export function reopenJob(
     appendTimeMs: nowMs,
     record,
   });
-  const death = { attempts, reason, isRetried: true };
-  write.ledgerEntries.push(createDeathEntry(replica, { queue, offset }, death));
+  const isCorrected = death.isCorrected ||
+    !equalBytes(decodeRecord(record, 0).value, job.value);
+  const retried = { ...death, isRetried: true, isCorrected };
+  write.ledgerEntries.push(
+    createDeathEntry(replica, { queue, offset }, retried),
+  );
 }
 
 /**
@@ -122,7 +130,7 @@ async function findDeath(
   raftGroup: RaftGroup,
   { store, signal }: StoreWrite,
   { letter, job }: RetriedLetter,
-): Promise<Pick<StoredDeath, "attempts" | "reason"> | "reopened" | undefined> {
+): Promise<Death | "reopened" | undefined> {
   const { queue } = store;
   const { offset } = letter;
   if (!queue.finished.has(offset)) return undefined;

@@ -240,6 +240,7 @@ export class DeadLetterWriter {
       attempts: attempts + (earlier?.attempts ?? 0),
       reason,
       isRetried: false,
+      isCorrected: earlier?.isCorrected ?? false,
       ...record !== undefined && { stamp: { append: 0, record } },
     }));
   }

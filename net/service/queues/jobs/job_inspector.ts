@@ -374,7 +374,7 @@ export class JobInspector {
       : undefined;
   }
 
-  /** Describes a job before the queue's start. It may have an outcome from before a reset. */
+  /** Describes a job before the queue's start. It may have ended before a reset. */
   async #describeSkippedJob(job: InspectedJob): Promise<InspectedJob> {
     const { offset } = job;
     for (const { epoch } of this.#registered?.get(offset)?.queues ?? []) {
@@ -389,6 +389,14 @@ export class JobInspector {
         this.#call.signal,
       );
       if (outcome) return addOutcome(job, outcome);
+      const death = await readDeath(
+        this.#raftGroup,
+        earlier,
+        this.#call.signal,
+      );
+      if (death?.isRetried === false) {
+        return await this.#describeDeath(job, death);
+      }
     }
     return { ...job, isCanceled: true, reason: SKIPPED_REASON };
   }
@@ -445,6 +453,10 @@ export class JobInspector {
     return {
       ...job,
       id,
+      // Corrected data is deleted when its job ends, and the log has the earlier data.
+      record: state === JobState.DONE && death?.isCorrected
+        ? undefined
+        : job.record,
       attempts: attempts + (history?.attempts ?? 0),
       reason: (job.isCanceled && job.reason) ||
         (failure?.reason ?? (job.reason || (death?.reason ?? ""))),

@@ -76,6 +76,8 @@ const DEATH = struct({
   reason: text,
   /** Whether the job has been retried since. */
   isRetried: BOOLEAN,
+  /** Whether any retry has given it other data than its record in the log has. */
+  isCorrected: BOOLEAN,
 });
 
 /** The characters that follow `ENTRY_KINDS.outcome` in a key. */

@@ -40,7 +40,12 @@ export async function importStoredJobs(
           const { offset, attempts, reason } = job;
           write.put(toDeadKey(offset), DEAD_JOB, job);
           write.summary.dead += 1;
-          const death = { attempts, reason, isRetried: false };
+          const death = {
+            attempts,
+            reason,
+            isRetried: false,
+            isCorrected: false,
+          };
           write.ledgerEntries.push(
             createDeathEntry(replica, { queue, offset }, death),
           );

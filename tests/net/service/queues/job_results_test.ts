@@ -344,3 +344,27 @@ Deno.test("a result that a pinned feature level forbids makes its job dead", () 
     assert.equal(state, "JOB_STATE_DEAD");
     assert.match(reason, /^Cannot store the result: .* pinned at level 13/);
   }));
+
+Deno.test("GetJob omits the original data of a job that has succeeded with corrected data", () =>
+  withQueue(async ({ add, work, get, change }) => {
+    await add(["a"]);
+    await work(failed("DEAD", "typo"));
+    await change("retryJobs", ["a"], { value: btoa("fixed") });
+    assert.equal((await get("a")).record.value, btoa("fixed"));
+    await work(done("sent"));
+    const { state, record } = await get("a");
+    assert.deepEqual([state, record], ["JOB_STATE_DONE", undefined]);
+  }));
+
+Deno.test("GetJob reports a job that died before a reset as dead, and one that it skipped as canceled", () =>
+  withQueue(async ({ client, add, work, get }) => {
+    await add(["a", "b"]);
+    await work(failed("DEAD", "bounced"));
+    await get("a", { waitMs: 60_000 });
+    await client.cursors.reset({ log: LOG, cursor: queue, start: "latest" });
+    assert.partialDeepStrictEqual(await get("a"), {
+      state: "JOB_STATE_DEAD",
+      reason: "bounced",
+    });
+    assert.equal((await get("b")).isCanceled, true);
+  }));

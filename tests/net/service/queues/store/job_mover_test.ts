@@ -16,16 +16,6 @@ import {
 
 const BY_KEY = { isByKey: true };
 
-testQueue("a snapshot does not grow with 50,000 waiting jobs", async (f) => {
-  await f.join("a");
-  await park(f, 1, { delayMs: DAY_MS });
-  const sizeBytes = f.log.sections.encode().length;
-  await park(f, 50_000, { delayMs: DAY_MS });
-  const growthBytes = f.log.sections.encode().length - sizeBytes;
-  assert.ok(growthBytes < 1_000, `it has grown by ${growthBytes} bytes`);
-  assert.equal(f.log.sections.cursors.get(QUEUE).offset, 50_001);
-});
-
 testQueue(
   "StoreSection restores timers, chains and returned jobs",
   async (f) => {
@@ -172,3 +162,13 @@ testQueue(
     assert.deepEqual([second.jobs, f.state.finished.floor], [[], 1]);
   },
 );
+
+testQueue("a snapshot does not grow with 50,000 waiting jobs", async (f) => {
+  await f.join("a");
+  await park(f, 1, { delayMs: DAY_MS });
+  const sizeBytes = f.log.sections.encode().length;
+  await park(f, 50_000, { delayMs: DAY_MS });
+  const growthBytes = f.log.sections.encode().length - sizeBytes;
+  assert.ok(growthBytes < 1_000, `it has grown by ${growthBytes} bytes`);
+  assert.equal(f.log.sections.cursors.get(QUEUE).offset, 50_001);
+});

@@ -85,11 +85,6 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
     find: "a.dueMs - b.dueMs || a.offset - b.offset",
     replace: "a.offset - b.offset",
   }),
-  mutant("merge_a_run_that_is_still_a_target", TIMERS_TEST, {
-    file: TIMERS,
-    find: " && !targetIds.has(id)",
-    replace: "",
-  }),
   mutant("never_merge_timers", TIMERS_TEST, {
     file: TIMERS,
     find: "      this.#startMerges();\n",

@@ -149,7 +149,10 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
     find: "await this.#append(first);\n    await this.#confirm(first);",
     replace: "await this.#confirm(first);\n    await this.#append(first);",
   }],
-  killers: [WORKERS],
+  killers: [{
+    kind: "test",
+    file: "tests/net/service/queues/dead_letter_writer_test.ts",
+  }],
 }, {
   name: "write_a_dead_letter_again",
   edits: [{

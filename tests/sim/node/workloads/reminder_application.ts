@@ -8,6 +8,7 @@ import { DAY_MS } from "../../../../core/timing/time.ts";
 import { Reminder } from "../model/reminder_model.ts";
 
 const TOPIC = "reminders";
+const QUEUE = { log: TOPIC, queue: "workers" };
 const CONFIGS = { "retention.ms": "1000", "retention.bytes": "-1" };
 const MONTH_MS = 30 * DAY_MS;
 const REMINDERS_MAX = 30;
@@ -124,7 +125,8 @@ export class ReminderApplication {
     const state = this.#beginChange(reminder, "retries");
     if (state === "waiting" || state === "unknown") reminder.allowRun();
     const { changed } = await this.#machine.client.queues.retryJobs({
-      ...{ log: TOPIC, queue: "workers", ids: [reminder.id] },
+      ...QUEUE,
+      ids: [reminder.id],
     });
     if (state === "unknown") return;
     reminder.checkChange("retry", { state, isChanged: changed.length > 0 });
@@ -149,10 +151,11 @@ export class ReminderApplication {
   async #end() {
     const { client, world } = this.#machine;
     const reminders = [...this.#reminders.values()];
-    const hasWaitingJob = reminders.some(({ state }) => state === "waiting");
-    if (hasWaitingJob) {
-      const { lowestOffset, nextOffset } = await client.logs.describe(TOPIC);
-      if (lowestOffset === nextOffset) world.countEvent("job_outlived_record");
+    const waiting = reminders.find(({ state }) => state === "waiting");
+    if (waiting !== undefined) {
+      const { offset } = await client.queues.job({ ...QUEUE, id: waiting.id });
+      const { lowestOffset } = await client.logs.describe(TOPIC);
+      if (offset < lowestOffset) world.countEvent("job_outlived_record");
     }
     let openCount = 0;
     await settleAll(reminders.map(async (reminder) => {

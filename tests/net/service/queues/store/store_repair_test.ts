@@ -83,14 +83,13 @@ Deno.test("repairStore() keeps the jobs on both sides of an accepted loss, but n
     for (let pack = 0; pack < 3; pack++) {
       positions.push(f.queue.store.log?.endOffset ?? 0);
       await park(f, 70, { delayMs: DAY_MS });
-      if (pack === 2) {
-        const cancellation = { offset: 5, outcome: "done" };
-        await f.time.settled(f.queue.applyOperatorResults([cancellation]));
-        await f.time.run(MOVE_MS);
-      }
       await packAll(cluster);
       await f.time.run(10_000);
     }
+    // The tombstone follows the loss, and the entry that it deletes precedes it.
+    const cancellation = { offset: 5, outcome: "done" };
+    await f.time.settled(f.queue.applyOperatorResults([cancellation]));
+    await f.time.run(MOVE_MS);
     const lost = locate(leader, positions[1], f.queue.store.id);
     assert.deepEqual([lost.fromOffset, lost.endOffset], positions.slice(1));
     cluster.bucket.objects.delete(lost.key);

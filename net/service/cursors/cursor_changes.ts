@@ -12,6 +12,7 @@ import {
   planCursorDeletion,
   planCursorMove,
 } from "../../../core/cluster/retention/plan_records.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import {
   countOpenJobs,
@@ -212,7 +213,7 @@ function addDroppedJobs(plan: Plan, dropped: DroppedJobs): Plan {
 
 /** Reports whether a reset moves a queue past jobs of its main line. */
 function skipsJobs(queue: QueueState, toOffset: number): boolean {
-  return toOffset > queue.finished.floor;
+  return toOffset > queue.finished.floor && !isInternalCursor(queue);
 }
 
 /** Moves a cursor relative to its committed offset, which ends its lease. */

@@ -35,9 +35,9 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     "treat_a_cold_dead_job_as_deleted",
     "queues/dead_letters/dead_letter_writer.ts",
     {
-      find: "() => readRecord(store, offset),",
+      find: "() => readRecord(store, job.offset),",
       replace:
-        '() => [readRecord(store, offset)].find((it) => !it || !("cold" in it)),',
+        '() => [readRecord(store, job.offset)].find((it) => !it || !("cold" in it)),',
     },
   ),
   mutant(

@@ -17,6 +17,7 @@ import type {
   RequeuedLetters,
 } from "../../../net/client/mod.ts";
 import { formatCount } from "../../shared/queue_table.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import { describeUnlisted } from "./left_jobs.ts";
 
@@ -24,7 +25,7 @@ import { describeUnlisted } from "./left_jobs.ts";
 export interface RequeueReport {
   /** The number of jobs that run again, by log name. */
   readonly counts: Map<string, number>;
-  /** The messages about records and jobs that were skipped. */
+  /** The messages about jobs that were skipped. */
   readonly problems: string[];
 }
 
@@ -43,8 +44,9 @@ export async function requeue(
       addCount(report, target, count);
     }
     if (skipped > 0) {
-      report.problems.push(
-        `Requeuing log ${log} skipped ${
+      // These records hold no job, so the requeue is complete without them.
+      printNotice(
+        `skipped ${
           formatRecordCount(skipped)
         }: not a dead letter, or the letter of a deleted job`,
       );

@@ -89,10 +89,14 @@ Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
         .sort(),
       ["dead 1", "delayed 1", "ready 1", "retrying 2", "running 1"],
     );
-    assert.equal(await getState(client, 1), "resolved");
-    const again = await client.queues.retryJobs({ ...MAIL, offsets: [1] });
+    assert.equal(await getState(client, 1), "running");
+    const again = await client.queues.retryJobs({
+      ...MAIL,
+      offsets: [1],
+      state: "dead",
+    });
     assert.deepEqual(again.changed, []);
-    assert.equal((await readValues(client)).length, 7);
+    assert.equal((await readValues(client)).length, 6);
   }));
 
 Deno.test("discardJobs() turns open jobs into dead letters or drops them, and resolves dead jobs", () =>

@@ -108,7 +108,7 @@ export class JobChange {
     else if (other.length > 0) await this.#changeDeadJobs(other);
     return {
       changed: [...this.#changed, ...changedOpen],
-      skipped: this.#skipped,
+      skipped: this.#skipped.toSorted((a, b) => a.offset - b.offset),
       otherQueues: this.#hasAppended ? this.#listOtherQueues() : [],
       acceptsValue: request.value !== undefined,
     };

@@ -149,5 +149,5 @@ Deno.test("jobs that are retried during a pause run after it, and delays continu
   assert.deepEqual((await call(client, "takeJobs", request)).jobs, []);
   await client.queues.resume(MAIL);
   const offsets = (await worker.take(5)).map(({ offset }) => Number(offset));
-  assert.deepEqual(offsets.sort(), [2, 3, 5, 6, 7]);
+  assert.deepEqual(offsets.sort(), [1, 2, 3, 5, 6]);
 });

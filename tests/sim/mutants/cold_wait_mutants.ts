@@ -31,15 +31,10 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     find: "      await waitForRead(batch, signal, deadlineMs);\n",
     replace: "      if (isCold(batch)) return;\n",
   }),
-  mutant(
-    "treat_a_cold_dead_job_as_deleted",
-    "queues/dead_letters/dead_letter_writer.ts",
-    {
-      find: "() => readRecord(store, job.offset),",
-      replace:
-        '() => [readRecord(store, job.offset)].find((it) => !it || !("cold" in it)),',
-    },
-  ),
+  mutant("treat_a_cold_dead_job_as_deleted", "queues/store/job_records.ts", {
+    find: "await this.#readFrom(offset);",
+    replace: "await Promise.race([this.#readFrom(offset), undefined]);",
+  }),
   mutant(
     "requeue_with_a_revoked_permission",
     "queues/dead_letters/dead_letter_requeue.ts",

@@ -81,7 +81,10 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
     find: "dispatcher.runningCount + dispatcher.heldCount",
     replace: "dispatcher.runningCount",
   }],
-  killers: [LIMITS],
+  killers: [{
+    kind: "test",
+    file: "tests/net/service/queues/queue_throttle_test.ts",
+  }],
 }, {
   name: "grant_a_late_claim_beyond_the_limit_on_running_jobs",
   edits: [{

@@ -108,7 +108,12 @@ export class ModelJob {
         return;
       }
       this.isAdded = true;
-      this.#checkInput(status.data);
+      // The queue deletes corrected data when its job is done or canceled.
+      const mayLackData = this.#corrections.size > 0 &&
+        ["done", "canceled"].includes(status.state);
+      if (status.data !== undefined || !mayLackData) {
+        this.#checkInput(status.data);
+      }
       if (status.state === "done") this.#checkDone(status);
       else if (status.state === "canceled") this.#checkCanceled(status);
       else if (end !== undefined) {

@@ -51,9 +51,10 @@ export class JobListing {
 
   /**
    * Returns one page of jobs, each passed through `summarize` so that its record can
-   * be freed, and the range of the next page if there is one.
+   * be freed, and the range of the next page if there is one. A page of open jobs is in
+   * the order of their offsets.
    */
-  async listPage<Summary>(
+  async listPage<Summary extends Pick<InspectedJob, "offset">>(
     { state, limit, range }: {
       readonly state: JobState;
       readonly limit: number;
@@ -70,16 +71,19 @@ export class JobListing {
     }
     const jobs: Summary[] = [];
     let readBytes = 0;
+    let next: PageRange | undefined;
     for await (const visit of this.#visit(state, range)) {
       if (jobs.length === limit || readBytes >= PAGE_READ_BYTES_MAX) {
-        return { jobs, next: visit.range };
+        next = visit.range;
+        break;
       }
       readBytes += visit.sizeBytes;
       if (visit.job) {
         jobs.push(summarize(await inspector.addDetails(visit.job)));
       }
     }
-    return { jobs, next: undefined };
+    if (state !== JobState.DEAD) jobs.sort((a, b) => a.offset - b.offset);
+    return { jobs, next };
   }
 
   /** Returns the done jobs whose outcomes are among the newest entries, newest first. */

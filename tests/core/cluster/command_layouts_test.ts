@@ -197,6 +197,7 @@ testLayout(encodeQueueCommand, decodeQueueCommand, [
   ["03ac0201630702", { kind: "buried", ...queue, letterNumber: 2 }],
   ["04ac02016307017702", { kind: "join", ...queue, worker: "w", leaseMs: 2 }],
   ["05ac020163070177", { kind: "leave", ...queue, worker: "w" }],
+  ["06ac0201630709", { kind: "reserve", ...queue, endOffset: 9 }],
 ]);
 
 testLayout(encodeTopicBytes, decodeTopicBytes, [
@@ -353,10 +354,10 @@ Deno.test("the decoders reject a malformed command with the reason and the posit
       "02010000",
       "unexpected end of input reading 1 bytes at byte 4",
     ],
-    [decodeQueueCommand, "06", "its kind is unknown at byte 1"],
+    [decodeQueueCommand, "07", "its kind is unknown at byte 1"],
     [
       decodeQueueCommand,
-      "0201000006",
+      "0201000007",
       "an outcome has an unknown kind at byte 5",
     ],
     [decodeGroupCommand, "7f", "its kind is unknown at byte 1"],

@@ -285,6 +285,25 @@ export const SAMPLES: Record<number, Sample> = {
     },
     has: ({ queues }, logId) => queues.pauses.has({ logId, name: "q" }),
   },
+  [tags.JOB_STORES]: {
+    ...OF_LOG,
+    isCorrected: true,
+    add(history, logId) {
+      history.append(logId);
+      const ref = { logId, name: "q" };
+      queue(history, { kind: "open", ...ref, offset: 1, createdBy: "" });
+    },
+    // An inferred queue begins at offset 0, so only `use` gives it a row.
+    has({ queues }, logId) {
+      const store = queues.get({ logId, name: "q" })?.store;
+      return store?.startOffset === 1 || store?.assignedEnd === 2;
+    },
+    use(history, logId) {
+      const ref = { logId, name: "q" };
+      const { epoch } = history.sections.queues.get(ref)!;
+      queue(history, { kind: "reserve", ...ref, epoch, endOffset: 2 });
+    },
+  },
   [tags.NAMED_SETTINGS]: {
     ...OF_LOG,
     add(history, logId) {

@@ -62,6 +62,7 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
             load = new Load(cluster, { startOffset: length });
           }
           await load.untilAcknowledged(20);
+          if (step === 2) await checkDeadNodeIsNamed(workspace, cluster);
           // Each step is rejected until all agents have reloaded the files.
           await until(`step ${step} is done`, async () => {
             const args = ["certs", "rotate-ca", "--timeout", "2s"];
@@ -97,6 +98,21 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
     );
   });
 });
+
+/** Kills a follower, checks that the rotation calls it unreachable, and restarts it. */
+async function checkDeadNodeIsNamed(workspace: Workspace, cluster: Cluster) {
+  const leader = await cluster.leader();
+  const follower = cluster.names.find((name) => name !== leader)!;
+  await cluster.agent(follower).stop("SIGKILL");
+  await until("the rotation reports the dead node", async () => {
+    const { stderr } = await workspace.run(
+      ["certs", "rotate-ca", "--timeout", "1s", ...cluster.addresses],
+    );
+    return /rotation: \S+ is unreachable/.test(stderr);
+  });
+  await cluster.launch(follower);
+  await cluster.untilVoters(cluster.names);
+}
 
 /** Returns how many times a node has logged a certificate reload. */
 function countReloads(cluster: Cluster, name: string): number {

@@ -270,10 +270,13 @@ function detectCrash(
       `${oldLeader} stopped responding and is still unreachable, so the cause is not known: its process may have ended or be paused, or its machine or network may have failed`;
     return { cause, evidence };
   }
-  const delay = formatDuration(Math.max(0, startedMs - current.timeMs));
+  // The time of the exit is unknown, and the election may have been much later.
+  const restart = startedMs > current.timeMs
+    ? `${formatDuration(startedMs - current.timeMs)} after`
+    : "before";
   return {
     cause:
-      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); it was restarted ${delay} later`,
+      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); it was restarted ${restart} the election`,
     evidence,
   };
 }

@@ -94,22 +94,27 @@ async function listServerAddresses(command: ClientCommand): Promise<string[]> {
 
 /**
  * Connects to each server with `tls`. Throws `unavailable` for the first one
- * that fails, with `problem` as the reason.
+ * that fails. The reason is `problem` if the server answers the caller's own certificate.
  */
 async function verifyServers(
   servers: readonly string[],
   tls: ProbeMaterial,
   { cmd, problem }: { readonly cmd: ClientCommand; readonly problem: string },
 ): Promise<void> {
-  const { timeoutMs } = readClientOptions(cmd);
+  const options = readClientOptions(cmd);
+  const { timeoutMs } = options;
   for (const address of servers) {
     await using client = createClient({ addrs: [address], tls, timeoutMs });
     try {
       await client.servers();
     } catch (cause) {
+      const reason = await withClient(
+        { ...options, addrs: [address], isQuiet: true },
+        (ownClient) => ownClient.servers(),
+      ).then(() => problem, () => "is unreachable: start or remove the node");
       throw new ProglogError(
         "unavailable",
-        `Cannot continue the rotation: ${address} ${problem}`,
+        `Cannot continue the rotation: ${address} ${reason}`,
         { cause, details: { kind: "rotation" } },
       );
     }

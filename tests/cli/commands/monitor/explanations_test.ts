@@ -58,8 +58,14 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
     [
       "a killed leader that is restarted later",
       [],
-      /^the process of a ended .* 20 s later/,
+      /^the process of a ended .* 20 s after the election$/,
       { a: 120 },
+    ],
+    [
+      "a killed leader that is restarted before a majority can vote",
+      [],
+      /^the process of a ended .* restarted before the election$/,
+      { a: 99 },
     ],
     [
       "no cause for a leader that is still unreachable",

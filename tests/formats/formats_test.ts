@@ -207,6 +207,10 @@ async function checkCase(
   if (clusterId !== undefined) {
     await checkFollowedFiles({ workspace, archive, agent, client, clusterId });
   }
+  // The first job that dies raises the level, so this check precedes those of queues.
+  if (featureLevel !== undefined) {
+    assert.equal((await client.status()).featureLevel?.level, featureLevel);
+  }
   if (expected.hasQueuesAndStreams) {
     await checkStreams(api, expected);
     await checkQueues(api, client, expected);
@@ -218,9 +222,6 @@ async function checkCase(
       : final.calls;
     await checkCalls({ workspace, archive, agent }, calls);
     await checkLogs(client, final.logs);
-  }
-  if (featureLevel !== undefined) {
-    assert.equal((await client.status()).featureLevel?.level, featureLevel);
   }
   if (expected.invitation !== undefined) {
     await checkInvitation(

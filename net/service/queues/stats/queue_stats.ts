@@ -127,6 +127,16 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
     ? dueOffsets
     : [firstOpen];
   const jobs = listOldestStored(input, { isAlone: candidates.length === 0 });
+  const retry = queue?.mover.oldestRetries.find(state.store);
+  if (retry !== undefined) {
+    const { offset, attempts, firstDueMs } = retry;
+    jobs.push({
+      offset,
+      attempts: state.failed.get(offset)?.attempts ?? attempts,
+      ageMs: Math.max(0, nowMs - firstDueMs),
+      worker: queue?.describe(offset)?.worker,
+    });
+  }
   for (const offset of candidates) {
     const dueMs = readDueTime(input, offset);
     if (isCold(dueMs)) return dueMs;

@@ -21,6 +21,7 @@ import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { GroupReplica } from "../../replica.ts";
 import { JobParking, type JobParkingOptions } from "./job_parking.ts";
+import { OldestRetries } from "./oldest_retries.ts";
 import { forgetEndedJobs } from "./store_cleanup.ts";
 import type { PlacedJob } from "./store_format.ts";
 import { repairStore } from "./store_repair.ts";
@@ -95,6 +96,7 @@ interface Task {
 
 /** The background work on the store of one queue. */
 export class JobMover implements StoreView {
+  readonly oldestRetries: OldestRetries = new OldestRetries();
   readonly #options: JobMoverOptions;
   readonly #parking: JobParking;
   readonly #tasks: readonly Task[];
@@ -217,6 +219,7 @@ export class JobMover implements StoreView {
   /** Updates the dispatcher after a write of any caller has been committed. */
   committed(write: StoreWrite): void {
     const { dispatcher } = this.#options;
+    this.oldestRetries.update(write);
     for (const offset of write.parked) dispatcher.finish(offset);
     for (const job of write.returned) {
       this.#activate(job, { isInherited: false });

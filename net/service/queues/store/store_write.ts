@@ -80,6 +80,10 @@ export class StoreWrite {
   readonly forgotten: number[] = [];
   /** The jobs that the write makes active. Their records are omitted. */
   readonly returned: PlacedJob[] = [];
+  /** The failed jobs that the write stores as waiting. */
+  readonly retries: StoredJob[] = [];
+  /** The waiting jobs whose entries the write deletes or replaces. */
+  readonly removed: number[] = [];
   /** The active jobs whose entries are at new positions. */
   readonly relocated: { offset: number; position: number }[] = [];
   readonly outcomes: Outcome[] = [];
@@ -160,6 +164,7 @@ export class StoreWrite {
   add(job: StoredJob): void {
     this.put(toJobKey(job.offset), STORED_JOB, job);
     this.countWaiting(job);
+    if (job.attempts > 0) this.retries.push(job);
   }
 
   /** Moves an active job into the store. */
@@ -171,6 +176,7 @@ export class StoreWrite {
   /** Replaces the entry of a waiting job. */
   update(previous: StoredJob, job: StoredJob): void {
     this.#uncount(previous);
+    this.removed.push(previous.offset);
     this.add(job);
   }
 

@@ -96,6 +96,28 @@ testQueue(
   BY_KEY,
 );
 
+testQueue(
+  "the oldest job counts from its first due time while its retries wait in the store",
+  async (f) => {
+    const worker = await f.join("a", { capacity: 2 });
+    await f.add(2);
+    await f.time.run(100);
+    for (const attempts of [1, 2]) {
+      await f.settle("a", worker.jobs.splice(0), "retry", {
+        retryAfterMs: DAY_MS,
+      });
+      await f.time.until(() => countWaiting(f) === 2);
+      const { oldest } = f.stats;
+      assert.deepEqual([oldest.offset, oldest.attempts], [0, attempts]);
+      await skip(f, DAY_MS);
+      assert.equal(Math.round(f.stats.oldest.ageMs / DAY_MS), attempts);
+    }
+    await f.settle("a", worker.jobs.splice(0, 1), "done");
+    await f.time.run(MOVE_MS);
+    assert.equal(f.stats.oldest.offset, 1);
+  },
+);
+
 for (const place of ["waits in the store", "has returned"]) {
   testQueue(
     `a delayed job that ${place} follows an earlier job of its key after an election`,

@@ -73,6 +73,8 @@ export interface NodeSnapshot {
   readonly status: GetStatusResponse | undefined;
   /** Set if the node is running, and is unreachable only because of its certificate. */
   readonly certificateError?: CertificateError | undefined;
+  /** Whether the node accepts connections, but closes them during the TLS handshake. */
+  readonly closesHandshake?: boolean | undefined;
 }
 
 /** The state of a cluster at one point in time. */
@@ -180,9 +182,27 @@ export async function takeClusterSnapshot(
         progress: leaderStatus === undefined || isLeader ? undefined : replica,
         status: statuses[n],
         certificateError: contacts[n]?.certificateError,
+        closesHandshake: contacts[n]?.closesHandshake,
       };
     }),
   };
+}
+
+/**
+ * Returns the number of further voters that may fail. A voter with an expired certificate
+ * does not count: it keeps its link to the leader, but no other node can connect to it.
+ */
+export function countToleratedFailures(
+  { log, nodes }: ClusterSnapshot,
+): number {
+  const voters = nodes.filter(({ role }) =>
+    role === "voter" || role === "leader"
+  );
+  const usable = voters.filter(({ certificateError }) =>
+    certificateError?.kind !== "server_certificate"
+  );
+  const spareCount = Math.max(0, usable.length - majority(voters.length));
+  return Math.min(log?.raft?.faultToleranceLeft ?? 0, spareCount);
 }
 
 /** Reports whether any node names the node with this ID as its leader. */
@@ -330,13 +350,17 @@ async function queryAddresses<T>(
 }
 
 /** The result of requesting the status of a node. */
-type NodeContact = Pick<NodeSnapshot, "status" | "certificateError">;
+type NodeContact = Pick<
+  NodeSnapshot,
+  "status" | "certificateError" | "closesHandshake"
+>;
 
 async function contactNode(
   options: ClientOptions,
   { id, address }: Pick<NodeSnapshot, "id" | "address">,
 ): Promise<NodeContact> {
   let certificateError: CertificateError | undefined;
+  let closesHandshake = false;
   const status = await queryAddresses(
     options,
     { id, addrs: [address] },
@@ -346,9 +370,10 @@ async function contactNode(
         kind === details["kind"]
       );
       if (kind !== undefined) certificateError = { kind, message };
+      closesHandshake = details["kind"] === "handshake_closed";
     },
   );
-  return { status, certificateError };
+  return { status, certificateError, closesHandshake };
 }
 
 type KnownNode = Pick<

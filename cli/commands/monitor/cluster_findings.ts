@@ -175,6 +175,12 @@ function checkNode(
       createWarning(`${state}: ${message}`, getHandshakeRemedy(kind)),
     ];
   }
+  if (node.closesHandshake && node.state === "alive") {
+    return [createWarning(
+      `is unreachable at ${node.address}: it closes the connection during the TLS handshake`,
+      "Give it the same CA file as the other nodes, and read its log",
+    )];
+  }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
       ? ` (${node.state} for ${formatDuration(node.sinceMs)})`

@@ -23,6 +23,7 @@ import { describeListeners } from "../../shared/kafka_notices.ts";
 import { formatLogTable, type LogRow } from "../logs/logs.ts";
 import {
   type ClusterSnapshot,
+  countToleratedFailures,
   formatVersions,
   type NodeSnapshot,
   queryLeader,
@@ -336,14 +337,14 @@ function formatVerdict(
     : { text: "healthy", color: "green" };
 }
 
-function formatHeadlines(
-  { clusterId, log, leader, unreachableLeader, nodes }: ClusterSnapshot,
-): Line[] {
+function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
+  const { clusterId, log, leader, unreachableLeader, nodes } = snapshot;
   const voters = nodes.filter(({ role }) =>
     role === "voter" || role === "leader"
   );
   const reachable = voters.filter(({ status }) => status !== undefined).length;
-  const { term = 0n, faultToleranceLeft = 0 } = log?.raft ?? {};
+  const term = log?.raft?.term ?? 0n;
+  const faultToleranceLeft = countToleratedFailures(snapshot);
   // Derive the count from the leader's fault tolerance, so that the two figures
   // agree. The number of nodes that this client reached may differ briefly when
   // a node starts or stops.

@@ -14,6 +14,7 @@ function findInNode(log: object, leader: string | undefined) {
   return findProblems({ nodes, leader } as never, 0)
     .filter(({ node }) => node === "n1");
 }
+import { countToleratedFailures } from "../../../../cli/shared/cluster_snapshot.ts";
 
 Deno.test("findProblems() reports discarded entries with the command that prints them", () => {
   assert.deepEqual(findInNode({}, "n1"), []);
@@ -54,4 +55,30 @@ Deno.test("findProblems() names the certificate of a running node, and does not 
       assert.doesNotMatch(remedy, /Start |repair recover|--host/);
     }
   }
+});
+
+Deno.test("findProblems() names the CA file of a node that rejects this client", () => {
+  const nodes = [{
+    name: "n1",
+    role: "voter",
+    state: "alive",
+    closesHandshake: true,
+  }];
+  const findings = findProblems({ nodes, leader: "n2" } as never, 0);
+  assert.match(findings.at(-1).problem, /during the TLS handshake/);
+  assert.match(findings.at(-1).remedy, /^Give it the same CA file/);
+});
+
+Deno.test("countToleratedFailures() omits a voter whose certificate has expired", () => {
+  const count = (certificateError) =>
+    countToleratedFailures({
+      log: { raft: { faultToleranceLeft: 1 } },
+      nodes: [
+        { role: "leader" },
+        { role: "voter" },
+        { role: "voter", certificateError },
+      ],
+    } as never);
+  assert.equal(count(undefined), 1);
+  assert.equal(count({ kind: "server_certificate" }), 0);
 });

@@ -310,7 +310,9 @@ function formatCertificate(certificate: CertificateDescription): string {
     ...(certificate.hosts.length === 0
       ? []
       : [`  hosts    ${certificate.hosts.join(", ")}`]),
-    `  valid    ${from} to ${to} (${certificate.daysLeft} days left)`,
+    `  valid    ${from} to ${to} (${
+      certificate.daysLeft < 0 ? "expired" : `${certificate.daysLeft} days left`
+    })`,
     ...(certificate.endsFirst === undefined ? [] : [
       `  limited  by ${certificate.endsFirst} in the same file, which expires first`,
     ]),

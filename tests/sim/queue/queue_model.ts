@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 /** The number of failed attempts after which a job is dead. */
 export const ATTEMPTS_MAX = 3;
 
-/** What the clients know about one job. */
+/** The state of one job, as the clients have observed it. */
 class ModelJob {
   /** The ending that the queue has confirmed: "done", "dead", "canceled" or "unknown". */
   ending;

@@ -82,7 +82,7 @@ export class QueueThrottle {
     return Math.min(count, this.#roundShare ?? this.#toShare(count));
   }
 
-  /** Returns the number of jobs that a transient worker may take, whoever's turn it is. */
+  /** Returns the number of jobs that a transient worker may take, even out of turn. */
   countAvailable(): number {
     this.#hasTransientWorkers = true;
     return this.#findCapacity().count;

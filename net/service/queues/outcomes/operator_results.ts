@@ -1,7 +1,7 @@
 /**
- * Applies an operator's decisions to the open jobs of a queue, wherever they are. A job
- * whose outcome is being committed, or that is on its way to the store, is waited for, so
- * a decision is refused only if its job has ended.
+ * Applies an operator's decisions to the open jobs of a queue, wherever they are. A
+ * decision waits while the job's outcome is being committed or the job moves to the
+ * store, so it is refused only if the job has ended.
  */
 import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
 import { isPassing } from "../../../../core/cluster/queues/job_states.ts";

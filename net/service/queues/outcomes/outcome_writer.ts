@@ -30,7 +30,7 @@ export type JobOutcome =
   & Outcome
   & Pick<JobResult, "result" | "stack" | "isCanceled">
   & {
-    /** For a cancellation: why, if an operator has said so. */
+    /** The reason for a cancellation, if an operator gave one. */
     readonly cancelReason?: string | undefined;
     /** Set if the job had ended before its entry could be written. */
     isLate?: true;

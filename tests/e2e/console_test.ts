@@ -307,7 +307,7 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await pauseNotice.waitFor({ state: "hidden" });
 
   await openView(page, "Queues");
-  await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #3/ })
+  await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #0/ })
     .waitFor();
   await checkAccessibility(page, "queues");
   await call(page, "Logs/Delete", { name: name.log });

@@ -193,7 +193,8 @@ async function testOpenTarget(cell: Cell): Promise<void> {
   await wait(cell, 12_000);
   await stop(cell);
   await cell.start();
-  await wait(cell, 2_000);
+  // In a shorter time, the calls of the start alone can exceed the rate.
+  await wait(cell, 6_000);
   await end("committed");
   await finish(cell);
   cell.assertAttempts(1);

@@ -77,9 +77,11 @@ Deno.test("work runs a command per job, dead-letters a failing job with its reas
     assert.equal(await cluster.run(...requeue), "1 to jobs\n");
     assert.equal(await cluster.run(...requeue), "no dead letters to requeue\n");
     const last = ["consume", "--log", "jobs", "--offset", "2", "--json"];
-    const { value, headers } = JSON.parse(await cluster.run(...last));
-    assert.equal(value, "bad");
-    assert.equal(headers, undefined);
+    assert.equal(await cluster.run(...last), "");
+    const second = workspace.spawn([...work, ...cluster.addresses]);
+    await untilWritten(seen, "good01 bad11 bad12 bad11 bad12");
+    second.kill("SIGTERM");
+    assert.equal((await second.output()).code, 0);
   });
 });
 

@@ -158,7 +158,14 @@ const PATHS = {
   "requeue": async (node) => {
     await failJobs(node);
     await node.client.queues.requeue("a");
-    return await node.read("a", RECORDS.length);
+    await using work = node.client.work({ log: "a", queue: "q" });
+    const jobs = [];
+    for await (const job of work) {
+      jobs.push(job);
+      await job.done();
+      if (jobs.length === RECORDS.length) break;
+    }
+    return jobs;
   },
 };
 

@@ -2,7 +2,7 @@
  * Retries and discards jobs on an operator's request. It runs on the leader.
  */
 import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
-import { ProglogError } from "../../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { readDeath } from "../outcomes/job_entries.ts";
 import { changeStoredDeadJobs } from "../dead_letters/stored_dead_jobs.ts";
 import type { Call } from "../../types.ts";
@@ -102,8 +102,11 @@ export class JobChange {
       if (job === undefined) other.push(offset);
       else open.push({ ...job, record: undefined });
     }
-    if (open.length > 0 || action === "discard") this.#authorizeOwner();
-    const changedOpen = await this.#changeOpenJobs(open, other);
+    if (action === "discard") this.#authorizeOwner();
+    const permitted = action === "retry"
+      ? await this.#authorizeRetry(open)
+      : open;
+    const changedOpen = await this.#changeOpenJobs(permitted, other);
     if (this.#isCancellation) this.#skipMissing(other);
     else if (other.length > 0) await this.#changeDeadJobs(other);
     return {
@@ -125,6 +128,30 @@ export class JobChange {
       cursor: this.#inspector.queue,
       access: "manage",
     });
+  }
+
+  /**
+   * Returns the open jobs that the caller may retry, or throws `permission_denied`. Anyone
+   * who may retry a dead job may repeat that request, which then skips the job.
+   */
+  async #authorizeRetry(
+    open: readonly InspectedJob[],
+  ): Promise<readonly InspectedJob[]> {
+    try {
+      if (open.length > 0) this.#authorizeOwner();
+      return open;
+    } catch (error) {
+      if (!isProglogError(error, "permission_denied")) throw error;
+      const { queue } = this.#inspector;
+      const { signal } = this.#options.call;
+      for (const { offset } of open) {
+        const job = { queue, offset };
+        const death = await readDeath(this.#raftGroup, job, signal);
+        if (!death?.isRetried) throw error;
+        this.#skip(offset, "it has been retried already");
+      }
+      return [];
+    }
   }
 
   #listOtherQueues(): string[] {

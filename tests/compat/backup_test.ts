@@ -43,6 +43,8 @@ interface LevelSample {
 
 const QUEUE = { log: "jobs", queue: "mail" };
 const HOUR_MS = 3_600_000;
+/** The highest level at which the waiting jobs of the samples stay in their log. */
+const LEVEL_WITHOUT_STORES = FEATURES.jobStores.level - 1;
 
 /**
  * The samples of the levels from 1 on. A later level needs one only if its
@@ -133,18 +135,34 @@ const LEDGER_SAMPLE: LevelSample = {
   check: ({ client }) => checkLedgerSample(client, "mail"),
 };
 
+/** The sample of the level that added stores. The earlier samples add its jobs. */
+const STORE_SAMPLE: LevelSample = {
+  write: ({ client }) =>
+    until("the waiting jobs have moved to the store", async () => {
+      const cursor = { log: QUEUE.log, cursor: QUEUE.queue };
+      return (await client.cursors.get(cursor)).nextOffset === 3;
+    }),
+  async check({ client }) {
+    const { state } = await client.queues.job({ ...QUEUE, offset: 0 });
+    assert.equal(state, "delayed");
+  },
+};
+
 function listSamples(level: number): LevelSample[] {
   const later = level >= FEATURES.ledgers.level ? [LEDGER_SAMPLE] : [];
+  if (level > LEVEL_WITHOUT_STORES) later.push(STORE_SAMPLE);
   return [...SAMPLES.slice(0, level), ...later];
 }
 
 /**
  * Returns the levels at which a release takes a backup. Unless the run has its full
- * size, they are the lowest, the highest, and that of the release.
+ * size, they are the lowest, the highest with and without stores, and that of the release.
  */
 function listLevels(released: Released): number[] {
   return scale({
-    small: [...new Set([1, released.level, SUPPORTED_LEVEL])],
+    small: [
+      ...new Set([1, released.level, LEVEL_WITHOUT_STORES, SUPPORTED_LEVEL]),
+    ],
     full: Array.from({ length: SUPPORTED_LEVEL }, (_, n) => n + 1),
   });
 }
@@ -184,14 +202,15 @@ testWithEachRelease(
           workspace,
           released,
           nodes,
-          source: sources.at(-1)!,
+          source: sources[levels.indexOf(LEVEL_WITHOUT_STORES)]!,
         }));
     }),
 );
 
 /**
  * Restores into agents of the release. Its own CLI restores the records and
- * cursors of any level, and the current CLI everything that the agent supports.
+ * cursors of any level without stores, and the current CLI everything that the agent
+ * supports. An agent must reject stored jobs, which it would take for finished.
  */
 async function checkRollback(
   workspace: Workspace,
@@ -218,7 +237,7 @@ async function checkRollback(
   const [first, second] = await Promise.all([start("first"), start("second")]);
   await runReleased(released, [[
     "restore",
-    file(SUPPORTED_LEVEL),
+    file(LEVEL_WITHOUT_STORES),
     ...first.flags,
   ]]);
   await check(first, released.level < 5 ? 1 : released.level);
@@ -233,6 +252,13 @@ async function checkRollback(
   }
   await runCurrent(["restore", file(released.level), ...second.flags]);
   await check(second, released.level);
+  if (released.level === LEVEL_WITHOUT_STORES) {
+    const { flags } = await start("third");
+    await assert.rejects(
+      runReleased(released, [["restore", file(SUPPORTED_LEVEL), ...flags]]),
+      /written by a newer version/,
+    );
+  }
 }
 
 /** Only the file of a release before 0.5.0 cannot hold gaps, and ignores topics. */

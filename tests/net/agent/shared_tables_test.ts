@@ -258,7 +258,9 @@ Deno.test("dead letters are written and retried for the subject that has filled 
       });
       await new TestWorker(client).kill(1);
       await client.queues.retryJobs({ ...MAIL, offsets: [0] });
-      assert.deepEqual(await readValues(client), ["a", "a"]);
+      const { state } = await client.queues.job({ ...MAIL, offset: 0 });
+      assert.equal(state, "ready");
+      assert.deepEqual(await readValues(client), ["a"]);
     },
   ));
 

@@ -271,7 +271,7 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of log jobs is at its limit of waiting jobs"
-              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. Discard some, or move long delays to a separate topic. `proglog queues jobs jobs --queue mail` lists them."
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs jobs --queue mail` lists them."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueJobsDeleted
         eval_time: 65m

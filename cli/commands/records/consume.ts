@@ -17,7 +17,7 @@ import type {
   ProglogClient,
   TopicClient,
 } from "../../../net/client/mod.ts";
-import { toCursorName } from "../../../net/service/kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../../net/group_cursor_names.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";

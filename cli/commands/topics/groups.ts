@@ -6,7 +6,7 @@ import type {
   Mode,
   ProglogClient,
 } from "../../../net/client/mod.ts";
-import { toCursorName } from "../../../net/service/kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../../net/group_cursor_names.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   addOptions,

@@ -22,7 +22,7 @@ import {
   checkNoPendingOffset,
   resolveCursorCreator,
 } from "../kafka/consumer_groups/native_access.ts";
-import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import { authorizeGroup } from "../kafka/consumer_groups/group_store.ts";
 import { ensureGroupOffset } from "../kafka/consumer_groups/native_reader.ts";
 import type { RaftGroup } from "../raft_group.ts";

@@ -46,7 +46,7 @@ import {
   commitOffsets,
   NO_MEMBER,
 } from "../kafka/consumer_groups/commit_offsets.ts";
-import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import {
   currentMembers,
   groupBarrier,

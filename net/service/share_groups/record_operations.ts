@@ -3,7 +3,7 @@
  * serves them: they are not forwarded, and reject with `not_leader` elsewhere.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import {
   type GroupSettings,
   readGroupSettings,

@@ -5,7 +5,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { isDenial } from "../access/guard.ts";
 import { changeCursor, checkCommitOffset } from "../cursors/cursor_changes.ts";
 import { planDroppedJobs } from "../dropped_jobs.ts";
-import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import { deleteCursors } from "../kafka/consumer_groups/deletions.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
 import { authorizeGroup } from "../kafka/consumer_groups/group_store.ts";

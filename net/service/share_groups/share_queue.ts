@@ -36,7 +36,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
-import { toCursorName } from "../kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import {
   GROUP_KEYS,
   type GroupKey,

@@ -1,6 +1,6 @@
 /** The final checks of transactions, on live and on restored nodes. */
 import { Buffer } from "node:buffer";
-import { toCursorName } from "../../../net/service/kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../../net/group_cursor_names.ts";
 import { fail } from "../world/fail.ts";
 import { scanLog, type SimRecord } from "../world/log_reads.ts";
 import {

@@ -36,7 +36,7 @@ import {
   type GroupFilter,
   selectGroups,
 } from "./group_filter.ts";
-import { toCursorName } from "./cursor_names.ts";
+import { toCursorName } from "../../../group_cursor_names.ts";
 import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
 
 /** The number of groups that fit in one "expire" command. */

@@ -15,7 +15,7 @@ import {
   int,
   oneOf,
 } from "../../topics/config_keys.ts";
-import { toCursorName } from "./cursor_names.ts";
+import { toCursorName } from "../../../group_cursor_names.ts";
 
 const SESSION_RANGE = { min: 45_000n, max: 60_000n };
 const HEARTBEAT_RANGE = { min: 5_000n, max: 15_000n };

@@ -34,7 +34,7 @@ import {
 import { executeCommand, type GroupReplica } from "../../replica.ts";
 import type { Caller } from "../../types.ts";
 import type { Coordinator, GenerationStore } from "./coordinator.ts";
-import { toCursorName } from "./cursor_names.ts";
+import { toCursorName } from "../../../group_cursor_names.ts";
 import { isTableGrowthError } from "../../../../core/cluster/tables.ts";
 import { findGroupClaims } from "../../limits/table_claims.ts";
 import { CONSUMER_GROUPS } from "../../../../core/cluster/section_tags.ts";

@@ -17,7 +17,7 @@ import { Groups } from "../../../../net/rpc/gen/proglog/v1/groups_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Topics } from "../../../../net/rpc/gen/proglog/v1/topics_pb.ts";
-import { toCursorName } from "../../../../net/service/kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import type { AccessCluster } from "./cluster.ts";
 import {
   run,

@@ -24,7 +24,7 @@ import {
 import { isLogName } from "../../../../../core/names.ts";
 import { DAY_MS, HOUR_MS } from "../../../../../core/timing/time.ts";
 import { expireGroups } from "../../../../../net/service/kafka/consumer_groups/deletions.ts";
-import { toCursorName } from "../../../../../net/service/kafka/consumer_groups/cursor_names.ts";
+import { toCursorName } from "../../../../../net/group_cursor_names.ts";
 import { saveGeneration } from "../../../../../net/service/kafka/consumer_groups/group_store.ts";
 import { committedEntry } from "../../../../support/committed_entry.ts";
 import { fakeGroup } from "../../../../support/fake_cluster.ts";

@@ -1,6 +1,6 @@
 /** Maps the ID of a consumer group to the name of its cursors, and back. */
 import { createHash } from "node:crypto";
-import { isShortName, SHORT_NAME_BYTES_MAX } from "../../../../core/names.ts";
+import { isShortName, SHORT_NAME_BYTES_MAX } from "../core/names.ts";
 
 /** The start of the name of every cursor of a consumer group. */
 const GROUP_CURSOR_PREFIX = "kafka/";

@@ -49,8 +49,8 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
     "queues/jobs/job_changes.ts",
     {
       find:
-        '    if (open.length > 0 || action === "discard") this.#authorizeOwner();\n',
-      replace: "",
+        '    if (action === "discard") this.#authorizeOwner();\n    const permitted = action === "retry"\n',
+      replace: "    const permitted = false\n",
     },
   ),
   mutant("discard_with_a_revoked_permission", "queues/jobs/job_inspector.ts", {

@@ -278,8 +278,9 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /**
    * Cancels a job that has not finished, and reports whether it did. If the job is
-   * running, its signal is aborted and its result is discarded. Like `retry`, it is not
-   * repeated if the leader fails during the call: the error's outcome is then "unknown".
+   * running, its signal is aborted and its result is discarded. The same applies to a
+   * running job that the job has replaced. Like `retry`, it is not repeated if the leader
+   * fails during the call: the error's outcome is then "unknown".
    *
    * @throws {ProglogError} `conflict` if the job is open but cannot be canceled.
    */

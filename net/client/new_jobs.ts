@@ -41,9 +41,9 @@ export interface AddOptions {
   readonly dueMs?: Date | number | undefined;
   /**
    * Whether to add the job even if its `id` is known. The ID moves to the new job. The
-   * previous job is canceled if it waits, and continues if it is running, so a handler can
-   * add its successor under its own ID. It needs the permission to cancel jobs in every
-   * queue of the topic. Defaults to false.
+   * previous job is canceled if it waits. If it is running, it finishes its attempt and is
+   * not retried, so a handler can add its successor under its own ID. It needs the
+   * permission to cancel jobs in every queue of the topic. Defaults to false.
    */
   readonly replace?: boolean | undefined;
   /** The record key, which selects the partition and orders the jobs under `byKey`. */

@@ -21,7 +21,7 @@ export function jobIdOptions(conflicts: string[]) {
     )
     .option(
       "--replace",
-      "with a job ID: add the job even if its ID exists, and cancel the previous job unless it is running",
+      "with a job ID: add the job even if its ID exists, and cancel the previous job; a running one finishes its attempt and is not retried",
     );
   for (const option of command.options) {
     commandLineOnly(option.conflicts(conflicts));

@@ -20,15 +20,6 @@ import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { findKnownJob } from "./job_selection.ts";
 
-/** The result that cancels a replaced job. */
-const CANCELLATION = {
-  attempt: 0,
-  epoch: 0,
-  outcome: "done",
-  isCanceled: true,
-  reason: "replaced by a newer job with its ID",
-} as const;
-
 /**
  * Throws `permission_denied` unless the caller may cancel jobs in the queues of each topic
  * for which a job has `replace`, whether or not its ID is known. Throws `conflict` if a job
@@ -87,8 +78,8 @@ export async function findSuccessors(
 }
 
 /**
- * Cancels the jobs that `successors` have replaced, in each queue in which they are not
- * running. Throws `unavailable`.
+ * Cancels the jobs that `successors` have replaced, in each queue. A running job is canceled
+ * later, unless its attempt succeeds. Throws `unavailable`.
  */
 export async function cancelReplacedJobs(
   raftGroup: RaftGroup,
@@ -106,13 +97,13 @@ export async function cancelReplacedJobs(
   }
   const cancellations = [...offsetsByLog].flatMap(([logId, offsets]) =>
     listQueues(raftGroup, logId).map((state) =>
-      cancelUnlessRunning(raftGroup, { state, offsets }, term)
+      cancelInQueue(raftGroup, { state, offsets }, term)
     )
   );
   await Promise.all(cancellations);
 }
 
-async function cancelUnlessRunning(
+async function cancelInQueue(
   { consumers }: RaftGroup,
   { state, offsets }: {
     readonly state: QueueState;
@@ -122,12 +113,7 @@ async function cancelUnlessRunning(
 ): Promise<void> {
   try {
     term.throwIfAborted();
-    const queue = consumers.queues.open(state);
-    // No job can start between this check and the cancellation.
-    const results = [...offsets]
-      .filter((offset) => queue.describe(offset)?.state !== "running")
-      .map((offset) => ({ ...CANCELLATION, offset }));
-    await queue.applyOperatorResults(results);
+    await consumers.queues.open(state).superseded.replace(offsets);
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
     throw new ProglogError(

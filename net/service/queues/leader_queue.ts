@@ -46,6 +46,10 @@ import { JobWaiters } from "./outcomes/job_waiters.ts";
 import { OperatorResults } from "./outcomes/operator_results.ts";
 import { OutcomeWriter } from "./outcomes/outcome_writer.ts";
 import { ResultWriter } from "./outcomes/result_writer.ts";
+import {
+  isSupersededMark,
+  SupersededJobs,
+} from "./outcomes/superseded_jobs.ts";
 import { JobMover, type JobMoverOptions } from "./store/job_mover.ts";
 import { JobStore } from "./store/job_store.ts";
 import { endStoredJobs } from "./store/store_cleanup.ts";
@@ -135,6 +139,8 @@ export class LeaderQueue {
   readonly mover: JobMover;
   /** The workers that take jobs without joining the queue. */
   readonly transient: TransientWorkers;
+  /** The jobs that were replaced while they were running. */
+  readonly superseded: SupersededJobs;
   readonly #options: LeaderQueueOptions;
   readonly #state: QueueState;
   readonly #dispatcher: JobDispatcher = new JobDispatcher(() => this.mover);
@@ -176,8 +182,14 @@ export class LeaderQueue {
       onJobsExpired: (name, offsets, reason) =>
         this.#requeueLostJobs(name, offsets, reason),
     });
+    this.superseded = new SupersededJobs({
+      ...base,
+      write: (outcomes) => this.#outcomeWriter.write(outcomes),
+      decide: (results) => this.applyOperatorResults(results),
+    });
     this.#outcomeWriter = new OutcomeWriter({
       ...base,
+      amend: (outcome) => this.superseded.amend(outcome),
       store: (outcomes) => resultWriter.store(outcomes),
       commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
       onCommitted: (outcomes) => this.#apply(outcomes),
@@ -189,7 +201,8 @@ export class LeaderQueue {
     this.#takeover = this.#createTakeover();
     this.mover = new JobMover({
       ...{ ...base, share, writer: this.storeWriter },
-      isPinned: (offset) => this.#operator.isPinned(offset),
+      isPinned: (offset) =>
+        this.#operator.isPinned(offset) || this.superseded.offsets.has(offset),
       getDemand: () => this.#getDemand(),
       getOrderedEnd: () => this.#pump.orderedEnd,
       onChange: () => this.#jobsChanged(),
@@ -209,6 +222,7 @@ export class LeaderQueue {
     };
     this.#pump = new JobPump({
       ...parts,
+      superseded: this.superseded,
       findLimits: () => findQueueLimits(replica, state),
       isPaused: () => replica.queues.pauses.has(state) || this.#isBacklogged,
       mayTake: (job) => this.transient.limitTake(job, 1) > 0,
@@ -687,6 +701,7 @@ export class LeaderQueue {
   /** Updates the in-memory state after outcomes were committed. */
   #apply(outcomes: readonly Outcome[]): void {
     for (const outcome of outcomes) {
+      if (isSupersededMark(outcome)) continue;
       const { offset } = outcome;
       if (this.#deferred.count > 0 && !this.#dispatcher.get(offset)) {
         const range = { fromOffset: offset, endOffset: offset + 1 };

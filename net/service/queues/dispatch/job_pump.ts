@@ -31,6 +31,7 @@ import { readSingleRecord, type ServedLog } from "../../replica.ts";
 import type { RecordBatch } from "../../types.ts";
 import { isUnreadable, JobScanner, type ScanResult } from "./job_scanner.ts";
 import type { OutcomeWriter } from "../outcomes/outcome_writer.ts";
+import type { SupersededJobs } from "../outcomes/superseded_jobs.ts";
 import type { JobMover } from "../store/job_mover.ts";
 import type { JobStore } from "../store/job_store.ts";
 import type { Takeover } from "./takeover.ts";
@@ -68,6 +69,7 @@ export interface JobPumpOptions {
   readonly takeover: Takeover;
   readonly leases: WorkerLeases;
   readonly writer: OutcomeWriter;
+  readonly superseded: SupersededJobs;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Aborted when the queue has ended. */
@@ -321,6 +323,7 @@ export class JobPump implements ThrottledPartition {
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
     mover.placeJobsBefore(this.#scanner.nextOffset);
     dispatcher.activateDueJobs(nowMs, MOVED_JOBS_MAX);
+    this.#options.superseded.cancelWaitingJobs();
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;
     for (let steps = 0; this.#coldRead === undefined; steps++) {
@@ -334,6 +337,7 @@ export class JobPump implements ThrottledPartition {
       const countMax = this.#share.countStepJobs();
       const result = this.#scanner.sweep(nowMs, countMax) ??
         this.#scanner.step(nowMs, countMax);
+      this.#options.superseded.cancelWaitingJobs();
       if (isCold(result)) this.#runWhenWarm(result);
       this.#hasUnreadableRecord = result === "unreadable";
       if (this.#hasUnreadableRecord) break;

@@ -66,6 +66,11 @@ export function checkJobCount(
   );
 }
 
+/** Reports whether a request cancels jobs by their IDs. */
+export function isCancellation({ action, request }: JobChangeOptions): boolean {
+  return action === "discard" && request.drop && request.ids.length > 0;
+}
+
 /** One RetryJobs or DiscardJobs request. */
 export class JobChange {
   readonly #raftGroup: RaftGroup;
@@ -119,8 +124,7 @@ export class JobChange {
 
   /** Whether the request cancels jobs, which leaves dead ones unchanged. */
   get #isCancellation(): boolean {
-    const { action, request } = this.#options;
-    return action === "discard" && request.drop && request.ids.length > 0;
+    return isCancellation(this.#options);
   }
 
   #authorizeOwner(): void {

@@ -15,14 +15,17 @@ import { waitForPublication } from "../../records/publication.ts";
 import type { Call } from "../../types.ts";
 import {
   checkJobCount,
+  isCancellation,
   JobChange,
   type JobChangeOptions,
 } from "./job_changes.ts";
 import {
   findLastJob,
   findLiveJob,
+  readIdHeader,
   type RegisteredJob,
 } from "../outcomes/job_entries.ts";
+import { listSupersededJobs } from "../outcomes/superseded_jobs.ts";
 import { type InspectedJob, JobInspector } from "./job_inspector.ts";
 
 /** Maximum time that a request waits for a job. */
@@ -91,7 +94,10 @@ async function findJob(
   );
 }
 
-/** Retries or discards the jobs with the IDs of a request, one partition at a time. */
+/**
+ * Retries or discards the jobs with the IDs of a request, one partition at a time. A
+ * cancellation includes the running jobs that had those IDs before they were replaced.
+ */
 export async function changeJobsById(
   raftGroup: RaftGroup,
   options: JobChangeOptions,
@@ -113,6 +119,9 @@ export async function changeJobsById(
     if (job !== undefined) found.push(job);
     else skipped.push({ id, reason: "there is no job with this ID" });
   }
+  if (isCancellation(options)) {
+    found.push(...await findSupersededJobs(raftGroup, options, ids));
+  }
   for (const jobs of Map.groupBy(found, ({ logId }) => logId).values()) {
     const scope = toScope(raftGroup, request, jobs);
     const { log, registered } = scope;
@@ -129,12 +138,47 @@ export async function changeJobsById(
     for (const name of response.otherQueues) otherQueues.add(name);
   }
   const acceptsValue = request.value !== undefined;
+  // An ID with several jobs is reported as skipped once, and only if none has changed.
+  const skippedById = new Map(skipped.map((job) => [job.id, job]));
+  for (const { id } of changed) skippedById.delete(id);
   return {
     changed,
-    skipped,
+    skipped: [...skippedById.values()],
     otherQueues: [...otherQueues].sort(),
     acceptsValue,
   };
+}
+
+/** Returns the superseded jobs that had one of some IDs, in all partitions of a queue. */
+async function findSupersededJobs(
+  raftGroup: RaftGroup,
+  { request, call }: JobChangeOptions,
+  ids: ReadonlySet<string>,
+): Promise<RegisteredJob[]> {
+  const { replica, consumers } = raftGroup;
+  const { openedLog, queue: { name } } = new JobInspector(
+    raftGroup,
+    request,
+    call,
+  );
+  const { logIds } = requireTopic(raftGroup, openedLog.name);
+  const jobs: RegisteredJob[] = [];
+  for (const [partition, logId] of logIds.entries()) {
+    const state = replica.queues.get({ logId, name });
+    const log = replica.logs.name(logId);
+    if (state === undefined || log === undefined) continue;
+    const offsets = consumers.queues.get(state)?.superseded.offsets ??
+      listSupersededJobs(state);
+    for (const offset of [...offsets]) {
+      const inspector = new JobInspector(raftGroup, { log, queue: name }, call);
+      const scanned = await inspector.read(offset);
+      const id = scanned && readIdHeader(scanned.record);
+      if (id === undefined || !ids.has(id)) continue;
+      const position = { partition, logId, offset, queues: [] };
+      jobs.push({ ...position, id, history: undefined, isRecent: true });
+    }
+  }
+  return jobs;
 }
 
 /** The names of a topic or log, and of its queue. */

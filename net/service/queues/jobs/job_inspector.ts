@@ -47,6 +47,7 @@ import {
   type RegisteredJob,
   type StoredDeath,
 } from "../outcomes/job_entries.ts";
+import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
 import {
   readRecord,
   type ScanContext,
@@ -587,7 +588,7 @@ export class JobInspector {
         ? JobState.RUNNING
         : this.#toWaitingState(job, { isBlocked }),
       reason: job.reason || (live?.reason ?? ""),
-      dueMs: isRunning ? 0 : job.dueMs,
+      dueMs: isRunning || job.dueMs === SUPERSEDED_DUE_MS ? 0 : job.dueMs,
       worker: holder ?? live?.lease?.worker ?? "",
       ...{ appendTimeMs, letter: undefined, record },
     };

@@ -32,6 +32,8 @@ export type JobOutcome =
   & {
     /** The reason for a cancellation, if an operator gave one. */
     readonly cancelReason?: string | undefined;
+    /** The number of failed attempts, if the last of them has caused the cancellation. */
+    readonly cancelAttempts?: number;
     /** Set if the job had ended before its entry could be written. */
     isLate?: true;
     /** Set once an atomic write has completed the job with this outcome. */
@@ -42,6 +44,8 @@ export type JobOutcome =
 export interface OutcomeWriterOptions {
   readonly replica: GroupReplica;
   readonly clock: Clock;
+  /** Returns the outcome to commit in place of one that is written. */
+  readonly amend: (outcome: JobOutcome) => JobOutcome;
   /** Stores the ledger entries of a batch, and returns its effective outcomes. */
   readonly store: (
     outcomes: readonly JobOutcome[],
@@ -87,7 +91,8 @@ export class OutcomeWriter {
     if (outcomes.length === 0) return Promise.resolve();
     const { promise } = this.#committed;
     if (this.#failure !== undefined) return promise;
-    for (const outcome of outcomes) {
+    for (const written of outcomes) {
+      const outcome = this.#options.amend(written);
       this.#pendingOutcomes.push(outcome);
       this.#pendingBytes += (outcome.result ?? outcome.stack)?.length ?? 0;
     }

@@ -176,7 +176,7 @@ export class ResultWriter {
     if ("count" in outcome) {
       const ttlMs = getResultTtlMs(replica, state);
       const finishedMs = clock.wallMs();
-      const attempts = last?.attempts ?? 0;
+      const attempts = outcome.cancelAttempts ?? last?.attempts ?? 0;
       const reason = outcome.cancelReason ?? last?.reason ?? "";
       const failure = { attempts, reason };
       return createOutcomeEntry(replica, job, {

@@ -14,6 +14,7 @@ import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readSingleRecord, type ServedLog } from "../../replica.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
+import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
 
 /** The time after which a stored job should have returned if the workers keep up. */
 const OVERDUE_MS = 500;
@@ -173,7 +174,8 @@ function readDueTime(
 ): number | undefined | Cold {
   // A job that has returned counts from its return, or from its last failure since.
   if (state.store.returned.has(offset)) {
-    return queue?.describe(offset)?.dueMs || undefined;
+    const dueMs = queue?.describe(offset)?.dueMs;
+    return dueMs === SUPERSEDED_DUE_MS ? undefined : dueMs || undefined;
   }
   const packedTimeMs = log.estimatePackedTimeMs(offset);
   if (packedTimeMs !== undefined) {

@@ -15,6 +15,8 @@ export class Reminder {
    * can take effect at any later time.
    */
   state = "absent";
+  /** Whether a version was replaced while it may have been running. */
+  mayHaveSupersededRun = false;
   #version = 0;
   /** The versions that the client has asked to run. */
   readonly #dueVersions = new Set();

@@ -79,10 +79,8 @@ export class ReminderApplication {
     if (reminder.state === "absent") return await this.#add(reminder);
     await this.#lookUp(reminder);
     if (reminder.state === "unknown") return;
-    // A version that runs while it is replaced could block its key, and has no ID.
-    if (reminder.state !== "due" && random.chance(0.3)) {
-      await this.#add(reminder);
-    } else if (random.chance(0.25)) await this.#cancel(reminder);
+    if (random.chance(0.3)) await this.#add(reminder);
+    else if (random.chance(0.25)) await this.#cancel(reminder);
     else if (random.chance(0.5)) await this.#makeDue(reminder);
   }
 
@@ -103,7 +101,9 @@ export class ReminderApplication {
 
   async #add(reminder) {
     const { random, world } = this.#machine;
-    const replace = this.#beginChange(reminder, "adds") !== "absent";
+    const state = this.#beginChange(reminder, "adds");
+    const replace = state !== "absent";
+    if (state === "due") reminder.mayHaveSupersededRun = true;
     const isDue = random.chance(0.3);
     await this.#queue.add(reminder.createVersion({ isDue }), {
       ...{ id: reminder.id, key: `${random.below(3)}`, replace },
@@ -116,6 +116,11 @@ export class ReminderApplication {
   async #cancel(reminder) {
     const state = this.#beginChange(reminder, "cancels");
     const isChanged = await this.#queue.cancel(reminder.id);
+    if (isChanged && state !== "waiting" && reminder.mayHaveSupersededRun) {
+      // The request may have canceled only an earlier version.
+      if (state !== "due") reminder.state = state;
+      return;
+    }
     reminder.checkChange("cancel", { state, isChanged });
     if (isChanged) reminder.state = "canceled";
     else reminder.state = state === "due" ? "done" : state;

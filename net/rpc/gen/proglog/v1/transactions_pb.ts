@@ -156,7 +156,8 @@ export type TransactRequest_NewJob = Message<"proglog.v1.TransactRequest.NewJob"
 
   /**
    * For TransactJobsWithOptions: adds the job even if its ID is known. The ID moves to the
-   * new job, and each queue cancels the previous job if it waits. A running job continues.
+   * new job, and each queue cancels the previous job if it waits. A running job finishes
+   * its attempt, and is canceled unless that succeeds.
    * It needs the permission to cancel jobs in every queue of the topic.
    *
    * @generated from field: bool replace = 4;

@@ -15,7 +15,7 @@ import { World } from "../world/world.ts";
 import { SimArchive } from "../world/archive.ts";
 import { ColdReads } from "../world/cold_reads.ts";
 import { MembershipChecker } from "./membership_checker.ts";
-import type { NodeSimOptions } from "./options.ts";
+import { getNodeStorage, type NodeSimOptions } from "./options.ts";
 import { renderFields } from "./sim_logger.ts";
 import {
   GOSSIP_PORT,
@@ -166,7 +166,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       gossipKeyFile: this.#options.gossip === "encrypted"
         ? GOSSIP_KEY
         : undefined,
-      storage: this.#options.storage,
+      storage: getNodeStorage(this.#options),
       limits: this.#options.limits,
       // The small pool of sessions has no room for those of two share members.
       hasSmallBudget: this.#options.hasSmallBudgets &&

@@ -3,6 +3,7 @@
  * virtual milliseconds. They are long because gossip takes seconds to detect a
  * failure.
  */
+import { getKeyBytes } from "../../../core/pack/limits.ts";
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import type { LimitRule } from "../../../net/service/limits/limit_rules.ts";
 import {
@@ -395,6 +396,22 @@ function drawNodeStorage(seed: number, mode?: StorageMode): StorageOptions {
     // A client would fail with DATA_LOSS.
     objectDamageEveryMs: Infinity,
   };
+}
+
+/** The least memory for the keys of a compaction in a run with the workload "jobs". */
+const JOB_KEY_BYTES_MIN = 900;
+
+/**
+ * Returns the storage settings of the nodes of a run. Exemption: ledgers and stores have
+ * hundreds of keys. With memory for four, a compaction reads its spill file one row at a
+ * time, again for every few keys, and takes minutes. The other workloads have few keys.
+ */
+export function getNodeStorage(
+  { storage, workloads }: NodeSimOptions,
+): StorageOptions {
+  if (!workloads.includes("jobs")) return storage;
+  const keyBytes = Math.max(getKeyBytes(storage.limits), JOB_KEY_BYTES_MIN);
+  return { ...storage, limits: { ...storage.limits, keyBytes } };
 }
 
 const NO_OTHER_FAULTS = {

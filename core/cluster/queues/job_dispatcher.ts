@@ -117,6 +117,13 @@ interface Worker {
   suspect: Job | undefined;
 }
 
+/** The arrivals of one key that can be neither admitted nor parked for now. */
+interface Suspension {
+  /** The offset of the job that they wait for. */
+  readonly blocker: number;
+  readonly jobs: Set<Job>;
+}
+
 /** Number of losses after which a job runs alone. */
 const ISOLATION_LOSS_THRESHOLD = 2;
 
@@ -141,6 +148,8 @@ export class JobDispatcher {
   readonly #blocked = new Set<Job>();
   /** The arriving jobs in order. One that is moving keeps its place. */
   #arrivals = new Set<Job>();
+  /** The suspended arrivals by key. They follow the jobs of their key in `#arrivals`. */
+  readonly #suspensions = new Map<string, Suspension>();
   /**
    * The keyed jobs that have become due. All but the first of each key are
    * blocked.
@@ -167,7 +176,7 @@ export class JobDispatcher {
     return this.#blocked;
   }
 
-  /** The jobs that wait for `admit`, in the order in which they must get it. */
+  /** The jobs that wait for `admit`, in the order in which they must get it. It omits suspended ones. */
   get arrivals(): ReadonlySet<JobStatus> {
     return this.#arrivals;
   }
@@ -383,9 +392,37 @@ export class JobDispatcher {
       const job = this.#jobs.get(offset)!;
       this.#setState(job, "settling");
       this.#jobsByKey.remove(job);
+      this.#arrivals.add(job);
       this.#setState(job, "arriving");
     }
     for (const job of later) this.#arrivals.add(job);
+  }
+
+  /**
+   * Sets aside the present and future arrivals of some keys, so that they hold back no
+   * other key. `blockers` has the offset of a job for each key. The key resumes when that
+   * job finishes, or at `resumeKey`.
+   */
+  suspendKeys(blockers: ReadonlyMap<string, number>): void {
+    if (blockers.size === 0) return;
+    // The jobs that are already suspended must stay behind the others.
+    for (const [key, blocker] of blockers) {
+      this.resumeKey(key);
+      this.#suspensions.set(key, { blocker, jobs: new Set() });
+    }
+    for (const job of this.#arrivals) {
+      if (job.state !== "arriving" || !blockers.has(job.key!)) continue;
+      this.#arrivals.delete(job);
+      this.#suspensions.get(job.key!)!.jobs.add(job);
+    }
+  }
+
+  /** Returns the suspended jobs of a key to `arrivals`, if it has any. */
+  resumeKey(key: string): void {
+    for (const job of this.#suspensions.get(key)?.jobs ?? []) {
+      this.#arrivals.add(job);
+    }
+    this.#suspensions.delete(key);
   }
 
   /** Withholds a waiting job while it is parked. `finish` or `abortMove` must follow. */
@@ -542,6 +579,7 @@ export class JobDispatcher {
     const successor = job.list?.first === job ? job.next : undefined;
     this.#jobsByKey.remove(job);
     if (successor?.state === "blocked") this.#markDue(successor);
+    if (this.#findSuspension(job)?.blocker === offset) this.resumeKey(job.key!);
   }
 
   /** Gives a job that has no worker the state that follows from its due time. */
@@ -567,7 +605,12 @@ export class JobDispatcher {
   #needsCheck(job: Job): boolean {
     if (job.key === undefined || job.list !== undefined) return false;
     return !hasReturnedInTurn(job) &&
-      (this.#arrivals.size > 0 || this.#getStore().hasChains);
+      (this.#arrivals.size > 0 || this.#getStore().hasChains ||
+        this.#suspensions.has(job.key));
+  }
+
+  #findSuspension({ key }: Job): Suspension | undefined {
+    return key === undefined ? undefined : this.#suspensions.get(key);
   }
 
   /** Reports whether a delayed job must let an earlier timer go first (rule 5). */
@@ -618,8 +661,10 @@ export class JobDispatcher {
     job.state = state;
     this.#selectHeap(job)?.add(job);
     if (state === "blocked") this.#blocked.add(job);
-    else if (state === "arriving") this.#arrivals.add(job);
-    else if (state === "ready") {
+    else if (state === "arriving") {
+      if (this.#arrivals.has(job)) return;
+      (this.#findSuspension(job)?.jobs ?? this.#arrivals).add(job);
+    } else if (state === "ready") {
       if (job.origin !== "log") this.#returnedReadyCount += 1;
     } else if (state === "delayed" || state === "retrying") {
       if (this.#getStore().isLongWait(job)) this.#longWaits.add(job);
@@ -637,7 +682,9 @@ export class JobDispatcher {
     } else if (state === "delayed" || state === "retrying") {
       this.#longWaits.delete(job);
     } else if (state === "arriving" || state === "moving") {
-      if (next !== "arriving" && next !== "moving") this.#arrivals.delete(job);
+      if (next === "arriving" || next === "moving") return;
+      this.#arrivals.delete(job);
+      this.#findSuspension(job)?.jobs.delete(job);
     }
   }
 

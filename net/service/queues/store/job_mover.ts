@@ -105,6 +105,11 @@ export class JobMover implements StoreView {
   /** The loaded jobs that wait for the scan of the main line, highest offset first. */
   #unplacedJobs: PlacedJob[] = [];
   #firstTimer: Timer | undefined;
+  /**
+   * Whether the store had chains after the last call of `committed`. The replicated state
+   * loses a chain before the dispatcher gets its last jobs, which no new job may pass.
+   */
+  #hadChains: boolean;
   #isLoaded: boolean;
   /** The current pass over the tasks, if there is one. */
   #running: Promise<void> | undefined;
@@ -123,6 +128,7 @@ export class JobMover implements StoreView {
     this.#options = options;
     this.#parking = new JobParking(options);
     this.#firstTimer = findEarliest(store.queue.store.summary.runs);
+    this.#hadChains = store.queue.store.summary.chainCount > 0;
     this.#hasInheritedJobs = store.queue.workers.size > 0;
     this.#isLoaded = store.queue.store.returned.size === 0 &&
       !store.needsRepair && options.waitForEarlierWrites === undefined;
@@ -131,7 +137,7 @@ export class JobMover implements StoreView {
   }
 
   get hasChains(): boolean {
-    return this.#state.summary.chainCount > 0 || this.#parking.isCreatingChain;
+    return this.#hadChains || this.#parking.isCreatingChain;
   }
 
   get firstTimer(): Timer | undefined {
@@ -224,6 +230,8 @@ export class JobMover implements StoreView {
     for (const job of write.returned) {
       this.#activate(job, { isInherited: false });
     }
+    for (const key of write.endedChains) dispatcher.resumeKey(key);
+    this.#hadChains = write.summary.chainCount > 0;
     this.#firstTimer = findEarliest(this.#state.summary.runs);
   }
 
@@ -271,8 +279,7 @@ export class JobMover implements StoreView {
         ),
     }, {
       getDelayMs: () => dispatcher.arrivals.size > 0 ? 0 : Infinity,
-      run: () =>
-        this.#write(async (draft) => await parking.checkArrivals(draft) > 0),
+      run: () => this.#write((draft) => parking.checkArrivals(draft)),
     }, {
       getDelayMs: () =>
         getParkDelayMs(this.#linger("park", dispatcher.longWaits.size)),

@@ -2,6 +2,10 @@
  * Plans the writes that move active jobs into the store. A plan first reads records and
  * chains, while the jobs may still change. It then selects and withholds the jobs in one
  * turn. The caller ends the move of each job in `write.parked`.
+ *
+ * An _oversized_ job does not fit into a write, so it can neither join a chain nor guard
+ * one. Its key is then suspended: the later jobs of that key wait in memory, apart from
+ * the other arrivals, until the chain or the job has ended.
  */
 import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
 import type {
@@ -45,21 +49,43 @@ export class JobParking {
     return this.#park(draft, [...jobs.take(MOVED_JOBS_MAX)]);
   }
 
-  /** Parks the blocked jobs of some keys, whatever the first job of each does. */
-  parkBlockedJobs(draft: Draft): Promise<void> {
+  /**
+   * Parks the blocked jobs of some keys, whatever the first job of each does. Those that
+   * follow an oversized job are suspended instead.
+   */
+  async parkBlockedJobs(draft: Draft): Promise<void> {
     const { dispatcher } = this.#options;
     const firstJobs = new Set<JobStatus>();
     for (const { key } of dispatcher.blocked.values().take(MOVED_JOBS_MAX)) {
       firstJobs.add(dispatcher.findFirstOfKey(key!)!);
     }
-    return this.#park(draft, [...firstJobs]);
+    await this.#park(draft, [...firstJobs]);
+    for (const job of firstJobs) {
+      if (this.#oversized.has(job)) this.#suspendFollowers(job);
+    }
+  }
+
+  /** Suspends the followers of the first job of a key until that job has ended. */
+  #suspendFollowers(first: JobStatus): void {
+    const { dispatcher } = this.#options;
+    if (dispatcher.findFirstOfKey(first.key!) !== first) return;
+    const followers = dispatcher.listFollowers(first.offset);
+    if (followers.some((job) => this.#isChanging(job))) return;
+    dispatcher.demote(followers.map(({ offset }) => offset));
+    dispatcher.suspendKeys(new Map([[first.key!, first.offset]]));
+  }
+
+  /** Reports whether a job that follows another of its key cannot move now. */
+  #isChanging(job: JobStatus): boolean {
+    return (job.state !== "blocked" && !waitsForTime(job)) ||
+      this.#options.isPinned(job.offset);
   }
 
   /**
-   * Checks the oldest arrivals, and returns how many it has admitted. Those whose key
-   * has a chain join it instead.
+   * Checks the oldest arrivals, and reports whether it has admitted or suspended any.
+   * Those whose key has a chain join it instead.
    */
-  async checkArrivals(draft: Draft): Promise<number> {
+  async checkArrivals(draft: Draft): Promise<boolean> {
     const { dispatcher, clock, isPinned } = this.#options;
     const { write, chains, timeSlicer } = draft;
     const jobs = [...dispatcher.arrivals.values().take(MOVED_JOBS_MAX)];
@@ -71,14 +97,18 @@ export class JobParking {
     const contents = await this.#readContents(draft, chained);
     /** The keys with a job that cannot move now. Their later jobs must not pass it. */
     const stalledKeys = new Set<string>();
-    let admittedCount = 0;
+    const blockers = new Map<string, number>();
+    let hasAdmitted = false;
     for (const job of jobs) {
       const [{ offset }, key] = [job, job.key!];
       if (job.state !== "arriving" || stalledKeys.has(key)) continue;
       const content = contents.get(offset);
       if (!chains.has(key)) {
         dispatcher.admit(offset, clock.wallMs());
-        admittedCount += 1;
+        hasAdmitted = true;
+      } else if (this.#oversized.has(job)) {
+        stalledKeys.add(key);
+        blockers.set(key, offset);
       } else if (
         content && write.fits(content.record.length) && !isPinned(offset)
       ) {
@@ -87,7 +117,8 @@ export class JobParking {
         }
       } else stalledKeys.add(key);
     }
-    return admittedCount;
+    dispatcher.suspendKeys(blockers);
+    return hasAdmitted || blockers.size > 0;
   }
 
   async #park(draft: Draft, jobs: readonly JobStatus[]): Promise<void> {
@@ -126,12 +157,10 @@ export class JobParking {
    * not in the store yet, which must arrive again in order to join the chain.
    */
   #parkKey(draft: Draft, first: JobStatus, content: Content): number[] {
-    const { dispatcher, isPinned } = this.#options;
+    const { dispatcher } = this.#options;
     const { write, chains } = draft;
     const followers = dispatcher.listFollowers(first.offset);
-    const isChanging = followers.some((job) =>
-      (job.state !== "blocked" && !waitsForTime(job)) || isPinned(job.offset)
-    );
+    const isChanging = followers.some((job) => this.#isChanging(job));
     const isTimed = waitsForTime(first);
     if (isChanging || (!isTimed && followers.length === 0)) return [];
     if (isTimed) this.#store(draft, first, { ...content, state: "retrying" });

@@ -101,8 +101,10 @@ export class KeyChains {
   finish(): void {
     for (const key of this.#changedKeys) {
       const chain = this.#chains.get(key);
-      if (chain === undefined) this.#write.delete(toChainKey(key));
-      else this.#write.put(toChainKey(key), CHAIN, chain);
+      if (chain === undefined) {
+        this.#write.delete(toChainKey(key));
+        this.#write.endedChains.push(key);
+      } else this.#write.put(toChainKey(key), CHAIN, chain);
     }
   }
 

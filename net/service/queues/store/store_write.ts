@@ -86,6 +86,8 @@ export class StoreWrite {
   readonly removed: number[] = [];
   /** The active jobs whose entries are at new positions. */
   readonly relocated: { offset: number; position: number }[] = [];
+  /** The keys whose chains the write deletes. */
+  readonly endedChains: string[] = [];
   readonly outcomes: Outcome[] = [];
   readonly ledgerEntries: NewEntry[] = [];
   /** The jobs of other queues that the write completes. */

@@ -1,11 +1,9 @@
 /** Tests the moves of jobs into and out of a queue's store. */
 import assert from "node:assert/strict";
 import { Sections } from "../../../../../core/cluster/sections.ts";
-import { withNotBefore } from "../../../../../core/log/record/job_headers.ts";
-import { encodeRecords } from "../../../../../core/log/record/record.ts";
-import { STORED_RECORD_BYTES_MAX } from "../../../../../net/service/queues/store/store_format.ts";
 import { DAY_MS, QUEUE, testQueue } from "../queue_fixture.ts";
 import {
+  addOversizedJob,
   assertStoreIsEmpty,
   countWaiting,
   drain,
@@ -50,16 +48,6 @@ testQueue("StoreSection restores the rows of ended jobs", async (f) => {
   assert.deepEqual(store, f.state.store);
   assert.deepEqual([store.returned.size, store.endedCount], [2, 1]);
 });
-
-/** Appends a job whose record does not fit into a write to the store. */
-async function addOversizedJob({ log, time }, { key, delayMs }) {
-  const records = encodeRecords([{
-    key: new TextEncoder().encode(key),
-    value: new Uint8Array(STORED_RECORD_BYTES_MAX + 1),
-    headers: delayMs ? withNotBefore([], time.wallMs() + delayMs) : [],
-  }]);
-  await time.settled(log.propose({ records, count: 1 }));
-}
 
 testQueue(
   "a delayed job that is too large to park waits on the main line",
@@ -194,3 +182,28 @@ testQueue("a snapshot does not grow with 50,000 waiting jobs", async (f) => {
   assert.ok(growthBytes < 1_000, `it has grown by ${growthBytes} bytes`);
   assert.equal(f.log.sections.cursors.get(QUEUE).offset, 50_001);
 });
+
+testQueue(
+  "a new job follows the last jobs of a chain while their return is not published",
+  async (f) => {
+    const worker = await f.join("a");
+    await f.add(2, { key: "k" });
+    await f.time.run(100);
+    await f.settle("a", worker.jobs.splice(0), "retry", {
+      retryAfterMs: DAY_MS,
+    });
+    await f.time.until(() => countWaiting(f) === 2);
+    await skip(f, DAY_MS);
+    const { atomicWriter } = f.log;
+    atomicWriter.publish = () => false;
+    await f.settle("a", worker.jobs.splice(0), "done");
+    await f.time.until(() => f.state.store.summary.chainCount === 0);
+    await f.add(1, { key: "k" });
+    await f.time.run(100);
+    delete atomicWriter.publish;
+    atomicWriter.publish(f.queue.store.id);
+    await f.time.run(MOVE_MS);
+    assert.deepEqual(await drain(f, worker), [1, 2]);
+  },
+  BY_KEY,
+);

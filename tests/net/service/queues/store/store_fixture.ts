@@ -1,6 +1,9 @@
 /** Helpers for the tests of a queue's store. They take the `Fixture` of a queue. */
 import assert from "node:assert/strict";
 import { countWaitingJobs } from "../../../../../core/cluster/queues/store_state.ts";
+import { withNotBefore } from "../../../../../core/log/record/job_headers.ts";
+import { encodeRecords } from "../../../../../core/log/record/record.ts";
+import { STORED_RECORD_BYTES_MAX } from "../../../../../net/service/queues/store/store_format.ts";
 import { listLiveKeys } from "../../../../support/log_contents.ts";
 
 /** The time within which a queue parks its jobs, or deletes those that have ended. */
@@ -23,6 +26,16 @@ export async function park(fixture, count, options) {
   await fixture.add(count, options);
   await fixture.time.until(() => countWaiting(fixture) === total, 60_000);
   await fixture.time.run(100);
+}
+
+/** Appends a job whose record does not fit into a write to the store. */
+export async function addOversizedJob({ log, time }, { key, delayMs }) {
+  const records = encodeRecords([{
+    key: new TextEncoder().encode(key),
+    value: new Uint8Array(STORED_RECORD_BYTES_MAX + 1),
+    headers: delayMs ? withNotBefore([], time.wallMs() + delayMs) : [],
+  }]);
+  await time.settled(log.propose({ records, count: 1 }));
 }
 
 /** Sets the wall clock ahead, and lets the queue notice it. */

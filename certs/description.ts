@@ -33,8 +33,8 @@ export interface CertificateDescription {
   /** The serial number in hexadecimal. */
   readonly serial: string;
   /**
-   * The subject of the intermediate CA that expires first, if it expires before
-   * the certificate does.
+   * The subject of the CA that expires first, if it expires before the certificate
+   * does.
    */
   readonly endsFirst?: string;
 }
@@ -57,7 +57,11 @@ export function describeCertificate(
   const certificate = certificates.find(({ ca }) => !ca) ??
     selectCa(certificates, neighbors);
   // The CAs in one file are independent: each is trusted until its own expiry.
-  const chain = certificate.ca ? [certificate] : [certificate, ...certificates];
+  const chain = certificate.ca ? [certificate] : [
+    certificate,
+    ...certificates,
+    ...findIssuers(certificate, [...certificates, ...neighbors]),
+  ];
   const { subject, atMs } = findFirstToExpire(chain);
   const certificateSubject = formatName(certificate.subject);
   return {
@@ -107,4 +111,9 @@ function parseHosts(alternativeNames: string | undefined): string[] {
   return (alternativeNames ?? "").split(", ")
     .filter((name) => name.startsWith("DNS:") || name.startsWith("IP Address:"))
     .map((name) => name.slice(name.indexOf(":") + 1));
+}
+
+/** Reports whether a distinguished name is that of a CA that `proglog certs` creates. */
+export function isGeneratedCa(name: string): boolean {
+  return /^CN=proglog CA$/m.test(name);
 }

@@ -260,11 +260,18 @@ export function findPeerProblem(
   material: Pick<CertificateMaterial, "cert" | "ca">,
   nowMs: number,
 ): string | undefined {
-  const leaf = parseCertificate(decodeCertificates(material.cert)[0]!);
-  if (leaf !== undefined && !hasPurpose(leaf, "clientAuth")) {
-    return "the certificate lacks the purpose clientAuth";
-  }
-  return findChainProblem(material, nowMs);
+  return findPurposeProblem(material.cert, "clientAuth") ??
+    findChainProblem(material, nowMs);
+}
+
+/** Returns a reason if the leaf of a PEM-encoded chain lacks a purpose. */
+export function findPurposeProblem(
+  cert: string,
+  purpose: "serverAuth" | "clientAuth",
+): string | undefined {
+  const leaf = parseCertificate(decodeCertificates(cert)[0]!);
+  if (leaf === undefined || hasPurpose(leaf, purpose)) return undefined;
+  return `the certificate lacks the purpose ${purpose}`;
 }
 
 function formatIsoTime(atMs: number): string {

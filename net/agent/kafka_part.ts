@@ -43,7 +43,8 @@ import { RackDirectory, type RackSources } from "./kafka_racks.ts";
 import { WaitTracker } from "./kafka_waits.ts";
 import type { Part } from "./parts.ts";
 import type { OpenPort, Sockets } from "./platform.ts";
-import { findHostMismatch, type Security } from "./security_part.ts";
+import { findHostMismatch } from "./advertised_host.ts";
+import type { Security } from "./security_part.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";
 import type { TableCounts } from "../../core/cluster/subject_counts.ts";
 

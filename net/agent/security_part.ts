@@ -14,6 +14,7 @@ import {
   type CertificateUse,
   findChainProblem,
   findPeerProblem,
+  findPurposeProblem,
 } from "../../certs/material.ts";
 import {
   type CertificateFiles,
@@ -23,10 +24,6 @@ import { watchCertificate } from "../auth/certificate_watch.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { type TokenReloadResult, TokenStore } from "../auth/tokens.ts";
 import { formatRemoteAddress, type TlsMaterial } from "../transport/types.ts";
-import {
-  certificateHosts,
-  checkCertificateHost,
-} from "../transport/certificate_hosts.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
@@ -39,12 +36,11 @@ import {
 } from "../service/access/guard.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
-import { X509Certificate } from "node:crypto";
-import { dirname, join } from "node:path";
-import { SECURITY_FILES } from "../auth/security_files.ts";
-import { pathExists } from "../os/files.ts";
-import { getEnv } from "../os/process.ts";
-import type { Logger } from "../telemetry/logger.ts";
+import {
+  checkAdvertisedHost,
+  expectsPeers,
+  findAdvertisedHostMismatch,
+} from "./advertised_host.ts";
 
 interface Watch {
   stop(): void;
@@ -161,10 +157,14 @@ export class SecurityPart implements Part {
     this.#peerTls = { ...peer, trustMonitor: trustedConnections };
     this.#checkPeer();
     this.#watchCertificate(security.server, "server", (material) => {
+      const hasPeers = expectsPeers(this.#options) ||
+        trustedConnections.count > 0;
+      this.#rejectUnusableServer(security.server, { material, hasPeers });
       this.#tls = material;
       for (const listener of this.#rotationListeners) listener(material);
     });
     this.#watchCertificate(security.peer, "peer", (material) => {
+      this.#rejectUnusablePeer(security.peer, material);
       this.#peerTls = { ...material, trustMonitor: trustedConnections };
       trustedConnections.setCa(material.ca);
     });
@@ -273,10 +273,11 @@ export class SecurityPart implements Part {
     );
   }
 
+  /** Watches a certificate's files. `listener` can throw to keep the old certificate. */
   #watchCertificate(
     files: CertificateFiles,
     use: CertificateUse,
-    listener: (material: TlsMaterial) => void,
+    listener: (material: CertificateMaterial) => void,
   ): void {
     const { logger, clock } = this.#host;
     this.#watches.push(watchCertificate({
@@ -286,7 +287,6 @@ export class SecurityPart implements Part {
       scheduler: createSecondAlignedScheduler(this.#host),
       onChange: (material) => {
         rejectUncheckedChain(files, findChainProblem(material, clock.wallMs()));
-        if (use === "peer") this.#rejectUnusablePeer(files, material);
         listener(material);
         this.#recordMaterial(files, { use, material });
         this.#checkPeer();
@@ -308,6 +308,32 @@ export class SecurityPart implements Part {
         );
       },
     }));
+  }
+
+  /**
+   * Throws `invalid_argument` if a new server certificate would fail connections that
+   * the current one serves. The advertised host matters only to a node with peers: the
+   * clients of a single node may reach it by any name.
+   */
+  #rejectUnusableServer(
+    files: CertificateFiles,
+    { material, hasPeers }: {
+      readonly material: CertificateMaterial;
+      readonly hasPeers: boolean;
+    },
+  ): void {
+    const findProblem = (cert: string): string | undefined => {
+      const mismatch = hasPeers
+        ? findAdvertisedHostMismatch(this.#options, cert)
+        : undefined;
+      return mismatch === undefined
+        ? findPurposeProblem(cert, "serverAuth")
+        : `it ${mismatch.problem}. To repair it, ${mismatch.remedy}`;
+    };
+    const problem = findProblem(material.cert);
+    if (problem === undefined) return;
+    if (findProblem(this.#tls!.cert) !== undefined) return;
+    throw unusableCertificateError(files, problem);
   }
 
   /**
@@ -415,86 +441,4 @@ function unusableCertificateError(
       details: { path, kind: "own_certificate" },
     },
   );
-}
-
-/** Matches the name of the CA that `proglog certs init` creates. */
-const GENERATED_CA_NAME = /^CN=proglog CA$/m;
-
-/**
- * Checks that the server certificate is valid for the advertised host.
- * Otherwise peers could not connect, and each node would log only that its own
- * connections fail.
- *
- * Throws `invalid_argument` if the agent is configured to have peers. A single
- * node only logs a warning, because clients may reach it by another name that
- * the certificate covers. So does a node with peers on loopback.
- */
-export function checkAdvertisedHost(
-  options: AgentOptions,
-  { cert }: Pick<CertificateMaterial, "cert">,
-  logger: Logger,
-): void {
-  const { host } = options.advertiseRpcAddress ?? options.rpcAddress;
-  const { joinSeeds, bootstrapExpect = 1 } = options;
-  const isAlone = joinSeeds.length === 0 && bootstrapExpect === 1;
-  if ((isAlone && isLoopback(host)) || options.security.kind !== "tls") return;
-  const path = options.security.server.certFile;
-  const mismatch = findHostMismatch(host, { cert, path });
-  if (mismatch === undefined) return;
-  const { names, remedy } = mismatch;
-  const problem =
-    `the certificate ${path} does not name ${host}, where other agents connect to this one, only ${names}`;
-  if (isAlone || isLoopback(host)) {
-    return logger.warn("other agents cannot join this one", {
-      problem,
-      remedy,
-    });
-  }
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot start: ${problem}. To repair it, ${remedy}`,
-    { details: { host, path, kind: "advertised_host" } },
-  );
-}
-
-/** Describes a certificate that is not valid for a host. */
-export interface HostMismatch {
-  /** The hosts for which the certificate is valid, as text. */
-  readonly names: string;
-  /** Instructions for obtaining a certificate that is valid for the host. */
-  readonly remedy: string;
-}
-
-/**
- * Checks the server certificate `cert`, which was read from `path`, against a
- * host. Returns undefined if the certificate is valid for it.
- */
-export function findHostMismatch(
-  host: string,
-  { cert, path }: { readonly cert: string; readonly path: string },
-): HostMismatch | undefined {
-  const certificate = new X509Certificate(cert);
-  const { subject } = certificate.toLegacyObject();
-  const { raw, issuer } = certificate;
-  if (!checkCertificateHost(host, { subject, raw })) return undefined;
-  return {
-    names: certificateHosts(raw).join(", ") || "nobody",
-    remedy: GENERATED_CA_NAME.test(issuer)
-      ? formatRenewalAdvice(dirname(path), host)
-      : `have its CA issue one with the subject alternative name ${host}`,
-  };
-}
-
-/**
- * Returns instructions for adding a host to the certificate. They depend on
- * whether the CA key is on this machine.
- */
-function formatRenewalAdvice(directory: string, host: string): string {
-  const isDefaultDirectory =
-    directory === join(getEnv("HOME") || "/", ".proglog");
-  const envPrefix = isDefaultDirectory ? "" : `CONFIG_DIR=${directory} `;
-  if (pathExists(join(directory, SECURITY_FILES.ca.key))) {
-    return `run \`${envPrefix}proglog certs renew --host ${host}\` on this machine`;
-  }
-  return `go to the machine that has ${SECURITY_FILES.ca.key}, run \`proglog invite node ${host}\` there with any other names and addresses of this node, and follow its steps`;
 }

@@ -15,7 +15,9 @@ export function installCertificate(
   name: string,
   options = {},
 ): number {
-  const { caDirectory = directory, issuerDays, isForClients = true } = options;
+  const { caDirectory = directory, issuerDays } = options;
+  const { isForClients = true, isForServers = true } = options;
+  const { hosts = ["localhost", "127.0.0.1"] } = options;
   const nowMs = Math.floor(Date.now() / 1_000) * 1_000;
   const issue = (fields, days, issuer) =>
     createCertificate({
@@ -32,8 +34,8 @@ export function installCertificate(
   const leaf = issue(
     {
       commonName: name,
-      use: { kind: "leaf", server: true, client: isForClients },
-      hosts: ["localhost", "127.0.0.1"],
+      use: { kind: "leaf", server: isForServers, client: isForClients },
+      hosts,
       uris: name === "peer" ? [PEER_URI] : [],
     },
     LEAF_DAYS,

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import {
   checkAdvertisedHost,
   findHostMismatch,
-} from "../../../net/agent/security_part.ts";
+} from "../../../net/agent/advertised_host.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../support/renewal.ts";

@@ -28,7 +28,7 @@ interface Running {
  * valid for `validityDays`.
  */
 async function withSecurity(
-  { validityDays }: { readonly validityDays: number },
+  { validityDays, ...overrides }: { readonly validityDays: number },
   test: (running: Running) => Promise<void>,
 ): Promise<void> {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_security_" });
@@ -56,7 +56,7 @@ async function withSecurity(
   };
   initSecurityFiles({ directory, validityDays });
   const options = agentOptions(directory, tlsSecurity(directory));
-  const part = new SecurityPart(options, host);
+  const part = new SecurityPart({ ...options, ...overrides }, host);
   try {
     await part.start();
     const poll = async () => {
@@ -302,4 +302,41 @@ Deno.test("SecurityPart stops trusting the CA of its own peer certificate, and r
       );
     },
   );
+});
+
+const WRONG_HOST = { hosts: ["other.example"] };
+
+for (
+  const [name, certificate, problem] of [
+    ["for another host", WRONG_HOST, /does not name 127.0.0.1/],
+    ["for clients only", { isForServers: false }, /purpose serverAuth/],
+  ]
+) {
+  Deno.test(`SecurityPart with peers keeps its server certificate if the new one is ${name}`, async () => {
+    await withSecurity(
+      { validityDays: 90, bootstrapExpect: 3 },
+      async ({ part, directory, poll }) => {
+        const before = part.tls.cert;
+        installCertificate(directory, "server", certificate);
+        await poll();
+        assert.equal(part.tls.cert, before);
+        assert.match(part.certificateProblem, problem);
+        installCertificate(directory, "server");
+        await poll();
+        assert.notEqual(part.tls.cert, before);
+        assert.equal(part.certificateProblem, undefined);
+      },
+    );
+  });
+}
+
+Deno.test("SecurityPart without peers reloads a server certificate for another host", async () => {
+  await withSecurity({ validityDays: 90 }, async (running) => {
+    const { part, directory, poll } = running;
+    const before = part.tls.cert;
+    installCertificate(directory, "server", WRONG_HOST);
+    await poll();
+    assert.notEqual(part.tls.cert, before);
+    assert.equal(part.certificateProblem, undefined);
+  });
 });

@@ -301,12 +301,15 @@ export class AgentNode implements Node, LeaderFinder {
   async transferLeader(
     { log, to }: { log: string; to: string | undefined },
   ): Promise<{ id: string; name: string }> {
-    const { groups, host } = this.#options;
+    const { groups, host, gossip } = this.#options;
     const replica = groups.findReplica(log);
     if (replica === undefined) {
       throw new ProglogError("not_found", `There is no log "${log}"`);
     }
-    return await transferLeader(replica, to, host);
+    return await transferLeader(replica, to, {
+      host,
+      members: gossip.members(),
+    });
   }
 
   removeNode(request: RemovalRequest): Promise<RemovalPlan> {
@@ -332,7 +335,11 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   stepDown(): Promise<void> {
-    return stepDown(this.#replica, this.#liveness, this.#options.host);
+    const { host, gossip } = this.#options;
+    return stepDown(this.#replica, this.#liveness, {
+      host,
+      members: gossip.members(),
+    });
   }
 
   shutDownAfterLeave(): void {

@@ -92,6 +92,17 @@ export class UnfitLeaderTransfer {
   }
 }
 
+/** Returns the IDs of the live nodes that advertise an expired certificate. */
+export function findExpiredCertificates(
+  members: readonly MemberView[],
+): ReadonlySet<string> {
+  const isExpired = ({ status, tags }: MemberView): boolean =>
+    status === "alive" && tags[TAG_CERTIFICATE] !== undefined;
+  return new Set(
+    members.filter(isExpired).map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
+  );
+}
+
 /**
  * Returns the IDs of nodes that are not alive or have a problem that is at least as
  * severe. Only a slow disk is less severe than the others, because writes succeed.

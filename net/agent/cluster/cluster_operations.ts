@@ -27,13 +27,22 @@ import {
 import type { Replica } from "../../../core/replica/replica.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { RemovalRequest } from "../../service/node.ts";
+import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Host } from "../host.ts";
+import { findExpiredCertificates } from "../unfit_leader.ts";
 
 const TRANSFER_TIMEOUT_MS = 5_000;
 const TRANSFER_POLL_MS = 20;
 
 /** The clock and scheduler that polling needs. */
 type Timers = Pick<Host, "clock" | "scheduler">;
+
+/** The dependencies of a leadership transfer. */
+interface TransferContext {
+  readonly host: Timers;
+  /** The nodes known to gossip. */
+  readonly members: readonly MemberView[];
+}
 
 /**
  * Returns how many more voters may fail before the cluster loses its quorum.
@@ -58,24 +67,33 @@ export function computeFaultTolerance(
 export async function transferLeader(
   replica: Replica,
   to: string | undefined,
-  host: Timers,
+  { host, members }: TransferContext,
 ): Promise<{ id: string; name: string }> {
   const { configuration, followers } = requireLeaderStatus(replica);
   const unhealthyFollowers = replica.getLessHealthyFollowers();
+  const expiredIds = findExpiredCertificates(members);
   const target = to === undefined
     ? findMostUpToDateVoter(
-      followers.filter(({ id }) => !unhealthyFollowers.has(id)),
+      followers.filter(({ id }) =>
+        !unhealthyFollowers.has(id) && !expiredIds.has(id)
+      ),
       configuration,
     )
     : findMember(configuration, to).id;
   if (target === undefined) {
+    const exception = expiredIds.size === 0
+      ? ""
+      : ", except those with an expired certificate";
     throw invalidArgumentError(
-      "Cannot transfer leadership: no other voter responds",
+      `Cannot transfer leadership: no other voter responds${exception}`,
     );
+  }
+  const messagePrefix = `Cannot transfer leadership to node ${to ?? target}`;
+  if (expiredIds.has(target)) {
+    throw invalidArgumentError(`${messagePrefix}: its certificate has expired`);
   }
   await waitForContact(replica, target, host);
   const healthReport = replica.getLessHealthyFollowers().get(target);
-  const messagePrefix = `Cannot transfer leadership to node ${to ?? target}`;
   if (healthReport?.hasMissingRecords) {
     throw new ProglogError(
       "unavailable",
@@ -183,7 +201,7 @@ export function planNodeStop(
 export async function stepDown(
   replica: Replica,
   gossip: GossipLiveness,
-  host: Timers,
+  context: TransferContext,
 ): Promise<void> {
   const status = replica.status();
   if (status.role !== "leader") return;
@@ -193,7 +211,7 @@ export async function stepDown(
     { gossip, living: "removed" },
   );
   throwIfRejected(plan);
-  await transferLeader(replica, undefined, host);
+  await transferLeader(replica, undefined, context);
 }
 
 /**

@@ -8,6 +8,7 @@ import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 import type { Part } from "../parts.ts";
+import { findExpiredCertificates } from "../unfit_leader.ts";
 
 /** The dependencies of the leadership transfer. */
 export interface LeadershipTransferOptions {
@@ -46,11 +47,11 @@ async function transferLeadership(
   const { clock, logger } = host;
   const startedMs = clock.monotonicMs();
   // Avoid nodes that are down or also shutting down, which would have to
-  // transfer leadership again.
+  // transfer leadership again, as would a node with an expired certificate.
   const excludedIds = new Set(
     toNodeViews(members()).filter(({ status }) => status !== "alive")
       .map(({ id }) => id),
-  );
+  ).union(findExpiredCertificates(members()));
   try {
     const outcome = await replica.transferBeforeStop(excludedIds);
     if (outcome === "not_leader" || outcome === "nobody") return;

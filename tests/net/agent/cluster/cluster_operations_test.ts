@@ -4,6 +4,7 @@ import {
   removeNode,
   transferLeader,
 } from "../../../../net/agent/cluster/cluster_operations.ts";
+import { TAG_NODE_ID } from "../../../../core/membership/node_view.ts";
 import type { Host } from "../../../../net/agent/host.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -36,10 +37,47 @@ Deno.test("transferLeader() waits for a response from a restarted node before it
     },
   } as unknown as Replica;
   const host = { clock: time, scheduler: time } as unknown as Host;
-  const transferred = transferLeader(replica, "b", host);
+  const transferred = transferLeader(replica, "b", { host, members: [] });
   await time.until(() => startedMs.length > 0);
   assert.deepEqual(startedMs, [300]);
   assert.deepEqual(await transferred, { id: "b", name: "b" });
+});
+
+Deno.test("transferLeader() never selects a node whose certificate has expired", async () => {
+  const time = new VirtualTime();
+  const leadership = { leaderId: "a" };
+  const replica = {
+    nodeId: "a",
+    leadership,
+    getLessHealthyFollowers: () => new Map(),
+    status: () => ({
+      role: "leader",
+      configuration: {
+        members: ["a", "b", "c"].map((id) => ({ id, name: id, role: "voter" })),
+      },
+      followers: [
+        { id: "b", isHeard: true, silentMs: 0, matchIndex: 9 },
+        { id: "c", isHeard: true, silentMs: 0, matchIndex: 8 },
+      ],
+    }),
+    transferLeadership: (to) => {
+      leadership.leaderId = to;
+      return Promise.resolve({ ok: true });
+    },
+  };
+  const context = {
+    host: { clock: time, scheduler: time },
+    members: [{
+      status: "alive",
+      tags: { [TAG_NODE_ID]: "b", cert: "expired" },
+    }],
+  };
+  await assert.rejects(
+    transferLeader(replica, "b", context),
+    /to node b: its certificate has expired/,
+  );
+  assert.equal(leadership.leaderId, "a");
+  assert.equal((await transferLeader(replica, undefined, context)).id, "c");
 });
 
 Deno.test("removeNode() waits for a membership change that is in progress", async () => {

@@ -118,6 +118,7 @@ export function getReplicaStats(
     /** Metrics, accumulated since the replica was opened. */
     measures: {
       syncSeconds: worker.syncer.durationSeconds,
+      slowSyncs: worker.syncer.slowSyncs,
       batchRecords: proposals.recordsPerBatch,
       commitSeconds: proposals.commitSeconds,
       pendingBytes: proposals.pendingBytes,

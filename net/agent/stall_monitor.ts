@@ -22,8 +22,6 @@ const CHECK_INTERVAL_MS = 1_000;
  * election timeout.
  */
 const STALL_THRESHOLD_MS = 1_000;
-/** The duration in seconds above which a sync counts as slow. */
-const SLOW_SYNC_THRESHOLD_S = 0.2;
 /** Minimum interval between warnings about slow syncs. */
 const WARNING_INTERVAL_MS = 10_000;
 
@@ -78,16 +76,11 @@ export class StallMonitor implements Part {
 
   #checkSyncs(nowMs: number): void {
     let count = 0;
-    let lastSyncDurationMs = 0;
+    let lastSlowSyncMs = 0;
     for (const replica of this.#getReplicas()) {
-      count += countAbove(
-        replica.stats.measures.syncSeconds,
-        SLOW_SYNC_THRESHOLD_S,
-      );
-      lastSyncDurationMs = Math.max(
-        lastSyncDurationMs,
-        replica.status().lastSyncMs,
-      );
+      const { slowSyncs } = replica.stats.measures;
+      count += slowSyncs.count;
+      lastSlowSyncMs = Math.max(lastSlowSyncMs, slowSyncs.lastMs);
     }
     const newCount = count - this.#reportedSlowSyncCount;
     if (newCount <= 0 || nowMs - this.#lastWarningAtMs < WARNING_INTERVAL_MS) {
@@ -97,19 +90,7 @@ export class StallMonitor implements Part {
     this.#lastWarningAtMs = nowMs;
     this.#host.logger.warn(LOG_MESSAGES.slowSyncs, {
       count: newCount,
-      last_ms: Math.round(lastSyncDurationMs),
+      last_ms: Math.round(lastSlowSyncMs),
     });
   }
-}
-
-/**
- * Returns the number of observations in buckets whose lower bound is at least
- * the threshold.
- */
-function countAbove({ bounds, counts }: Histogram, threshold: number): number {
-  return counts.reduce(
-    (sum, count, index) =>
-      (bounds[index - 1] ?? 0) >= threshold ? sum + count : sum,
-    0,
-  );
 }

@@ -12,6 +12,9 @@ import type { FsyncPolicy } from "../fsync.ts";
 import type { Waker } from "../proposals/proposals.ts";
 import type { StateFile } from "../stored/state_file.ts";
 
+/** The duration above which a sync counts as slow. */
+const SLOW_SYNC_MS = 250;
+
 /** The dependencies of `Syncer`. */
 export interface SyncerOptions {
   readonly log: Log;
@@ -37,6 +40,7 @@ export interface SyncerOptions {
 export class Syncer {
   /** The distribution of sync durations. */
   readonly durationSeconds = Histogram.ofSeconds();
+  #slowSyncs = { count: 0, lastMs: 0 };
   #startedCount = 0;
   #writtenNumber = 0;
   #durableNumber = 0;
@@ -73,6 +77,11 @@ export class Syncer {
   /** The duration of the last completed sync. */
   get lastSyncMs(): number {
     return this.#lastSyncMs;
+  }
+
+  /** The number of slow syncs, and the duration of the last one. */
+  get slowSyncs(): { readonly count: number; readonly lastMs: number } {
+    return this.#slowSyncs;
   }
 
   /** The monotonic time at which the last completed sync started. */
@@ -126,12 +135,18 @@ export class Syncer {
       this.#durableNumber = readyNumber;
       this.#lastSyncMs = clock.monotonicMs() - startedMs;
       this.#lastSyncStartedAtMs = startedMs;
-      this.durationSeconds.observe(this.#lastSyncMs / 1_000);
+      this.#recordDuration(this.#lastSyncMs);
       loop.wake();
     }, (cause) => {
       this.#isRunning = false;
       onFailure(cause);
     });
+  }
+
+  #recordDuration(durationMs: number): void {
+    this.durationSeconds.observe(durationMs / 1_000);
+    if (durationMs <= SLOW_SYNC_MS) return;
+    this.#slowSyncs = { count: this.#slowSyncs.count + 1, lastMs: durationMs };
   }
 
   /** Waits for the running sync and cancels any scheduled one. */

@@ -48,6 +48,16 @@ export interface CertificateError {
   readonly message: string;
 }
 
+/** Returns the reason if `error` is this client's rejection of a server's certificate. */
+export function toCertificateError(
+  error: unknown,
+): CertificateError | undefined {
+  if (!isProglogError(error)) return undefined;
+  const { details, message } = error;
+  const kind = CERTIFICATE_ERROR_KINDS.find((kind) => kind === details["kind"]);
+  return kind && { kind, message };
+}
+
 /** The state of one node at the time of a snapshot. */
 export interface NodeSnapshot {
   readonly name: string;
@@ -365,12 +375,9 @@ async function contactNode(
     options,
     { id, addrs: [address] },
     (_, status) => Promise.resolve(status),
-    ({ details, message }) => {
-      const kind = CERTIFICATE_ERROR_KINDS.find((kind) =>
-        kind === details["kind"]
-      );
-      if (kind !== undefined) certificateError = { kind, message };
-      closesHandshake = details["kind"] === "handshake_closed";
+    (error) => {
+      certificateError = toCertificateError(error) ?? certificateError;
+      closesHandshake = error.details["kind"] === "handshake_closed";
     },
   );
   return { status, certificateError, closesHandshake };

@@ -78,11 +78,37 @@ export function explain(timeline: Timeline): Explanation[] {
   );
   return [
     ...changes,
+    ...explainMissingLeader(timeline.events),
     ...explainRejectedAppends(timeline.events),
     ...stalls,
     ...explainStorage(timeline.events),
   ]
     .sort((a, b) => a.timeMs - b.timeMs);
+}
+
+/** Explains an election that has no winner yet. Other elections are leader changes. */
+function explainMissingLeader(events: readonly TimelineEvent[]): Explanation[] {
+  const lastChange = events.findLastIndex(({ message }) =>
+    message === LOG_MESSAGES.leaderChanged
+  );
+  const laterEvents = events.slice(lastChange + 1);
+  const campaign = laterEvents.find(({ message }) =>
+    message === LOG_MESSAGES.campaigning
+  );
+  if (campaign === undefined) return [];
+  const departures = laterEvents.filter(({ message }) =>
+    MEMBER_GONE_MESSAGES.has(message)
+  );
+  const nodes = new Set(departures.map(({ fields }) => fields["member"]));
+  return [{
+    timeMs: campaign.timeMs,
+    incident:
+      `${campaign.node} stood for election, and no node has reported a leader since`,
+    cause: nodes.size === 0
+      ? "the log lines show no cause; `proglog status` shows which nodes are missing"
+      : `${[...nodes].join(" and ")} stopped responding`,
+    evidence: [campaign, ...departures],
+  }];
 }
 
 /**

@@ -23,6 +23,7 @@ import {
 import {
   type ClusterSnapshot,
   takeClusterSnapshot,
+  toCertificateError,
 } from "../../shared/cluster_snapshot.ts";
 import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
@@ -114,7 +115,10 @@ export async function runCheck(
     return await watch(
       readClientOptions(cmd),
       async (options) => {
-        const health = await checkHealthOrDown(options);
+        const health = await checkHealthOrDown(options).catch((error) => {
+          if (toCertificateError(error) === undefined) throw error;
+          return toDownHealth(error);
+        });
         return {
           snapshot: health.snapshot,
           lines: formatHealth(health, options),
@@ -177,9 +181,10 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
       if (isReady(health) || isExpired()) return health;
     } catch (error) {
       const hasAddress = optionSource(command, "addr") !== "default";
-      if (isExpired() || hasAddress || !isProglogError(error, "not_found")) {
-        throw error;
-      }
+      const isStarting = !hasAddress && isProglogError(error, "not_found");
+      // An agent reloads a renewed certificate within seconds.
+      const canPass = isStarting || toCertificateError(error) !== undefined;
+      if (isExpired() || !canPass) throw error;
     }
     await pause(POLL_INTERVAL_MS);
   }
@@ -219,9 +224,12 @@ async function checkHealthOrDown(options: ClientOptions): Promise<Health> {
     return await checkHealth(options);
   } catch (error) {
     if (!isProglogError(error, "unavailable")) throw error;
-    const summary = error.message;
-    return { status: "down", summary, findings: [], snapshot: undefined };
+    return toDownHealth(error);
   }
+}
+
+function toDownHealth({ message: summary }: Error): Health {
+  return { status: "down", summary, findings: [], snapshot: undefined };
 }
 
 function evaluateHealth(snapshot: ClusterSnapshot): Health {

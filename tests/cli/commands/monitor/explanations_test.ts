@@ -370,3 +370,33 @@ Deno.test("explain() does not say that a leader with a rejected certificate has 
   });
   assert.match(change.cause, /^a is running, but its certificate is rejected/);
 });
+
+Deno.test("explain() reports an election that has no winner yet", () => {
+  const explainLines = (lines) =>
+    explain({
+      events: lines.map(([atS, node, message, fields = {}]) => (
+        { timeMs: atS * 1_000, node, message, fields }
+      )),
+      startedMs: new Map([["b", -1_000]]),
+    });
+  const outage = [
+    ...FIRST_ELECTION,
+    [99, "b", "standing for election", { term: 1 }],
+    [103, "b", "member failed", { member: "a" }],
+    [104, "b", "member failed", { member: "c" }],
+  ];
+  assert.deepEqual(
+    explainLines(outage).map(({ timeMs, incident, cause }) => [
+      timeMs,
+      incident,
+      cause,
+    ]),
+    [[
+      99_000,
+      "b stood for election, and no node has reported a leader since",
+      "a and c stopped responding",
+    ]],
+  );
+  const recovery = [110, "b", "leader changed", { leader: "a", term: 1 }];
+  assert.deepEqual(explainLines([...outage, recovery]), []);
+});

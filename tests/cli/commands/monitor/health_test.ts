@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { createServer, type Socket } from "node:net";
 import { once } from "node:events";
+import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import { proglog } from "../../support/proglog.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("health --wait does not report an attempt that had no time left", async () => {
   const sockets: Socket[] = [];
@@ -24,3 +26,17 @@ Deno.test("health --wait does not report an attempt that had no time left", asyn
     await once(server.close(), "close");
   }
 });
+
+Deno.test("health --wait waits for a server's certificate to become trusted", () =>
+  withSecureCluster(async ({ directory, expect }) => {
+    initSecurityFiles({ directory: `${directory}/other` });
+    const command = "health --wait --tls-ca-file $D/other/ca.pem --timeout";
+    const startedMs = performance.now();
+    await expect(`${command} 800ms`, /not signed by/, { code: 1 });
+    assert.ok(performance.now() - startedMs >= 500);
+    const result = expect(`${command} 30s`, /^healthy/);
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    Deno.copyFileSync(`${directory}/ca.pem`, `${directory}/other/next.pem`);
+    Deno.renameSync(`${directory}/other/next.pem`, `${directory}/other/ca.pem`);
+    await result;
+  }));

@@ -17,7 +17,7 @@ import { ARCHIVE_REMEDIES } from "./archive_remedies.ts";
 const MISSING_TOPIC_HINT =
   "List the topics with `proglog topics`, or create it with `proglog topics create NAME`";
 const MISSING_ACL_HINT =
-  "With your own CA, run `proglog certs init` with an empty CONFIG_DIR, and copy its model.conf and policy.csv";
+  "With your own CA, run `proglog certs init` with an empty CONFIG_DIR, and copy its model.conf and policy.csv. All nodes also need the same gossip.key";
 const RESEND_HINT =
   "Before resending, check with `proglog consume --offset -10` whether the records were appended";
 const TRIM_RANGE_HINT =

@@ -8,8 +8,10 @@
  * 3. finish: the old CA is removed from ca.pem.
  */
 import { join } from "node:path";
+import { isGeneratedCa } from "../../certs/description.ts";
+import { formatName } from "../../certs/material.ts";
 import { createCa, issueTemporaryPeer } from "../../certs/issue.ts";
-import { concatPem, removePem } from "../../certs/pem.ts";
+import { concatPem, parseCertificates, removePem } from "../../certs/pem.ts";
 import { VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
 import type { Issuer } from "../../certs/x509.ts";
 import { pathExists, removeFile, writeAtomically } from "../os/files.ts";
@@ -47,6 +49,14 @@ export interface ProbeMaterial {
 export function findNextStep(directory: string): RotationStep {
   if (pathExists(join(directory, NEXT_CA_FILES.key))) return "sign";
   return pathExists(join(directory, FORMER_CA_FILE)) ? "finish" : "begin";
+}
+
+/** Returns the names of the trusted CAs that `proglog certs` did not create. */
+export function listExternalCas(directory: string): string[] {
+  const path = SECURITY_FILES.ca.certificate;
+  return parseCertificates({ path, text: readPemText(directory, path) })
+    .filter(({ subject }) => !isGeneratedCa(subject))
+    .map(({ subject }) => formatName(subject));
 }
 
 /** Creates the new CA, and adds it to the trusted CAs. */

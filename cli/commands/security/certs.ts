@@ -314,7 +314,7 @@ function formatCertificate(certificate: CertificateDescription): string {
       certificate.daysLeft < 0 ? "expired" : `${certificate.daysLeft} days left`
     })`,
     ...(certificate.endsFirst === undefined ? [] : [
-      `  limited  by ${certificate.endsFirst} in the same file, which expires first`,
+      `  limited  by ${certificate.endsFirst}, which expires first`,
     ]),
   ].join("\n");
 }

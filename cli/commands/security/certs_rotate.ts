@@ -18,7 +18,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { printLine } from "../../terminal/output.ts";
+import { printLine, printNotice } from "../../terminal/output.ts";
 
 const COPY_INSTRUCTION =
   "Copy it to the config directory of every machine, or renew each with `proglog invite`. Then run this command again here.";
@@ -34,6 +34,12 @@ export function rotateCommand(): AnyCommand {
     const rotation = await import("../../../net/auth/rotate_ca.ts");
     const directory = configDirectory(getEnv);
     const servers = await listServerAddresses(cmd);
+    for (const name of rotation.listExternalCas(directory)) {
+      printNotice(
+        `warning: this rotation replaces your own CA "${name}" with one that proglog creates. ` +
+          "After step 3, the cluster rejects all certificates of your CA",
+      );
+    }
     switch (rotation.findNextStep(directory)) {
       case "begin":
         rotation.beginRotation(directory);

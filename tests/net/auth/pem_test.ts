@@ -147,7 +147,12 @@ Deno.test("a chain expires when its intermediate CA does", () => {
       ]),
       [
         ["ca.pem", "O=proglog, CN=Root CA", 3_000, undefined],
-        ["haproxy.pem", "O=proglog, CN=server", 90, undefined],
+        [
+          "haproxy.pem",
+          "O=proglog, CN=server",
+          -10,
+          "O=proglog, CN=Issuing CA",
+        ],
         [
           "server.pem",
           "O=proglog, CN=server",
@@ -157,6 +162,19 @@ Deno.test("a chain expires when its intermediate CA does", () => {
       ],
     );
   });
+});
+
+Deno.test("describeCertificates() limits a certificate by its CA in another file", () => {
+  const root = issue("Root CA", { days: 5 });
+  const leaf = issue("server", { days: 90, issuer: root });
+  withFiles(
+    { "ca.pem": root.certificatePem, "server.pem": leaf.certificatePem },
+    (directory) => {
+      const [, server] = describeCertificates(directory, NOW_MS);
+      assert.equal(server.daysLeft, 5);
+      assert.equal(server.endsFirst, "O=proglog, CN=Root CA");
+    },
+  );
 });
 
 Deno.test("readCertificateFiles() explains what is wrong with an unusable file", () => {

@@ -1,5 +1,6 @@
 /** Tests that new keys keep the registrations and revocations of the old ones. */
 import assert from "node:assert/strict";
+import { createCertificate } from "../../../../certs/x509.ts";
 import { until } from "../../../e2e/support/process.ts";
 import {
   type SecureCluster,
@@ -57,3 +58,19 @@ Deno.test("certs rotate-ca keeps a recovered root and a revocation", () =>
     }
     await cluster.expect("users list", /root +enabled/);
   }));
+
+Deno.test("certs rotate-ca warns that it replaces a CA that proglog did not create", async () => {
+  const { certificatePem } = createCertificate({
+    ...{ commonName: "Company CA", use: { kind: "ca" }, hosts: [], uris: [] },
+    notBeforeMs: Date.now() - 1_000,
+    notAfterMs: Date.now() + 86_400_000,
+  });
+  await withSecureCluster(async ({ run }) => {
+    const { out, err } = await run("certs rotate-ca");
+    assert.match(out, /^Step 1/);
+    assert.match(
+      err,
+      /^proglog: warning: .* replaces your own CA ".*Company CA"[^\n]*\n$/,
+    );
+  }, { "ca.pem": certificatePem });
+});

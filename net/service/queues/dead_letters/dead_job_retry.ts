@@ -5,8 +5,6 @@
 import { equalBytes } from "../../../../core/bytes/bytes.ts";
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
 import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
-import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
-import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
@@ -87,7 +85,7 @@ export async function retryLetters(
   return [...retried.values()];
 }
 
-/** Adds a dead job to a write, which makes it open and due. */
+/** Adds a dead job to a write, which makes it open and due now, even if it had a delay. */
 export function reopenJob(
   { replica, clock }: RaftGroup,
   write: StoreWrite,
@@ -100,16 +98,12 @@ export function reopenJob(
 ): void {
   const { queue } = write.store;
   const nowMs = Math.floor(clock.wallMs());
-  // A delayed job can be discarded before it is due.
-  const notBeforeMs = findQueueLimits(replica, queue)?.ignoresDelays === 1
-    ? 0
-    : parseNotBefore(job.headers ?? []);
   write.add({
     offset,
     state: "delayed",
     attempts: 0,
     reason: "",
-    dueMs: Math.max(nowMs, notBeforeMs),
+    dueMs: nowMs,
     key: job.key && toOrderKey(job.key),
     appendTimeMs: nowMs,
     record,

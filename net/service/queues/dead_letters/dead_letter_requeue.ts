@@ -26,6 +26,11 @@ import {
   encodeRecords,
   type NewRecord,
 } from "../../../../core/log/record/record.ts";
+import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
+import {
+  NOT_BEFORE_HEADER,
+  parseNotBefore,
+} from "../../../../core/log/record/job_headers.ts";
 import type { JobFailure } from "../../../../core/log/record/dead_letter.ts";
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { checkNotDenied } from "../../access/rules/indirect_access.ts";
@@ -199,7 +204,10 @@ export class JobBatch {
 
   async #append(jobs: readonly RetriedLetter[]): Promise<void> {
     this.#authorize();
-    const records = concatBytes(jobs.map(({ record }) => record));
+    const nowMs = this.#raftGroup.clock.wallMs();
+    const records = concatBytes(
+      jobs.map(({ record }) => removeDelay(record, nowMs)),
+    );
     const [logId, count] = [getLogId(this.#log), jobs.length];
     const error = admitAppend(this.#raftGroup.replica, { logId, records });
     if (error !== undefined) throw error;
@@ -244,6 +252,16 @@ export class JobBatch {
     const stamp = { append: 0, record };
     return [createIdEntry(replica, { id, logId, stamp, history })];
   }
+}
+
+/** Returns an encoded record without the delay that it has, if it is not due yet. */
+function removeDelay(encoded: Uint8Array, nowMs: number): Uint8Array {
+  const record = decodeRecord(encoded, 0);
+  if (parseNotBefore(record.headers) <= nowMs) return encoded;
+  const headers = record.headers.filter(({ name }) =>
+    name !== NOT_BEFORE_HEADER
+  );
+  return encodeRecords([{ ...record, headers }]);
 }
 
 /** The outcome of one RequeueLetters request. */

@@ -3,14 +3,10 @@
  * are resolved. A dead letter stores a job that failed permanently. A large one
  * continues in further records, called parts.
  *
- * A dead letter is resolved once it has been retried or discarded. The resolved
- * offsets are those below the cursor `REQUEUE_CURSOR` and those that are
- * finished in the queue `RESOLVED_QUEUE`.
+ * A dead letter is resolved once it has been retried or discarded
+ * (outcomes/resolved_letters.ts).
  */
-import {
-  REQUEUE_CURSOR,
-  RESOLVED_QUEUE,
-} from "../../../../core/cluster/queues/dead_letter_log.ts";
+import { RESOLVED_QUEUE } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import type { AtomicWrite } from "../../../../core/cluster/atomic_writes/commands.ts";
 import type { LogState } from "../../../../core/cluster/logs/logs.ts";
 import type { OffsetRuns } from "../../../../core/cluster/queues/offset_runs.ts";
@@ -38,6 +34,7 @@ import { leaderAccessContext } from "../../leader_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { checkLogId } from "../../read_access.ts";
 import { waitForPublication } from "../../records/publication.ts";
+import { findUnresolvedOffset } from "../outcomes/resolved_letters.ts";
 import type { Call } from "../../types.ts";
 import {
   type ScanContext,
@@ -132,10 +129,8 @@ export class DeadLetterLog {
 
   /** The offset below which every dead letter is resolved or deleted. */
   get firstUnresolvedOffset(): number {
-    const ref = { logId: this.id, name: REQUEUE_CURSOR };
-    const cursorOffset = this.#replica.cursors.get(ref)?.offset ?? 0;
-    const from = Math.max(this.log.lowestOffset, cursorOffset);
-    return this.resolvedOffsets?.nextOpenOffset(from) ?? from;
+    const from = this.log.lowestOffset;
+    return findUnresolvedOffset(this.#replica, { logId: this.id, from });
   }
 
   /**

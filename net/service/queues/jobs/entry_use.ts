@@ -1,17 +1,16 @@
 /** Decides which expired ledger entries of jobs are still needed. */
-import { findDeadLetterLog } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { ENTRY_KINDS, type LedgerEntry } from "../../ledger/types.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { DeadLetterLog } from "../dead_letters/dead_letter_log.ts";
 import {
   decodeDeath,
+  decodeFailure,
   decodeOutcome,
   isJobOpen,
+  mayBeDead,
+  parseEntryKey,
+  readDeath,
   resolveIdEntry,
 } from "../outcomes/job_entries.ts";
-
-/** The key of an outcome or a death: its mark, partition, offset, epoch and queue. */
-const ENDING_KEY = /^o(\+?)(\d+) (\d+) (\d+) (.*)$/;
 
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
@@ -25,29 +24,34 @@ export async function isEntryInUse(
   if (entry.key.startsWith(ENTRY_KINDS.jobId)) {
     return await resolveIdEntry(raftGroup, entry, signal) !== undefined;
   }
-  const [, mark, partition, offsetText, epoch, name] =
-    ENDING_KEY.exec(entry.key) ?? [];
-  if (name === undefined) return false;
+  const key = parseEntryKey(entry.key);
+  if (key === undefined) return false;
+  const { kind, partition, offset, epoch, name } = key;
   const { replica } = raftGroup;
   const logId = replica.topics.findByLog(entry.ownerId)?.topic
-    .logIds[Number(partition)];
+    .logIds[partition];
   const log = logId === undefined ? undefined : replica.logs.get(logId);
   if (log === undefined) return false;
-  if (replica.queues.get({ logId: log.id, name })?.epoch !== Number(epoch)) {
-    return false;
-  }
-  const offset = Number(offsetText);
+  const queue = replica.queues.get({ logId: log.id, name });
+  if (queue === undefined) return false;
   const hasRecord = offset >= log.startOffset;
-  if (mark === "") {
-    return hasRecord && decodeOutcome(entry).result === undefined;
+  const isCurrent = queue.epoch === epoch;
+  if (kind === "outcome") {
+    // A job that a reset has skipped stays canceled, until another reset revives it.
+    const holds = isCurrent || offset < queue.store.startOffset;
+    return holds && hasRecord && decodeOutcome(entry).result === undefined;
   }
-  const { isRetried, letter } = decodeDeath(entry);
-  if (isRetried) {
-    return await isJobOpen(replica, { logId: log.id, offset }, signal);
+  const job = { queue, offset, epoch };
+  if (kind === "failure") {
+    // It stands in for the death entry of a job that died below feature level 15.
+    const ended = { queue: { ...queue, epoch }, offset };
+    return decodeFailure(entry).isDead &&
+      await readDeath(raftGroup, ended, signal) === undefined &&
+      await mayBeDead(raftGroup, job, signal);
   }
-  const letters = findDeadLetterLog(replica.logs, log.name);
-  if (hasRecord || letter === undefined || letters === undefined) {
-    return hasRecord;
+  if (decodeDeath(entry).isRetried) {
+    return isCurrent &&
+      await isJobOpen(replica, { logId: log.id, offset }, signal);
   }
-  return !new DeadLetterLog(raftGroup, letters, { signal }).isResolved(letter);
+  return (isCurrent && hasRecord) || await mayBeDead(raftGroup, job, signal);
 }

@@ -25,7 +25,10 @@ import {
   varint,
 } from "../../../../core/bytes/layout.ts";
 import { BYTES } from "../../../../core/cluster/atomic_writes/commands.ts";
-import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import {
+  findDeadLetterLog,
+  isInternalCursor,
+} from "../../../../core/cluster/queues/dead_letter_log.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
@@ -44,6 +47,7 @@ import {
 import type { Ledgers } from "../../ledger/ledgers.ts";
 import type { GroupReplica } from "../../replica.ts";
 import { JobStore } from "../store/job_store.ts";
+import { findUnresolvedOffset } from "./resolved_letters.ts";
 
 type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
 
@@ -82,6 +86,9 @@ const DEATH = struct({
 
 /** The characters that follow `ENTRY_KINDS.outcome` in a key. */
 const KEY_MARKS = { outcome: "", failure: "!", death: "+" } as const;
+
+/** The key of such an entry: its mark, partition, offset, epoch and queue. */
+const ENTRY_KEY = /^o([!+]?)(\d+) (\d+) (\d+) (.*)$/;
 
 /** The kind of an entry about one job in one queue. */
 export type JobEntryKind = keyof typeof KEY_MARKS;
@@ -168,6 +175,27 @@ export function toOutcomeKey(
   const { ownerId, partition } = locateLog(replica, logId);
   const prefix = ENTRY_KINDS.outcome + KEY_MARKS[kind];
   return { ownerId, key: `${prefix}${partition} ${offset} ${epoch} ${name}` };
+}
+
+/** Parses a key that `toOutcomeKey` has returned. Returns undefined for any other key. */
+export function parseEntryKey(key: string): {
+  readonly kind: JobEntryKind;
+  readonly partition: number;
+  readonly offset: number;
+  readonly epoch: number;
+  /** The name of the queue. */
+  readonly name: string;
+} | undefined {
+  const [, mark, partition, offset, epoch, name] = ENTRY_KEY.exec(key) ?? [];
+  if (name === undefined) return undefined;
+  const failureKind = mark === KEY_MARKS.death ? "death" : "failure";
+  return {
+    kind: mark === KEY_MARKS.outcome ? "outcome" : failureKind,
+    partition: Number(partition),
+    offset: Number(offset),
+    epoch: Number(epoch),
+    name,
+  };
 }
 
 /** Returns the entry that gives an ID to a record that the same write appends to `logId`. */
@@ -313,7 +341,7 @@ function decodeIdEntry(
 
 /**
  * Returns the job of an ID entry if the ID is still known: until the entry expires, while
- * the job is open, and while its outcome, last failure or death is kept.
+ * the job is open or dead, and while its outcome, last failure or death is kept.
  */
 export async function resolveIdEntry(
   source: JobLedger,
@@ -325,13 +353,70 @@ export async function resolveIdEntry(
   if (job === undefined || job.isRecent) return job;
   if (await isJobOpen(replica, job, signal)) return job;
   const { logId, offset } = job;
-  for (const queue of listQueues(replica, logId)) {
+  const queues = listQueues(replica, logId);
+  // A dead letter outlives the reset of its queue, which changes the epoch.
+  const endedEpochs = job.queues.map(({ epoch }) => epoch)
+    .filter((epoch) => !queues.some((queue) => queue.epoch === epoch));
+  let hasEntry = false;
+  for (const queue of queues) {
     for (const kind of ["outcome", "failure", "death"] as const) {
       const entry = await readEntry(source, { queue, offset, kind }, signal);
       if (entry?.isExpired === false) return job;
+      hasEntry ||= entry !== undefined;
+    }
+    for (const epoch of [...hasEntry ? [queue.epoch] : [], ...endedEpochs]) {
+      if (await mayBeDead(source, { queue, offset, epoch }, signal)) return job;
     }
   }
-  return undefined;
+  // A retry may have opened a dead job during the lookups.
+  return hasEntry && await isJobOpen(replica, job, signal) ? job : undefined;
+}
+
+/**
+ * Reports whether a job has died in some epoch of a queue, and may still be listed as dead.
+ * The answer is exact if the death has an entry. Below feature level 15 it has none, and
+ * the job counts as dead until all letters without an entry are resolved.
+ */
+export async function mayBeDead(
+  source: JobLedger,
+  { queue, offset, epoch }: {
+    readonly queue: QueueState;
+    readonly offset: number;
+    readonly epoch: number;
+  },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { replica } = source;
+  const job = { queue: { ...queue, epoch }, offset };
+  const death = await readDeath(source, job, signal);
+  if (death?.isRetried) return false;
+  if (death?.letter !== undefined) {
+    const range = { from: death.letter, end: death.letter + 1 };
+    return hasUnresolvedLetter(replica, queue.logId, range);
+  }
+  if (death !== undefined) {
+    const store = new JobStore(replica, queue);
+    return await store.findDead(offset, signal) !== undefined;
+  }
+  const failure = await readEntry(source, { ...job, kind: "failure" }, signal);
+  if (failure === undefined || !decodeFailure(failure).isDead) return false;
+  const end = queue.store.firstIndexedLetter ?? Infinity;
+  return hasUnresolvedLetter(replica, queue.logId, { from: 0, end });
+}
+
+/** Reports whether a range of the dead letters of a log has one that is not resolved. */
+function hasUnresolvedLetter(
+  replica: GroupReplica,
+  sourceId: LogId,
+  range: { readonly from: number; readonly end: number },
+): boolean {
+  const name = replica.logs.name(sourceId);
+  if (name === undefined) return false;
+  const logId = findDeadLetterLog(replica.logs, name)?.id;
+  if (logId === undefined) return false;
+  const from = Math.max(range.from, replica.logById(logId).lowestOffset);
+  const end = Math.min(range.end, replica.atomicWrites.getEndOffset(logId)!);
+  return findUnresolvedOffset(replica, { logId, from }) < end;
 }
 
 /** Returns the failures of a job in a queue before its requeue, unless the queue was reset. */

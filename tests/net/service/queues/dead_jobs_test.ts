@@ -1,0 +1,80 @@
+/** Tests the retry of dead jobs, and how long their IDs are known. */
+import assert from "node:assert/strict";
+import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
+import { isEntryInUse } from "../../../../net/service/queues/jobs/entry_use.ts";
+import { withClient } from "../atomic_writes/fixture.ts";
+
+const QUEUE = { log: "jobs", queue: "workers" };
+const { signal } = new AbortController();
+
+/** Adds a job with a delay of a day, and makes it dead. */
+async function addDeadJob(client, id) {
+  await client.queue("jobs").add(id, { id, delayMs: DAY_MS });
+  await client.queues.discardJobs({ ...QUEUE, ids: [id] });
+  await client.queues.job({ ...QUEUE, id, waitMs: HOUR_MS });
+}
+
+/** Makes all entries of the ledger expire, and hides those that a sweep would delete. */
+async function expireEntries({ cluster }) {
+  const { group } = cluster.leader;
+  const { ledgers, replica: { logs, producers } } = group;
+  const getClockMsAt = producers.getClockMsAt.bind(producers);
+  producers.getClockMsAt = (wallMs) => getClockMsAt(wallMs) + 31 * DAY_MS;
+  const ownerId = logs.findId("jobs");
+  const range = { from: 0, end: 2 ** 40 };
+  const swept = new Set();
+  for await (const { key } of ledgers.scan(ownerId, range, signal)) {
+    const entry = await ledgers.get({ ownerId, key }, signal);
+    assert.equal(entry.isExpired, true, key);
+    if (!await isEntryInUse(group, entry, signal)) swept.add(key);
+  }
+  const get = ledgers.get.bind(ledgers);
+  ledgers.get = async (key, signal) => {
+    const entry = await get(key, signal);
+    return entry?.isExpired && swept.has(key.key) ? undefined : entry;
+  };
+}
+
+/** The feature levels with and without stores and death entries. */
+const LEVELS = [15, 14];
+
+for (const level of LEVELS) {
+  Deno.test(`retry() makes a dead delayed job due now, at feature level ${level}`, () =>
+    withClient(async (client) => {
+      await client.pinFeatureLevel(level);
+      await addDeadJob(client, "a");
+      const queue = client.queue("jobs");
+      assert.equal(await queue.retry("a"), true);
+      assert.equal((await queue.get("a")).state, "ready");
+      const worker = queue.work(() => "sent");
+      assert.equal(await queue.waitFor("a"), "sent");
+      await worker.close();
+    }));
+
+  Deno.test(`get() and retry() find a job for as long as it is dead, at feature level ${level}`, () =>
+    withClient(async (client, fixture) => {
+      await client.pinFeatureLevel(level);
+      await addDeadJob(client, "discarded");
+      await client.queues.discardJobs({ ...QUEUE, ids: ["discarded"] });
+      await addDeadJob(client, "a");
+      await expireEntries(fixture);
+      const queue = client.queue("jobs");
+      assert.equal((await queue.get("a"))?.state, "dead");
+      if (level === 15) assert.equal(await queue.get("discarded"), undefined);
+      assert.equal(await queue.retry("a"), true);
+      assert.equal((await queue.get("a")).state, "ready");
+    }));
+}
+
+Deno.test("get() finds an old dead job after a reset of its queue", () =>
+  withClient(async (client, fixture) => {
+    await addDeadJob(client, "a");
+    const cursor = { log: "jobs", cursor: "workers" };
+    await client.cursors.reset({ ...cursor, start: "latest" });
+    const queue = client.queue("jobs");
+    await queue.open();
+    await expireEntries(fixture);
+    assert.equal((await queue.get("a"))?.state, "dead");
+    await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
+    assert.equal(await queue.get("a"), undefined);
+  }));

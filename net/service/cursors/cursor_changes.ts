@@ -53,6 +53,7 @@ import {
   toDestination,
 } from "./destination.ts";
 import { type DroppedJobs, planDroppedJobs } from "../dropped_jobs.ts";
+import { describeRevivedJobs } from "../revived_jobs.ts";
 import {
   cursorRef,
   type OpenedLog,
@@ -191,12 +192,15 @@ export async function resetCursor(
   const isReplay = position.start === Start.EARLIEST;
   const move = { queue, toOffset: offset, isReplay };
   const dropped = await planDroppedJobs(raftGroup, call, move);
+  const revived = await describeRevivedJobs(raftGroup, call, move);
   const scope = { replica, call };
   if (!skipsJobs(queue, offset)) {
     if (!request.dryRun) await reset();
   } else if (request.dryRun) previewFeature(scope, FEATURES.jobStores);
   else await withFeature(scope, FEATURES.jobStores, reset);
-  return { plan: planReport(addDroppedJobs(plan, dropped), request) };
+  const remarks = [...plan.remarks, ...revived];
+  const fullPlan = addDroppedJobs({ ...plan, remarks }, dropped);
+  return { plan: planReport(fullPlan, request) };
 }
 
 /** Adds the stored jobs that a reset drops to its plan. They count as skipped. */

@@ -5,6 +5,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { isDenial } from "../access/guard.ts";
 import { changeCursor, checkCommitOffset } from "../cursors/cursor_changes.ts";
 import { planDroppedJobs } from "../dropped_jobs.ts";
+import { describeRevivedJobs } from "../revived_jobs.ts";
 import { toCursorName } from "../../group_cursor_names.ts";
 import { deleteCursors } from "../kafka/consumer_groups/deletions.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
@@ -115,6 +116,13 @@ async function alterOffsets(
           group: groupId,
           log: replica.logs.name(logId) ?? "",
           count,
+        });
+      }
+      // Kafka's response has no field for a remark.
+      for (const effect of await describeRevivedJobs(raftGroup, call, move)) {
+        raftGroup.warn?.("the reset of a share group revives canceled jobs", {
+          group: groupId,
+          effect,
         });
       }
     }

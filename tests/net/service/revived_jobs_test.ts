@@ -1,0 +1,36 @@
+/** Tests what the plan of a reset says about canceled jobs. */
+import assert from "node:assert/strict";
+import { withClient } from "./atomic_writes/fixture.ts";
+
+const CURSOR = { log: "jobs", cursor: "workers" };
+
+Deno.test("cursors.reset() counts the canceled and replaced jobs that run again", () =>
+  withClient(async (client) => {
+    const reset = async (position, mode = "dry_run") =>
+      (await client.cursors.reset({ ...CURSOR, ...position }, mode)).remarks;
+    const queue = client.queue("jobs");
+    await queue.add("done", { id: "done" });
+    const worker = queue.work(() => "sent");
+    await queue.waitFor("done");
+    await worker.close();
+    assert.deepEqual(await reset({ start: "earliest" }), []);
+
+    await queue.addBulk(["a", "b"].map((id) => ({ id, data: id })));
+    await queue.cancel("a");
+    await queue.add("newer", { id: "b", replace: true });
+    const other = client.queue("jobs", { queue: "audit" });
+    await other.cancel("done");
+    const both = ['this runs 2 canceled or replaced jobs of log "jobs" again'];
+    assert.deepEqual(await reset({ start: "earliest" }), both);
+    assert.deepEqual(await reset({ start: "offset", offset: 2 }), [
+      'this runs 1 canceled or replaced job of log "jobs" again',
+    ]);
+
+    // A job stays canceled through a reset that skips it, but not through one that runs it.
+    assert.deepEqual(await reset({ start: "latest" }, "do"), []);
+    await queue.get("a");
+    assert.deepEqual(await reset({ start: "earliest" }, "do"), both);
+    assert.equal((await queue.get("a")).state, "ready");
+    await queue.cancel("done");
+    assert.match((await reset({ start: "earliest" }))[0], /runs 1 canceled/);
+  }));

@@ -35,6 +35,9 @@ export interface RecordOptions {
    * queue, measured by this machine's clock. It replaces their
    * `proglog-not-before` header. Other consumers get the records immediately. A
    * negative delay counts as 0. Defaults to no delay.
+   *
+   * The append fails with `invalid_argument` if every queue of the topic ignores
+   * delays, as that of a share group does by default.
    */
   readonly delayMs?: number;
 }

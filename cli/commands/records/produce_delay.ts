@@ -15,8 +15,8 @@ interface DelayOptions {
 
 /**
  * Throws `invalid_argument` if all queues of the target ignore delays, and warns if some
- * do. The leader applies this rule only to jobs with IDs: in other records, it cannot tell
- * a delay from a header that a Kafka producer or a copy has written.
+ * do. The leader refuses such records too, but not in a conditional append, and only after
+ * the command has read its input.
  */
 export async function checkDelayApplies(
   client: ProglogClient,

@@ -45,6 +45,7 @@ import {
 import { findQueue } from "../queues/setup/open_queue.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend } from "../records/admit_append.ts";
+import { checkDelayedRecords } from "../records/delayed_records.ts";
 import { toProposal, type ValidatedRecords } from "../records/produce.ts";
 import { distribute, type Distribution } from "../topic_records/distribute.ts";
 import { findTombstoneCopies } from "../topic_records/tombstones.ts";
@@ -316,7 +317,8 @@ export class Resolver {
       { log: "", records: encoded, producerId: 0n, sequence: 0 },
       this.#raftGroup.getRecordBytesMax(logId),
     );
-    const error = admitAppend(this.#raftGroup.replica, { logId, records });
+    const error = admitAppend(this.#raftGroup.replica, { logId, records }) ??
+      checkDelayedRecords(this.#raftGroup, logId, records);
     if (error !== undefined) throw error;
     return { records, count };
   }

@@ -18,6 +18,7 @@ import type { Node } from "../node.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { admitAppend } from "./admit_append.ts";
+import { checkDelayedRecords } from "./delayed_records.ts";
 import { appendSparse } from "./sparse_append.ts";
 
 /**
@@ -125,6 +126,12 @@ async function appendNow(
       planned?.recordBytesMax ?? raftGroup.getRecordBytesMax(logId),
     );
     const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
+    // A copy or a restore expects an offset, and must reproduce its records as they are.
+    const mayBeCopy = proposal.expectedOffset !== undefined;
+    const delayError = mayBeCopy
+      ? undefined
+      : checkDelayedRecords(raftGroup, logId, proposal.records);
+    if (delayError !== undefined) throw delayError;
     const error = admitAppend(raftGroup.replica, {
       logId,
       records: proposal.records,

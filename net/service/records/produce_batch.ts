@@ -7,6 +7,7 @@ import { checkRecords } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ProduceResponse } from "../types.ts";
 import { checkCompactedRecords } from "./compacted_records.ts";
+import { checkDelayedRecords } from "./delayed_records.ts";
 import {
   append,
   type CallContext,
@@ -36,6 +37,10 @@ export function batchableRecords(
   if (!validation.ok || validation.count === 0) return undefined;
   if (validation.longestBytes > raftGroup.recordBytesMax) return undefined;
   if (checkCompactedRecords(raftGroup, log, records) !== undefined) {
+    return undefined;
+  }
+  const logId = raftGroup.replica.logs.findId(log);
+  if (checkDelayedRecords(raftGroup, logId, records) !== undefined) {
     return undefined;
   }
   return { records, count: validation.count };

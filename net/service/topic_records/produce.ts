@@ -25,6 +25,7 @@ import { runOnLeader } from "../requests/dispatcher.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { checkCompactedRecords } from "../records/compacted_records.ts";
+import { checkDelayedRecords } from "../records/delayed_records.ts";
 import { append, toProposal } from "../records/produce.ts";
 import { checkTopicName } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
@@ -144,7 +145,8 @@ class TopicAppend {
         this.#raftGroup.replica.logs.findId(log),
       ),
     );
-    const error = checkCompactedRecords(this.#raftGroup, log, records);
+    const error = checkCompactedRecords(this.#raftGroup, log, records) ??
+      checkDelayedRecords(this.#raftGroup, this.#topic.logIds[0], records);
     if (error !== undefined) throw error;
     return records;
   }

@@ -44,11 +44,15 @@ export async function retryUntilStopped<T>(
 /**
  * Like `retryUntilStopped`, for the first requests of a command. It retries only
  * without a time limit and after an agent has responded, so that a wrong address fails.
+ * With `waitsForFirstAgent`, it also retries while no agent responds.
  */
 export function retryAtStartup<T>(
   client: ProglogClient,
   operation: () => Promise<T>,
-  options: OutageOptions & { readonly reconnectTimeoutMs: number },
+  options: OutageOptions & {
+    readonly reconnectTimeoutMs: number;
+    readonly waitsForFirstAgent?: boolean;
+  },
 ): Promise<T | undefined> {
   return retryUntilStopped(operation, {
     ...options,
@@ -56,6 +60,7 @@ export function retryAtStartup<T>(
       waitsAtStartup(error, {
         pool: { hasReachedCluster: client.clusterId !== undefined },
         mayWaitAtStartup: options.reconnectTimeoutMs === Infinity,
+        waitsForFirstAgent: options.waitsForFirstAgent,
       }),
   });
 }

@@ -206,6 +206,7 @@ export class WorkSession implements JobSource {
       ...deps,
       reconnectTimeoutMs: Infinity,
       mayWaitAtStartup: options.mayWaitAtStartup,
+      waitsForFirstAgent: true,
       onWarning: ({ cause }) => this.#reportOutage(asProglogError(cause)),
     });
     this.#logId = options.logId ?? 0;
@@ -218,8 +219,8 @@ export class WorkSession implements JobSource {
 
   /**
    * Runs the session, and resolves after `close`. Rejects on a non-retryable
-   * error, or if the first call or the final results exceed the client's
-   * timeout.
+   * error, or if the final results exceed the client's timeout. So does the first
+   * call, unless `mayWaitAtStartup` is set.
    */
   async run(): Promise<void> {
     try {

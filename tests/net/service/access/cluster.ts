@@ -360,7 +360,8 @@ export class AccessNode {
       clusterId: "cluster",
       raftStatus: () => replica.status(),
       members: () => ({ nowMs: 0, members: [] }),
-      transferLeader: ({ to }) => transferLeader(replica, to, timers),
+      transferLeader: ({ to }) =>
+        transferLeader(replica, to, { host: timers, members: [] }),
       removeNode: (request) =>
         removeNode(replica, request, {
           host: timers,

@@ -155,6 +155,8 @@ Deno.test("a share group is a work queue", async (t) => {
   await t.step("a delay is refused if no queue would apply it", async () => {
     const { jobs } = await start("prompt");
     await assert.rejects(jobs.add(1, { delayMs: HOUR_MS }), /ignores delays/);
+    const delayed = { log: "prompt", delayMs: HOUR_MS };
+    await assert.rejects(client.produce("x", delayed), /ignores delays/);
     const line = "produce --topic prompt --delay 1h x";
     const { code, err } = await cluster.run(line.split(" "));
     assert.equal(code, 1);

@@ -7,6 +7,8 @@ import { readU64, writeU64 } from "./bytes.ts";
 import { ProglogError } from "../errors.ts";
 
 const TEXT_BYTES_MAX = 255;
+/** Maximum size of one UTF-16 code unit in UTF-8. */
+const UTF8_BYTES_PER_UNIT_MAX = 3;
 const VARINT_BYTES_MAX = 8;
 
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -71,7 +73,8 @@ export class ByteWriter {
    * it exceeds 255 bytes.
    */
   text(value: string): void {
-    this.#ensureCapacity(1 + TEXT_BYTES_MAX);
+    const sizeMax = UTF8_BYTES_PER_UNIT_MAX * value.length;
+    this.#ensureCapacity(1 + Math.min(sizeMax, TEXT_BYTES_MAX));
     const start = this.#length + 1;
     if (this.#tryWriteAscii(value, start)) return;
     const target = this.#bytes.subarray(start, start + TEXT_BYTES_MAX);

@@ -138,3 +138,31 @@ export function encodeShortText(text: string): Uint8Array {
   }
   return bytes;
 }
+
+/** Returns the size of a string in UTF-8. For ASCII, it allocates nothing. */
+export function utf8Bytes(text: string): number {
+  for (let at = 0; at < text.length; at++) {
+    if (text.charCodeAt(at) >= 0x80) return encodeShortText(text).length;
+  }
+  return text.length;
+}
+
+/**
+ * Writes a string as UTF-8, and returns the position after it. The buffer must have
+ * room for `utf8Bytes(text)` bytes. For ASCII, it allocates nothing.
+ */
+export function writeShortText(
+  bytes: Uint8Array,
+  start: number,
+  text: string,
+): number {
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code >= 0x80) {
+      const target = bytes.subarray(start);
+      return start + new TextEncoder().encodeInto(text, target).written;
+    }
+    bytes[start + at] = code;
+  }
+  return start + text.length;
+}

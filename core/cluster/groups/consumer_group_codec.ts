@@ -247,8 +247,3 @@ export function* readGroup(reader: ByteReader): Steps<StoredGroup> {
     offsets,
   };
 }
-
-/** Returns the size of a string in UTF-8. */
-export function utf8Bytes(text: string): number {
-  return text === "" ? 0 : utf8Encoder.encode(text).length;
-}

@@ -2,11 +2,11 @@
  * Limits the number and size of the consumer groups, in total and for each owner.
  * The sizes decide whether a command is rejected, so their formulas are permanent.
  */
+import { utf8Bytes } from "../../bytes/bytes.ts";
 import {
   CONSUMER_GROUP_BYTES_MAX,
   CONSUMER_GROUP_COUNT_MAX,
 } from "../../limits.ts";
-import { utf8Bytes } from "./consumer_group_codec.ts";
 import type {
   Generation,
   GroupIdentity,

@@ -33,6 +33,7 @@
  * come from clients and may follow lost entries, so a command that does not fit the
  * state gets an error. The assertions check only this file's own transitions.
  */
+import { utf8Bytes } from "../../bytes/bytes.ts";
 import { assert } from "../../assert.ts";
 import type { ByteWriter } from "../../bytes/byte_codec.ts";
 import type { LogId } from "../../ids.ts";
@@ -45,7 +46,7 @@ import {
 import type { ReadonlyLinkedSet } from "../../collections/linked_map.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { ALLOW_GAPS } from "../logs/compaction_settings.ts";
-import { type GroupCommit, utf8Bytes } from "../groups/consumer_group_codec.ts";
+import type { GroupCommit } from "../groups/consumer_group_codec.ts";
 import type { ConsumerGroups } from "../groups/consumer_groups.ts";
 import { FEATURES } from "../features/feature_levels.ts";
 import {

@@ -13,7 +13,7 @@
  * has no `proglog-dead-log` header, so version 0.2.0 does not requeue it as an
  * empty job.
  */
-import { concatBytes } from "../../bytes/bytes.ts";
+import { concatBytes, encodeShortText } from "../../bytes/bytes.ts";
 import { DEAD_HEADERS } from "./job_headers.ts";
 import { encodeRecords, type NewRecord, type RecordHeader } from "./record.ts";
 import { checkRecords, decodeRecord } from "./record_walk.ts";
@@ -29,6 +29,8 @@ const SPLIT_HEADERS = {
 const PART_OVERHEAD_BYTES = 48;
 /** Minimum size of a part's value, regardless of the maximum record size. */
 const PART_BYTES_MIN = 64;
+
+const decoder = new TextDecoder();
 
 /** Describes where and why a job failed. */
 export interface JobFailure {
@@ -105,7 +107,7 @@ export function decodeLetterHead(record: NewRecord): LetterHead | undefined {
   const takeHeader = (name: string): string | undefined => {
     const index = headers.findLastIndex((header) => header.name === name);
     if (index === -1) return undefined;
-    return new TextDecoder().decode(headers.splice(index, 1)[0]?.value);
+    return decoder.decode(headers.splice(index, 1)[0]?.value);
   };
   const isSplit = findKindHeaderName(record) === SPLIT_HEADERS.parts;
   const log = takeHeader(isSplit ? SPLIT_HEADERS.log : DEAD_HEADERS.log);
@@ -154,7 +156,7 @@ export function joinLetterParts(
 }
 
 function createHeader(name: string, value: string | number): RecordHeader {
-  return { name, value: new TextEncoder().encode(`${value}`) };
+  return { name, value: encodeShortText(`${value}`) };
 }
 
 /**

@@ -22,8 +22,9 @@
  * Validation and decoding are in record_walk.ts.
  */
 import {
-  encodeShortText,
+  utf8Bytes,
   varintLength,
+  writeShortText,
   writeVarint,
 } from "../../bytes/bytes.ts";
 
@@ -115,38 +116,33 @@ export function encodeRecords(
   }
   const bytes = new Uint8Array(length);
   let at = 0;
-  for (const { record, headerNames, bodyLength } of measuredRecords) {
+  for (const { record, bodyLength } of measuredRecords) {
     at = writeTagAndLength(bytes, at, { tag: RECORD_TAG, length: bodyLength });
-    at = writeBody(bytes, at, { record, headerNames });
+    at = writeBody(bytes, at, record);
   }
   return bytes;
 }
 
 function measureRecord(record: NewRecord) {
-  const headerNames = (record.headers ?? []).map(({ name }) =>
-    encodeShortText(name)
-  );
-  let bodyLength = fieldLength(record.value) + fieldLength(record.key);
+  let bodyLength = fieldLength(record.value.length) +
+    fieldLength(record.key?.length);
   if (record.type) bodyLength += 1 + varintLength(record.type);
   if (record.timestampMs) {
     bodyLength += 1 + varintLength(Math.abs(record.timestampMs));
   }
   const flags = getStoredFlags(record);
   if (flags) bodyLength += 1 + varintLength(flags);
-  (record.headers ?? []).forEach((header, i) => {
-    const length = headerLength(header, headerNames[i]);
+  for (const header of record.headers ?? []) {
+    const length = headerLength(header);
     bodyLength += 1 + varintLength(length) + length;
-  });
-  return { record, headerNames, bodyLength };
+  }
+  return { record, bodyLength };
 }
 
 function writeBody(
   bytes: Uint8Array,
   start: number,
-  { record, headerNames }: {
-    readonly record: NewRecord;
-    readonly headerNames: readonly Uint8Array[];
-  },
+  record: NewRecord,
 ): number {
   let at = writeField(bytes, start, { tag: VALUE_TAG, value: record.value });
   if (record.type) {
@@ -154,16 +150,9 @@ function writeBody(
     at = writeVarint(bytes, at + 1, record.type);
   }
   at = writeField(bytes, at, { tag: KEY_TAG, value: record.key });
-  (record.headers ?? []).forEach((header, i) => {
-    const length = headerLength(header, headerNames[i]);
-    at = writeTagAndLength(bytes, at, { tag: HEADER_TAG, length });
-    at = writeField(bytes, at, { tag: HEADER_NAME_TAG, value: headerNames[i] });
-    at = writeField(bytes, at, { tag: HEADER_VALUE_TAG, value: header.value });
-    if (hasNullValue(header)) {
-      bytes[at++] = HEADER_NULL_TAG;
-      bytes[at++] = 1;
-    }
-  });
+  for (const header of record.headers ?? []) {
+    at = writeHeader(bytes, at, header);
+  }
   const { timestampMs = 0 } = record;
   if (timestampMs > 0) {
     bytes[at] = TIMESTAMP_TAG;
@@ -177,6 +166,26 @@ function writeBody(
   if (timestampMs < 0) {
     bytes[at] = PRE_EPOCH_TAG;
     at = writeVarint(bytes, at + 1, -timestampMs);
+  }
+  return at;
+}
+
+function writeHeader(
+  bytes: Uint8Array,
+  start: number,
+  header: RecordHeader,
+): number {
+  const { name, value } = header;
+  const length = headerLength(header);
+  let at = writeTagAndLength(bytes, start, { tag: HEADER_TAG, length });
+  if (name !== "") {
+    const field = { tag: HEADER_NAME_TAG, length: utf8Bytes(name) };
+    at = writeShortText(bytes, writeTagAndLength(bytes, at, field), name);
+  }
+  at = writeField(bytes, at, { tag: HEADER_VALUE_TAG, value });
+  if (hasNullValue(header)) {
+    bytes[at++] = HEADER_NULL_TAG;
+    bytes[at++] = 1;
   }
   return at;
 }
@@ -234,17 +243,16 @@ export function normalizeHeader(header: RecordHeader): RecordHeader {
   return hasNullValue(header) ? { name, value, isNull: true } : { name, value };
 }
 
-function headerLength(
-  header: RecordHeader,
-  name: Uint8Array | undefined,
-): number {
-  const valueLength = hasNullValue(header) ? 2 : fieldLength(header.value);
-  return fieldLength(name) + valueLength;
+function headerLength(header: RecordHeader): number {
+  const { name, value } = header;
+  const valueLength = hasNullValue(header) ? 2 : fieldLength(value.length);
+  return fieldLength(utf8Bytes(name)) + valueLength;
 }
 
-function fieldLength(value: Uint8Array | undefined): number {
-  if (value === undefined || value.length === 0) return 0;
-  return 1 + varintLength(value.length) + value.length;
+/** Returns the size of a length-delimited field, which is omitted if it is empty. */
+function fieldLength(contentLength = 0): number {
+  if (contentLength === 0) return 0;
+  return 1 + varintLength(contentLength) + contentLength;
 }
 
 /**

@@ -24,6 +24,8 @@ import {
   ZERO_TIMESTAMP_FLAG,
 } from "./record.ts";
 
+const decoder = new TextDecoder();
+
 /** The reason why bytes are not valid records. */
 export type RecordFault =
   | "not_a_record" // a top-level field other than field 11
@@ -314,7 +316,7 @@ export class RecordCursor {
       const bodyAt = this.#at;
       at = this.#skipField(tag, bodyAt, end);
       const content = this.bytes.subarray(skipVarint(this.bytes, bodyAt), at);
-      if (tag === HEADER_NAME_TAG) name = new TextDecoder().decode(content);
+      if (tag === HEADER_NAME_TAG) name = decoder.decode(content);
       if (tag === HEADER_VALUE_TAG) value = content;
       if (tag === HEADER_NULL_TAG) isNull = this.#readVarint(bodyAt, end) !== 0;
     }

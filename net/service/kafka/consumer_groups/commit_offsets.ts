@@ -1,5 +1,5 @@
 /** Commits the offsets of a consumer group on the leader. */
-import { utf8Bytes } from "../../../../core/cluster/groups/consumer_group_codec.ts";
+import { utf8Bytes } from "../../../../core/bytes/bytes.ts";
 import type {
   CommittedOffset,
   GroupIdentity,

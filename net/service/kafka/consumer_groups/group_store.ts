@@ -1,9 +1,9 @@
 /** Authorizes access to consumer groups, and writes their generations. */
+import { utf8Bytes } from "../../../../core/bytes/bytes.ts";
 import {
   type ConsumerGroupCommand,
   encodeGeneration,
   encodeGroupCommand,
-  utf8Bytes,
 } from "../../../../core/cluster/groups/consumer_group_codec.ts";
 import type {
   GroupIdentity,

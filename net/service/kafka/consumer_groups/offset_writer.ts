@@ -3,10 +3,8 @@
  * a time, and the commits that arrive meanwhile share the next one. Commits are
  * applied in the order of their arrival.
  */
-import {
-  type GroupCommit,
-  utf8Bytes,
-} from "../../../../core/cluster/groups/consumer_group_codec.ts";
+import { utf8Bytes } from "../../../../core/bytes/bytes.ts";
+import type { GroupCommit } from "../../../../core/cluster/groups/consumer_group_codec.ts";
 import { groupBytes } from "../../../../core/cluster/groups/consumer_group_quota.ts";
 import type {
   CommittedOffset,

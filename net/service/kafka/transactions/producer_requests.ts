@@ -3,11 +3,9 @@
  * Each request is admitted and proposed without a wait in between, so commands are
  * applied in the order of their admission.
  */
+import { utf8Bytes } from "../../../../core/bytes/bytes.ts";
 import { assert } from "../../../../core/assert.ts";
-import {
-  type GroupCommit,
-  utf8Bytes,
-} from "../../../../core/cluster/groups/consumer_group_codec.ts";
+import type { GroupCommit } from "../../../../core/cluster/groups/consumer_group_codec.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { TransactionResult } from "../../../../core/cluster/transactions/commands.ts";
 import type { ProducerEpoch } from "../../../../core/cluster/transactions/types.ts";

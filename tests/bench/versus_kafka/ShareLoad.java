@@ -8,6 +8,8 @@ import java.util.Random;
 import java.util.Scanner;
 import java.util.Set;
 import java.util.concurrent.CyclicBarrier;
+import org.apache.kafka.clients.consumer.AcknowledgeType;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -23,6 +25,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  *   <li>{@code accept ADDRESS TOPIC COUNT GROUP CONSUMERS} consumes until the broker has confirmed
  *       COUNT acceptances. The clock starts when every consumer has received records, so joins are
  *       not measured.
+ *   <li>{@code reject ADDRESS TOPIC COUNT GROUP CONSUMERS} does the same, but rejects each record.
  * </ul>
  */
 public final class ShareLoad {
@@ -31,6 +34,7 @@ public final class ShareLoad {
 
   private final Map<Integer, BitSet> confirmed = new HashMap<>();
   private final int targetCount;
+  private final boolean rejects;
   private int count;
   private int startCount;
   private long startNanos;
@@ -43,7 +47,8 @@ public final class ShareLoad {
         int count = Integer.parseInt(words[3]);
         System.out.println(words[0].equals("write")
             ? write(words[1], words[2], count)
-            : new ShareLoad(count).accept(words[1], words[2], words[4], Integer.parseInt(words[5])));
+            : new ShareLoad(words[0], count)
+                .measure(words[1], words[2], words[4], Integer.parseInt(words[5])));
       }
     });
   }
@@ -65,11 +70,12 @@ public final class ShareLoad {
     return count * 1e9 / (System.nanoTime() - startNanos);
   }
 
-  private ShareLoad(int targetCount) {
+  private ShareLoad(String command, int targetCount) {
+    this.rejects = command.equals("reject");
     this.targetCount = targetCount;
   }
 
-  private double accept(String address, String topic, String group, int consumerCount)
+  private double measure(String address, String topic, String group, int consumerCount)
       throws InterruptedException {
     var barrier = new CyclicBarrier(consumerCount, this::startClock);
     var threads = new ArrayList<Thread>();
@@ -84,21 +90,29 @@ public final class ShareLoad {
 
   private void consume(String address, String topic, String group, CyclicBarrier barrier) {
     var settings = Harness.settings("bootstrap.servers=" + address, "group.id=" + group);
+    if (rejects) settings.put("share.acknowledgement.mode", "explicit");
     var bytes = new ByteArrayDeserializer();
     try (var consumer = new KafkaShareConsumer<>(settings, bytes, bytes)) {
       consumer.setAcknowledgementCommitCallback(this::confirm);
       consumer.subscribe(List.of(topic));
-      while (consumer.poll(POLL_TIMEOUT).isEmpty()) continue;
+      while (poll(consumer).isEmpty()) continue;
       consumer.commitSync();
       barrier.await();
       while (rate == 0) {
-        for (var record : consumer.poll(POLL_TIMEOUT)) {
+        for (var record : poll(consumer)) {
           if (record.value().length != VALUE_BYTES) throw new AssertionError("Altered: " + record);
         }
       }
     } catch (Throwable error) {
       Harness.fail(error);
     }
+  }
+
+  /** Returns the next records. Unless they are rejected, the next poll accepts them. */
+  private ConsumerRecords<byte[], byte[]> poll(KafkaShareConsumer<byte[], byte[]> consumer) {
+    var records = consumer.poll(POLL_TIMEOUT);
+    if (rejects) records.forEach(record -> consumer.acknowledge(record, AcknowledgeType.REJECT));
+    return records;
   }
 
   private synchronized void startClock() {
@@ -113,7 +127,7 @@ public final class ShareLoad {
     offsets.forEach((partition, all) -> {
       var seen = confirmed.computeIfAbsent(partition.partition(), index -> new BitSet());
       for (long offset : all) {
-        if (seen.get((int) offset)) Harness.fail(new AssertionError("Accepted twice: " + offset));
+        if (seen.get((int) offset)) Harness.fail(new AssertionError("Acknowledged twice: " + offset));
         seen.set((int) offset);
       }
       count += all.size();

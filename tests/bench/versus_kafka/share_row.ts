@@ -15,8 +15,15 @@ const BACKLOG_RECORDS = 400_000;
 const MEASURED_SHARE = 0.9;
 const RUN_TIMEOUT_MS = 300_000;
 
+/** The commands of ShareLoad.java, each with the lowest ratio to Kafka that meets its goal. */
+const LOADS = [
+  { command: "accept", consumers: 1, ratioMin: 0.8 },
+  { command: "accept", consumers: 16, ratioMin: 0.8 },
+  { command: "reject", consumers: 1, ratioMin: 1 },
+];
+
 /**
- * Compares the rates at which 1 and 16 consumers accept a backlog of 1 KiB records, with
+ * Compares the rates at which consumers accept or reject a backlog of 1 KiB records, with
  * one partition for each consumer. Each run uses a new group.
  */
 export async function measureShareGroups(
@@ -42,7 +49,7 @@ export async function measureShareGroups(
   };
   const count = Math.ceil(BACKLOG_RECORDS * scale);
   const measuredCount = Math.floor(count * MEASURED_SHARE);
-  for (const consumers of [1, 16]) {
+  for (const { command, consumers, ratioMin } of LOADS) {
     await using stack = new AsyncDisposableStack();
     const subjects: { broker: Broker; topic: string }[] = [];
     for (const broker of [proglog, kafka]) {
@@ -57,7 +64,7 @@ export async function measureShareGroups(
       await using admin = await connect(broker);
       await startAtEarliest(admin, [group]);
       return await run(
-        "accept",
+        command,
         broker,
         topic,
         measuredCount,
@@ -66,9 +73,9 @@ export async function measureShareGroups(
       );
     });
     report({
-      work: `a share group of ${consumers} accepts records of 1 KiB`,
+      work: `a share group of ${consumers} ${command}s records of 1 KiB`,
       ...compareRates(ours!, theirs!),
-      goal: ["at least", 0.8],
+      goal: ["at least", ratioMin],
     });
   }
 }

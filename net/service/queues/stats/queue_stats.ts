@@ -128,13 +128,14 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
     ? dueOffsets
     : [firstOpen];
   const jobs = listOldestStored(input, { isAlone: candidates.length === 0 });
-  const retry = queue?.mover.oldestRetries.find(state.store);
+  const retry = queue?.mover.oldestRetries.find();
+  if (isCold(retry)) return retry;
   if (retry !== undefined) {
-    const { offset, attempts, firstDueMs } = retry;
+    const { offset, attempts, dueMs } = retry;
     jobs.push({
       offset,
       attempts: state.failed.get(offset)?.attempts ?? attempts,
-      ageMs: Math.max(0, nowMs - firstDueMs),
+      ageMs: Math.max(0, nowMs - dueMs),
       worker: queue?.describe(offset)?.worker,
     });
   }

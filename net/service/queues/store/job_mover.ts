@@ -18,6 +18,7 @@ import {
 } from "../../../../core/cluster/queues/store_state.ts";
 import type { Scheduler } from "../../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
+import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { GroupReplica } from "../../replica.ts";
 import { JobParking, type JobParkingOptions } from "./job_parking.ts";
@@ -59,6 +60,7 @@ export interface JobMoverOptions extends JobParkingOptions {
   readonly replica: GroupReplica;
   readonly writer: StoreWriter;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
   /** The queue's part of the leader's memory for jobs. */
@@ -96,7 +98,7 @@ interface Task {
 
 /** The background work on the store of one queue. */
 export class JobMover implements StoreView {
-  readonly oldestRetries: OldestRetries = new OldestRetries();
+  readonly oldestRetries: OldestRetries;
   readonly #options: JobMoverOptions;
   readonly #parking: JobParking;
   readonly #tasks: readonly Task[];
@@ -126,6 +128,7 @@ export class JobMover implements StoreView {
   constructor(options: JobMoverOptions) {
     const { store } = options.writer;
     this.#options = options;
+    this.oldestRetries = new OldestRetries({ ...options, store });
     this.#parking = new JobParking(options);
     this.#firstTimer = findEarliest(store.queue.store.summary.runs);
     this.#hadChains = store.queue.store.summary.chainCount > 0;

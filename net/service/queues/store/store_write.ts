@@ -80,7 +80,7 @@ export class StoreWrite {
   readonly forgotten: number[] = [];
   /** The jobs that the write makes active. Their records are omitted. */
   readonly returned: PlacedJob[] = [];
-  /** The failed jobs that the write stores as waiting. */
+  /** The failed jobs whose entries the write stores. */
   readonly retries: StoredJob[] = [];
   /** The waiting jobs whose entries the write deletes or replaces. */
   readonly removed: number[] = [];
@@ -186,6 +186,7 @@ export class StoreWrite {
   copy(job: StoredJob): void {
     this.#copies.push({ offset: job.offset, index: this.#records.length });
     this.put(toJobKey(job.offset), STORED_JOB, job);
+    if (job.attempts > 0) this.retries.push(job);
   }
 
   /** Makes a waiting job active. */

@@ -7,7 +7,8 @@
  * is divided into shares so that one kind of write cannot starve a more
  * important one:
  *
- * 1. Copies of ledger entries, which let a ledger be trimmed, must leave eight shares.
+ * 1. Copies of ledger entries, which let a ledger be trimmed, and deletions of
+ *    stored jobs must leave eight shares.
  * 2. The periodic entries that let lifetimes pass must leave four shares.
  * 3. Packs, which take the live records of old segments, and saved copies of
  *    discarded entries must leave two shares.
@@ -140,7 +141,7 @@ export class DiskSpace {
     return this.#reserve.sizeBytes > 4 * this.#shareBytes;
   }
 
-  /** The part of the reserve that copies of ledger entries may use. */
+  /** The part of the reserve that copies of ledger entries and deletions of jobs may use. */
   get spareBytes(): number {
     return Math.max(0, this.#reserve.sizeBytes - 8 * this.#shareBytes);
   }

@@ -7,8 +7,9 @@ import type { Plan } from "../../core/cluster/retention/plan.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId, Offset } from "../../core/ids.ts";
 import { getLogId } from "./logs/live_logs.ts";
+import type { LeaderQueue } from "./queues/leader_queue.ts";
 import { endStoredJobs, expireDeadJobs } from "./queues/store/store_cleanup.ts";
-import { deleteOrphanedStores } from "./queues/store_sweeper.ts";
+import { deleteOrphanedStores, reclaimIfFull } from "./queues/store_sweeper.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { ServedLog } from "./replica.ts";
 
@@ -17,6 +18,12 @@ export interface TrimBound {
   readonly startOffset: Offset;
   /** The time from which `startOffset` follows, if the operator has named one. */
   readonly beforeTimeMs?: number | undefined;
+}
+
+/** A trim that has been committed. */
+interface CommittedTrim extends TrimBound {
+  /** The start of the log before the trim. */
+  readonly lowestOffset: number;
 }
 
 /** Trims a log, unless it already starts that late, and the stores of its queues. */
@@ -31,15 +38,13 @@ export async function trimWithJobs(
 }
 
 /**
- * Deletes the stored jobs that a committed trim covers. `lowestOffset` is the start of the
- * log before it. After a failure, the same trim completes the work.
+ * Deletes the stored jobs that a committed trim covers. After a failure, the same trim
+ * completes the work.
  */
 export async function trimStores(
   { replica, consumers }: RaftGroup,
   logId: LogId,
-  { startOffset, lowestOffset, beforeTimeMs = Infinity }: TrimBound & {
-    readonly lowestOffset: number;
-  },
+  bound: CommittedTrim,
 ): Promise<void> {
   try {
     await deleteOrphanedStores(replica, logId);
@@ -49,20 +54,13 @@ export async function trimStores(
       const isEmpty =
         countStoredJobs(store) + store.endedCount + store.summary.dead === 0;
       if (isEmpty && !consumers.queues.get(state)?.storeWriter.isBusy) continue;
-      const { storeWriter, mover } = consumers.queues.open(state);
-      await mover.waitForLoad();
-      await endStoredJobs(storeWriter, {
-        // Retention may have deleted the record of a job that is younger than the time.
-        selects: ({ offset, appendTimeMs }) =>
-          offset < startOffset &&
-          (offset >= lowestOffset || appendTimeMs < beforeTimeMs),
-        outcome: "dropped",
-      });
-      await mover.forget([...store.returned.keys()]);
-      await expireDeadJobs(storeWriter, {
-        lowestOffset: startOffset,
-        scope: "all",
-      });
+      const { version } = store.summary;
+      try {
+        await trimStore(consumers.queues.open(state), bound);
+      } finally {
+        // If the reserve has run out, the space of the deleted jobs refills it.
+        if (store.summary.version > version) await reclaimIfFull(replica);
+      }
     }
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
@@ -72,6 +70,26 @@ export async function trimStores(
       { cause, outcome: "unknown" },
     );
   }
+}
+
+async function trimStore(
+  { state, storeWriter, mover }: LeaderQueue,
+  { startOffset, lowestOffset, beforeTimeMs = Infinity }: CommittedTrim,
+): Promise<void> {
+  await mover.waitForLoad();
+  await endStoredJobs(storeWriter, {
+    // Retention may have deleted the record of a job that is younger than the time.
+    selects: ({ offset, appendTimeMs }) =>
+      offset < startOffset &&
+      (offset >= lowestOffset || appendTimeMs < beforeTimeMs),
+    outcome: "dropped",
+    // A trim that exhausts the reserve of a full disk must have freed some space by then.
+    afterStep: () => mover.forget([...state.store.returned.keys()]),
+  });
+  await expireDeadJobs(storeWriter, {
+    lowestOffset: startOffset,
+    scope: "all",
+  });
 }
 
 /** Adds to the plan of a trim that it covers the stored jobs of some logs. */

@@ -112,6 +112,7 @@ export function fakeGroup(): GroupReplica {
     atomicWriter: {
       execute: reject,
       flush: () => Promise.resolve(),
+      publish: () => true,
       keyWatches: new KeyWatches(sections.topics),
     },
     retention: { bytesMax: Infinity, ageMaxMs: Infinity },

@@ -48,6 +48,9 @@ export interface AtomicWriterParts {
   readonly space: Pick<DiskSpace, "spareBytes">;
 }
 
+/** The disk space that a write may take: only free space, or also a part of the reserve. */
+export type Space = "free" | "reserve";
+
 /** The operations of `Proposals` that disregard holds. */
 export interface ProposalQueue extends EntryOwner {
   readonly failedCount: number;
@@ -56,7 +59,7 @@ export interface ProposalQueue extends EntryOwner {
   checkAdmission(
     proposal: Proposal,
     logId: LogId,
-    space?: "free" | "reserve",
+    space?: Space,
   ): ProglogError | undefined;
   enqueue(proposal: Proposal, logId: LogId): Promise<Accepted>;
   enqueueCommand(entry: AtomicEntry): Promise<CommandResult>;
@@ -100,9 +103,9 @@ export class AtomicWriter {
   }
 
   /**
-   * The size up to which a write that only copies ledger entries may use the reserve, or
-   * Infinity unless space is short. Such a write precedes the trim of a ledger. Its
-   * entries stay unpublished until there is space, so each snapshot holds them too.
+   * The size up to which a write that frees space may use the reserve, or Infinity unless
+   * space is short. Such a write copies ledger entries before a trim, or deletes stored
+   * jobs. Its records take that size again, in their log or in each snapshot.
    */
   get copyBytesMax(): number {
     if (this.#queue.spaceError === undefined) return Infinity;
@@ -129,15 +132,22 @@ export class AtomicWriter {
    *
    * If `watch` is invalidated before the command is queued, it rejects with
    * `overloaded`. Otherwise the watch is closed at that point, and stays valid.
+   *
+   * If `space` is "reserve", a command of up to `copyBytesMax` is accepted on a full disk.
    */
-  async execute(command: AtomicCommand, watch?: KeyWatch): Promise<Uint8Array> {
+  async execute(
+    command: AtomicCommand,
+    watch?: KeyWatch,
+    space: Space = isCopy(command) ? "reserve" : "free",
+  ): Promise<Uint8Array> {
     const { sections } = this.#parts;
     const bytes = encodeAtomicCommand(command);
     const appends = isWrite(command) ? command.appends : [];
     const logIds = listTargetLogs(command);
     const sizeBytes = bytes.length + logIds.length * REQUEST_OVERHEAD_BYTES;
     const encoded = { section: ATOMIC_WRITES, bytes };
-    const mayUseReserve = isCopy(command) && bytes.length <= this.copyBytesMax;
+    const mayUseReserve = space === "reserve" &&
+      bytes.length <= this.copyBytesMax;
     const error = this.#queue.checkAdmission(
       { records: bytes, count: 0 },
       DEFAULT_LOG_ID,
@@ -280,14 +290,19 @@ export class AtomicWriter {
       (index <= applied.index || index > lastIndex || term !== leadership.term);
   }
 
-  /** Queues the parts of a log that are not in flight, and reports whether all are now. */
-  publish(logId: LogId): boolean {
+  /**
+   * Queues the parts of a log that are not in flight, and reports whether all are now. If
+   * `space` is "reserve", they may take the spare part of the reserve of a full disk.
+   */
+  publish(logId: LogId, space: Space = "free"): boolean {
     const { sections, pendingEntries: { producers } } = this.#parts;
     const parts = sections.atomicWrites.listParts(logId);
     // Damaged entries may have published the parts of a suspended replica.
     if (parts.length === 0 || sections.isSuspended) return true;
     const inFlightCount = producers.countPending(logId, PUBLISHER_ID);
+    let spareBytes = this.#parts.space.spareBytes;
     for (const { id, count, records } of parts.slice(inFlightCount)) {
+      spareBytes -= records.length;
       const producer = { id: PUBLISHER_ID, sequence: id };
       const proposal = {
         records,
@@ -296,7 +311,8 @@ export class AtomicWriter {
         isImmutable: true,
         isFlowControlled: true,
       };
-      if (this.#queue.checkAdmission(proposal, logId) !== undefined) {
+      const allowed = spareBytes >= 0 ? space : "free";
+      if (this.#queue.checkAdmission(proposal, logId, allowed) !== undefined) {
         this.#publishedGeneration = undefined;
         return false;
       }

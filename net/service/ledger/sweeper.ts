@@ -12,6 +12,7 @@
  *    ends first, the backup fails (backup_operations.ts).
  * 5. While disk space is short, the sweeper examines entries of any age. The copies then
  *    use the reserve, so it makes them only if the trim frees much more than they take.
+ *    If they exceed the reserve, it proceeds in steps, and each trim refills the reserve.
  */
 import { encodeShortText } from "../../../core/bytes/bytes.ts";
 import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
@@ -23,6 +24,7 @@ import { COMPACTION_DELAY_MAX_MS } from "../../../core/replica/health/backup_lea
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { waitForPublication } from "../records/publication.ts";
 import { executeCommand } from "../replica.ts";
 import { type LedgerEntry, ledgerMissingError, toCopy } from "./types.ts";
 
@@ -56,6 +58,14 @@ export interface SweeperOptions {
   readonly fail: (cause: unknown) => void;
 }
 
+/** A ledger that is being swept. */
+interface SweptLedger {
+  readonly ownerId: LogId;
+  readonly id: LogId;
+  /** The offset after its last old entry. */
+  readonly oldEnd: number;
+}
+
 /** The periodic sweep of all ledgers. It runs until it is stopped. */
 export class LedgerSweeper {
   readonly #options: SweeperOptions;
@@ -64,6 +74,8 @@ export class LedgerSweeper {
   #backupSinceMs: number | undefined;
   /** The last search for space in each ledger, if it found none. */
   readonly #failedSearches = new Map<LogId, { end: number; atMs: number }>();
+  /** The offset up to which each ledger is being swept for space. */
+  readonly #targetEnds = new Map<LogId, number>();
   #cancelTimer: (() => void) | undefined;
 
   constructor(options: SweeperOptions) {
@@ -140,9 +152,12 @@ export class LedgerSweeper {
     );
     const from = log.lowestOffset;
     const isShortOfSpace = replica.atomicWriter.copyBytesMax < Infinity;
-    if (!isShortOfSpace) this.#failedSearches.clear();
+    if (!isShortOfSpace) {
+      this.#failedSearches.clear();
+      this.#targetEnds.clear();
+    }
     const end = isShortOfSpace
-      ? await this.#searchForSpace({ ownerId, id, oldEnd }, term)
+      ? await this.#planStep({ ownerId, id, oldEnd }, term)
       : Math.min(oldEnd, from + PASS_ENTRIES_MAX);
     if (end <= from) return false;
     const entries = ledgers.scan(ownerId, { from, end }, term);
@@ -153,15 +168,34 @@ export class LedgerSweeper {
   }
 
   /**
-   * Returns the end of the sweep that gains the most space with copies that fit into
-   * the reserve, or 0 if none gains any.
+   * Returns the end of the next step of a sweep for space. Its copies fit into the
+   * reserve. It is not after the start of the ledger if no step is possible or useful.
    */
+  async #planStep(ledger: SweptLedger, term: AbortSignal): Promise<number> {
+    const { replica, ledgers } = this.#raftGroup;
+    const { ownerId, id, oldEnd } = ledger;
+    const from = replica.logById(id).lowestOffset;
+    let end = this.#targetEnds.get(id) ?? 0;
+    const isUnderWay = end > from;
+    if (!isUnderWay) end = await this.#searchForSpace(ledger, term);
+    this.#targetEnds.set(id, end);
+    if (end <= from) return 0;
+    // The copies of earlier steps count against the limit until they are published.
+    if (isUnderWay && replica.atomicWriter.publish(id, "reserve")) {
+      await waitForPublication(this.#raftGroup, [id], { signal: term });
+    }
+    // The limit falls as the copies are written.
+    let roomBytes = replica.atomicWriter.copyBytesMax / 2;
+    for await (const entry of ledgers.scan(ownerId, { from, end }, term)) {
+      roomBytes -= await this.#measureCopy(entry, oldEnd, term);
+      if (roomBytes < 0) return entry.offset;
+    }
+    return end;
+  }
+
+  /** Returns the end of the sweep that gains the most space, or 0 if none gains any. */
   async #searchForSpace(
-    { ownerId, id, oldEnd }: {
-      readonly ownerId: LogId;
-      readonly id: LogId;
-      readonly oldEnd: number;
-    },
+    { ownerId, id, oldEnd }: SweptLedger,
     term: AbortSignal,
   ): Promise<number> {
     const { replica, ledgers, clock } = this.#raftGroup;
@@ -171,18 +205,13 @@ export class LedgerSweeper {
     if (last?.end === end && search.atMs - last.atMs < SEARCH_PAUSE_MS) {
       return 0;
     }
-    // The limit falls as the copies are written.
-    const copyBytesMax = replica.atomicWriter.copyBytesMax / 2;
     const range = { from: 0, end: replica.logById(id).endOffset };
     let best = { end: 0, gainBytes: 0 };
     let [count, copiedBytes, freedBytes] = [0, 0, 0];
     for await (const entry of ledgers.scan(ownerId, range, term)) {
-      const kept = await this.#findNeeded(entry, oldEnd, term);
-      const isCopied = kept !== undefined && await this.#isNewest(entry, term);
-      const keptBytes = isCopied ? measureEntry(kept) : 0;
+      const keptBytes = await this.#measureCopy(entry, oldEnd, term);
       copiedBytes += keptBytes;
       freedBytes += measureEntry(entry) - keptBytes;
-      if (copiedBytes > copyBytesMax) break;
       const gainBytes = freedBytes - GAIN_FACTOR_MIN * copiedBytes;
       if (gainBytes > best.gainBytes) {
         best = { end: entry.offset + 1, gainBytes };
@@ -192,6 +221,17 @@ export class LedgerSweeper {
     }
     if (best.end === 0) this.#failedSearches.set(id, search);
     return best.end;
+  }
+
+  /** Returns the size of the copy that a sweep would make of an entry, or 0. */
+  async #measureCopy(
+    entry: LedgerEntry,
+    oldEnd: number,
+    term: AbortSignal,
+  ): Promise<number> {
+    const kept = await this.#findNeeded(entry, oldEnd, term);
+    const isCopied = kept !== undefined && await this.#isNewest(entry, term);
+    return isCopied ? measureEntry(kept) : 0;
   }
 
   /** Reports whether a pause of retention or a backup keeps a ledger from being trimmed. */

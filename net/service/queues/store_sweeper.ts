@@ -99,10 +99,14 @@ export class StoreSweeper {
     const lowestOffset = replica.logs.startOffset(state.logId) ?? 0;
     const isExamined = lowestOffset === (this.#examinedOffsets.get(state) ?? 0);
     if (summary.dead === 0 || isExamined || needsRepair) return;
-    await expireDeadJobs(queues.open(state).storeWriter, {
-      lowestOffset,
-      scope: "oldest",
-    });
+    try {
+      await expireDeadJobs(queues.open(state).storeWriter, {
+        lowestOffset,
+        scope: "oldest",
+      });
+    } finally {
+      if (state.store.summary.dead < summary.dead) await reclaimIfFull(replica);
+    }
     this.#examinedOffsets.set(state, lowestOffset);
   }
 }
@@ -115,6 +119,15 @@ export async function deleteOrphanedStores(
   for (const id of replica.logs.listHidden(ownerId)) {
     if (isOrphanedStore(replica, id)) await deleteLog(replica, id);
   }
+}
+
+/**
+ * Requests an erasure if disk space is short. Only compaction frees the space of deleted
+ * jobs, and their tombstones are too small to make it due.
+ */
+export async function reclaimIfFull(replica: GroupReplica): Promise<void> {
+  if (replica.atomicWriter.copyBytesMax === Infinity) return;
+  await executeCommand(replica, replica.createEraseCommand());
 }
 
 function isOrphanedStore({ logs, queues }: GroupReplica, id: LogId): boolean {

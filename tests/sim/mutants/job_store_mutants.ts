@@ -12,6 +12,8 @@ const SIMULATOR = "tests/sim/queue/queue_sim_test.ts";
 const MOVER_TEST = `tests/${QUEUES}/store/job_mover_test.ts`;
 const TIMERS_TEST = `tests/${QUEUES}/store/timers_test.ts`;
 const CLEANUP_TEST = `tests/${QUEUES}/store/store_cleanup_test.ts`;
+const FULL_DISK_TEST = `tests/${QUEUES}/store/full_disk_test.ts`;
+const OLDEST_TEST = `tests/${QUEUES}/store/oldest_retries_test.ts`;
 const REPAIR_TEST = `tests/${QUEUES}/store/store_repair_test.ts`;
 
 export const JOB_STORE_MUTANTS: readonly Mutant[] = [
@@ -104,6 +106,21 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
     file: `${QUEUES}/store_sweeper.ts`,
     find: "name === storeName(ownerId, epoch)",
     replace: "name === storeName(ownerId, epoch + 1)",
+  }),
+  mutant("keep_deleted_jobs_on_a_full_disk", FULL_DISK_TEST, {
+    file: `${QUEUES}/store_sweeper.ts`,
+    find: "await executeCommand(replica, replica.createEraseCommand());",
+    replace: "",
+  }),
+  mutant("omit_the_retries_of_an_earlier_leader", OLDEST_TEST, {
+    file: `${QUEUES}/store/oldest_retries.ts`,
+    find: "mayHaveJobs ? BEFORE_ALL : AFTER_ALL",
+    replace: "AFTER_ALL",
+  }),
+  mutant("never_resume_a_key_whose_chain_has_ended", MOVER_TEST, {
+    file: MOVER,
+    find: "dispatcher.resumeKey(key);",
+    replace: "void key;",
   }),
   mutant("salvage_a_job_that_has_ended", REPAIR_TEST, {
     file: REPAIR,

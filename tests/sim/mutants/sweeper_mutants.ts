@@ -21,9 +21,15 @@ export const SWEEPER_MUTANTS: readonly Mutant[] = [
     find: "space.canAdvanceClock)",
     replace: "false)",
   }),
+  mutant("search_for_space_only_as_far_as_one_step", FULL_DISK_TEST, {
+    file,
+    find: "copiedBytes += keptBytes;",
+    replace: `copiedBytes += keptBytes;
+      if (copiedBytes > replica.atomicWriter.copyBytesMax / 2) break;`,
+  }),
   mutant("copy_ledger_entries_with_the_whole_reserve", FULL_DISK_TEST, {
     file: "core/replica/proposals/atomic_writer.ts",
-    find: " && bytes.length <= this.copyBytesMax",
-    replace: "",
+    find: "bytes.length <= this.copyBytesMax",
+    replace: "true",
   }),
 ];

@@ -98,6 +98,8 @@ export class JobStore {
   async waitForEnd(scheduler: Scheduler): Promise<number> {
     const { log } = this;
     if (log === undefined) return 0;
+    // A write that was decided before a disk filled up must not hold back deletions.
+    this.#replica.atomicWriter.publish(log.id!, "reserve");
     await waitForPublication({ scheduler, replica: this.#replica }, [log.id!]);
     return log.endOffset;
   }

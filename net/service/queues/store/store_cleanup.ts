@@ -1,4 +1,7 @@
-/** Deletes from a store what has ended, has been trimmed or has expired. */
+/**
+ * Deletes from a store what has ended, has been trimmed or has expired. These writes may
+ * use the reserve of a full disk.
+ */
 import { readWhenWarm } from "../../cold_reads.ts";
 import { decodeJob, decodeValue, type StoreRecord } from "./job_store.ts";
 import {
@@ -27,6 +30,7 @@ export async function forgetEndedJobs(
   const { store, signal } = write;
   const { returned } = store.queue.store;
   const ended = [...offsets].filter((it) => returned.get(it)?.isOpen === false);
+  write.space = "reserve";
   for (const offset of ended) {
     if (write.isFull) return;
     if (write.summary.chainCount > 0) {
@@ -84,9 +88,11 @@ export async function visitRecords(
  */
 export async function endStoredJobs(
   writer: StoreWriter,
-  { selects, outcome }: {
+  { selects, outcome, afterStep }: {
     readonly selects: (job: PlacedJob) => boolean;
     readonly outcome: "dropped" | "done";
+    /** Called after each step of the scan, which may have ended some jobs. */
+    readonly afterStep?: () => Promise<void>;
   },
 ): Promise<void> {
   const selectsRecord = (record: StoreRecord): boolean =>
@@ -98,7 +104,11 @@ export async function endStoredJobs(
         const { write } = draft;
         const job = decodeJob(record)!;
         const { offset } = job;
-        if (!write.store.queue.store.returned.has(offset)) write.takeBack(job);
+        write.space = "reserve";
+        if (!write.store.queue.store.returned.has(offset)) {
+          // The job ends in this write, so its reason would only take space.
+          write.takeBack({ ...job, reason: "" });
+        }
         write.outcomes.push(
           outcome === "done"
             ? { kind: outcome, offset, count: 1 }
@@ -107,6 +117,7 @@ export async function endStoredJobs(
         return true;
       })
     );
+    await afterStep?.();
   }
 }
 
@@ -130,6 +141,7 @@ export async function expireDeadJobs(
     const from: number = next;
     next = await writer.run(async (draft) => {
       const { write } = draft;
+      write.space = "reserve";
       const position = await visitRecords(
         draft,
         { from, selects },

@@ -27,6 +27,7 @@ import {
   type NewRecord,
   TOMBSTONE_FLAG,
 } from "../../../../core/log/record/record.ts";
+import type { Space } from "../../../../core/replica/proposals/atomic_writer.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
 import type { Ledgers } from "../../ledger/ledgers.ts";
 import type { NewEntry } from "../../ledger/types.ts";
@@ -55,6 +56,10 @@ export const MOVED_JOBS_MAX = 2_000;
 export const MOVED_BYTES_MAX = 2 * 1024 * 1024;
 /** The number of records at which a write is full. */
 const RECORDS_THRESHOLD = 8_000;
+/** The approximate size that the end of a job, or a tombstone, adds to a command. */
+const ITEM_BYTES = 32;
+/** The part of the spare reserve at which a write is full. Later writes need the rest. */
+const RESERVE_FRACTION = 1 / 4;
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -96,6 +101,8 @@ export class StoreWrite {
   letterCount = 0;
   /** The records for the dead-letter log. They are the first append. */
   letters: Omit<AtomicAppend, "position"> | undefined;
+  /** "reserve" if the write deletes jobs, so that it must work on a full disk. */
+  space: Space = "free";
   readonly #host: StoreWriteHost;
   readonly #initialSummary: StoreSummary;
   readonly #records: NewRecord[] = [];
@@ -115,7 +122,16 @@ export class StoreWrite {
   get isFull(): boolean {
     const count = this.parked.length + this.returned.length;
     return count >= MOVED_JOBS_MAX || this.#sizeBytes >= MOVED_BYTES_MAX ||
-      this.#records.length >= RECORDS_THRESHOLD;
+      this.#records.length >= RECORDS_THRESHOLD || this.#fillsReserve;
+  }
+
+  /** Whether the write has taken its part of the reserve of a full disk. */
+  get #fillsReserve(): boolean {
+    if (this.space === "free") return false;
+    const itemCount = this.#records.length + this.outcomes.length;
+    const sizeBytes = this.#sizeBytes + itemCount * ITEM_BYTES;
+    const { copyBytesMax } = this.#host.replica.atomicWriter;
+    return sizeBytes > RESERVE_FRACTION * copyBytesMax;
   }
 
   /** Whether the write has no effect. */
@@ -213,7 +229,7 @@ export class StoreWrite {
       });
     }
     const change = this.#toChange(basePosition);
-    const parts = { appends, jobs: this.completed, change };
+    const parts = { appends, jobs: this.completed, change, space: this.space };
     const { kind } = await ledgers.withLocks(this.ledgerEntries, () => {
       this.signal.throwIfAborted();
       return ledgers.write(parts, this.ledgerEntries);

@@ -27,6 +27,20 @@ Deno.test("LedgerSweeper frees a full disk when lifetimes pass, and keeps the ot
     await write("new");
   }));
 
+Deno.test("LedgerSweeper frees expired entries behind more live ones than one step may copy", () =>
+  withSmallDisks(async ({ fixture, write, get, fill, pass, isFull }) => {
+    for (let n = 0; n < 12; n++) await write(`live${n}`);
+    for (let n = 0; n < 26; n++) await write(`r${n}`, { ttlMs: HOUR_MS / 4 });
+    await fill();
+    await pass(HOUR_MS / 2);
+    await fixture.sleep(2 * PASS_MS);
+    assert.equal((await get("r25"))?.offset, undefined);
+    assert.equal(isFull(), false);
+    for (let n = 0; n < 12; n++) {
+      assert.equal((await get(`live${n}`)).value.length, 10_000);
+    }
+  }));
+
 Deno.test("LedgerSweeper frees nothing early on a full disk after a jump of the wall clock", () =>
   withSmallDisks(async ({ fixture, write, get, fill, jump, pass }) => {
     for (let n = 0; n < 20; n++) await write(`r${n}`, { ttlMs: 3 * HOUR_MS });

@@ -25,6 +25,10 @@ export function interceptWrites(group, commit) {
       execute: (...args) =>
         commit(() => atomicWriter.execute(...args), "atomic"),
       flush: (...args) => commit(() => atomicWriter.flush(...args)),
+      publish: (...args) => atomicWriter.publish(...args),
+      get copyBytesMax() {
+        return atomicWriter.copyBytesMax;
+      },
     },
   };
 }

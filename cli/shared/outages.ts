@@ -44,15 +44,11 @@ export async function retryUntilStopped<T>(
 /**
  * Like `retryUntilStopped`, for the first requests of a command. It retries only
  * without a time limit and after an agent has responded, so that a wrong address fails.
- * With `waitsForFirstAgent`, it also retries while no agent responds.
  */
 export function retryAtStartup<T>(
   client: ProglogClient,
   operation: () => Promise<T>,
-  options: OutageOptions & {
-    readonly reconnectTimeoutMs: number;
-    readonly waitsForFirstAgent?: boolean;
-  },
+  options: OutageOptions & { readonly reconnectTimeoutMs: number },
 ): Promise<T | undefined> {
   return retryUntilStopped(operation, {
     ...options,
@@ -60,7 +56,6 @@ export function retryAtStartup<T>(
       waitsAtStartup(error, {
         pool: { hasReachedCluster: client.clusterId !== undefined },
         mayWaitAtStartup: options.reconnectTimeoutMs === Infinity,
-        waitsForFirstAgent: options.waitsForFirstAgent,
       }),
   });
 }

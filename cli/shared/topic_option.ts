@@ -112,22 +112,20 @@ type LogValues = {
   partition?: number | number[];
 };
 
-/**
- * Replaces --topic and --partition with their log, for a task that covers only one log.
- *
- * @param run Calls the lookup with a client. By default it does so once.
- */
+/** Replaces --topic and --partition with their log, for a task that covers only one log. */
 export async function usePartitionLog(
   command: CommandWith<ClientValues & LogValues>,
-  run = (lookUp: (client: ProglogClient) => Promise<string>) =>
-    withClient(readClientOptions(command), lookUp),
 ): Promise<void> {
   checkPartitionOption(command);
   const { topic, partition = [] } = command.opts();
   const [first, ...others] = [partition].flat();
   if (others.length > 0) command.error("specify only one --partition");
   if (topic === undefined) return;
-  const value = await run((client) => findPartitionLog(client, topic, first));
+  const options = readClientOptions(command);
+  const value = await withClient(
+    options,
+    (client) => findPartitionLog(client, topic, first),
+  );
   setOption(command, "log", { value });
   setOption(command, "topic", { value: undefined });
 }

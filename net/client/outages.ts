@@ -3,7 +3,7 @@
  * it. Requests use `retryDuringOutage`. Streams use its `OutagePolicy` directly:
  *
  * 1. The first response must arrive within the client's timeout, so that a wrong
- *    address fails. See `waitsAtStartup` for the exceptions.
+ *    address fails. See `waitsAtStartup` for the exception.
  * 2. After that, each outage may last `reconnectTimeoutMs`, which can be
  *    Infinity.
  * 3. Any other error ends the operation immediately. If the agents now
@@ -11,7 +11,6 @@
  */
 import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock } from "../../core/env.ts";
-import type { ErrorKind } from "../../core/error_kinds.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
@@ -28,17 +27,6 @@ const WARNING_THRESHOLD_MS = 3_000;
 const WARNING_INTERVAL_MS = 60_000;
 /** The time without a failure after which an idle reader has recovered. */
 const RECOVERY_MS = 2_000;
-
-/** The kinds of connection errors that suggest wrong TLS settings, and not an absent agent. */
-const TLS_MISMATCH_KINDS: ReadonlySet<unknown> = new Set<ErrorKind>([
-  "certificate_host",
-  "handshake_closed",
-  "handshake_failure",
-  "no_tls",
-  "server_certificate",
-  "server_untrusted",
-  "wants_tls",
-]);
 
 /** A callback that receives the warnings of a long-running operation. */
 export type WarningListener = (warning: ProglogError) => void;
@@ -135,23 +123,18 @@ interface StartupOptions {
   readonly pool?: { readonly hasReachedCluster: boolean };
   /** Whether the caller has set no time limit for outages. */
   readonly mayWaitAtStartup?: boolean;
-  /** Whether the operation may start before any agent does, as a worker may. */
-  readonly waitsForFirstAgent?: boolean | undefined;
 }
 
 /**
  * Reports whether an operation waits for an outage that precedes its first response.
- * It does if it has no time limit, and either the addresses are known to be valid or it
- * waits for the first agent.
+ * It does if it has no time limit, and the addresses are known to be valid.
  */
 export function waitsAtStartup(
   failure: ProglogError,
-  { pool, mayWaitAtStartup = false, waitsForFirstAgent = false }:
-    StartupOptions,
+  { pool, mayWaitAtStartup = false }: StartupOptions,
 ): boolean {
-  if (!mayWaitAtStartup || !isOutage(failure)) return false;
-  if (pool?.hasReachedCluster || failure.code === "overloaded") return true;
-  return waitsForFirstAgent && !TLS_MISMATCH_KINDS.has(failure.details["kind"]);
+  return mayWaitAtStartup && isOutage(failure) &&
+    (pool?.hasReachedCluster === true || failure.code === "overloaded");
 }
 
 /** Settles like `operation`, or resolves to undefined when the signal is aborted. */

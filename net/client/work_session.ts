@@ -206,7 +206,6 @@ export class WorkSession implements JobSource {
       ...deps,
       reconnectTimeoutMs: Infinity,
       mayWaitAtStartup: options.mayWaitAtStartup,
-      waitsForFirstAgent: true,
       onWarning: ({ cause }) => this.#reportOutage(asProglogError(cause)),
     });
     this.#logId = options.logId ?? 0;
@@ -219,8 +218,8 @@ export class WorkSession implements JobSource {
 
   /**
    * Runs the session, and resolves after `close`. Rejects on a non-retryable
-   * error, or if the final results exceed the client's timeout. So does the first
-   * call, unless `mayWaitAtStartup` is set.
+   * error, or if the first call or the final results exceed the client's
+   * timeout.
    */
   async run(): Promise<void> {
     try {

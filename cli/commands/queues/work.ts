@@ -54,17 +54,8 @@ import {
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
-  return declareWorkCommand().action(async (log, options, cmd) => {
-    if (options.partition !== undefined && options.requeue) {
-      await usePartitionLog(cmd);
-    } else if (options.partition !== undefined) {
-      // No job has started yet, so a signal may end the process.
-      const { signal } = new AbortController();
-      await usePartitionLog(
-        cmd,
-        async (task) => (await waitForCluster(cmd, signal, task))!,
-      );
-    }
+  return declareWorkCommand().action(async (log, { partition }, cmd) => {
+    if (partition !== undefined) await usePartitionLog(cmd);
     await work(readSource(log, cmd), cmd);
   });
 }
@@ -200,7 +191,15 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
   });
   const reconnectTimeoutMs = readReconnectTimeoutMs(command);
   const prepare = <T>(task: (client: ProglogClient) => Promise<T>) =>
-    waitForCluster(command, shutdown.stop, task);
+    withClient(
+      readClientOptions(command),
+      (client, onWait) =>
+        retryAtStartup(client, () => task(client), {
+          signal: shutdown.stop,
+          onWait,
+          reconnectTimeoutMs,
+        }),
+    );
   const target = to === undefined
     ? undefined
     : await prepare(async (client) => {
@@ -253,27 +252,6 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
     await runner.waitUntilIdle();
   }
   runner.failure.throwIfAborted();
-}
-
-/**
- * Runs a request that precedes the start of the worker, and waits through an outage as the
- * worker does. Returns undefined if the signal ends the wait.
- */
-function waitForCluster<T>(
-  command: WorkCommand,
-  signal: AbortSignal,
-  task: (client: ProglogClient) => Promise<T>,
-): Promise<T | undefined> {
-  return withClient(
-    readClientOptions(command),
-    (client, onWait) =>
-      retryAtStartup(client, () => task(client), {
-        signal,
-        onWait,
-        reconnectTimeoutMs: readReconnectTimeoutMs(command),
-        waitsForFirstAgent: true,
-      }),
-  );
 }
 
 function parseLease(text: string): Parsed<number> {

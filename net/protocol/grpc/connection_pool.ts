@@ -47,6 +47,8 @@ export class ConnectionPool {
   readonly #dialling = new Map<string, PendingDial>();
   /** The outdated connections that stay in use, because their replacement failed. */
   readonly #retained = new WeakSet<PooledConnection>();
+  /** The connection that was opened last, to any address. */
+  #newest: PooledConnection | undefined;
   #isClosed = false;
 
   constructor(options: PoolOptions) {
@@ -79,7 +81,8 @@ export class ConnectionPool {
       isUsable(client)
     );
     const outdated = usable.filter((connection) =>
-      connection.isOutdated?.() && !this.#retained.has(connection)
+      connection.isOutdated?.() &&
+      !(this.#mayFallBack && this.#retained.has(connection))
     );
     const connections = usable.filter((connection) =>
       !outdated.includes(connection)
@@ -163,7 +166,15 @@ export class ConnectionPool {
     } else this.#connections.delete(address);
   }
 
-  /** Dials a successor of outdated connections. If that fails, they remain in use. */
+  /**
+   * Whether outdated connections may remain in use. They may not once the current
+   * credentials have worked, because calls would then return to a former identity.
+   */
+  get #mayFallBack(): boolean {
+    return this.#newest?.isOutdated?.() ?? true;
+  }
+
+  /** Dials a successor of outdated connections. If that fails, they may remain in use. */
   async #dialReplacement(
     address: string,
     outdated: readonly PooledConnection[],
@@ -171,6 +182,7 @@ export class ConnectionPool {
     try {
       return await this.#dialOnce(address);
     } catch (error) {
+      if (!this.#mayFallBack) throw error;
       for (const connection of outdated) this.#retained.add(connection);
       const fallback = outdated.find(({ client }) => isUsable(client));
       if (fallback === undefined) throw error;
@@ -195,6 +207,7 @@ export class ConnectionPool {
    */
   async #dial(address: string): Promise<PooledConnection> {
     const connection = await this.#options.dial(address);
+    this.#newest = connection;
     if (this.#isClosed) connection.close();
     else {
       this.#setConnections(address, [

@@ -20,7 +20,7 @@ function setUp() {
     });
   };
   const pool = new ConnectionPool({ dial, callsMax: 10 });
-  return { server, acquire: () => pool.acquire("a:1") };
+  return { server, acquire: (address = "a:1") => pool.acquire(address) };
 }
 
 Deno.test("ConnectionPool replaces an outdated connection, and closes it after its calls", async () => {
@@ -43,4 +43,17 @@ Deno.test("ConnectionPool keeps an outdated connection if it cannot open another
   Object.assign(server, { version: 2, accepts: false });
   for (let call = 0; call < 3; call++) assert.equal(await acquire(), old);
   assert.equal(server.dialCount, 2);
+});
+
+Deno.test("ConnectionPool does not return to outdated connections after it has used a newer one", async () => {
+  const { server, acquire } = setUp();
+  await acquire("a:1");
+  await acquire("b:1");
+  Object.assign(server, { version: 2, accepts: false });
+  await acquire("a:1");
+  server.accepts = true;
+  await acquire("c:1");
+  server.accepts = false;
+  await assert.rejects(acquire("a:1"), /Rejected/);
+  await assert.rejects(acquire("b:1"), /Rejected/);
 });

@@ -312,8 +312,8 @@ export class SecurityPart implements Part {
 
   /**
    * Throws `invalid_argument` if a new server certificate would fail connections that
-   * the current one serves. The advertised host matters only to a node with peers: the
-   * clients of a single node may reach it by any name.
+   * the current one serves. The host and the CA matter only to a node with peers: the
+   * clients of a single node may reach it by any name, and may trust other CAs.
    */
   #rejectUnusableServer(
     files: CertificateFiles,
@@ -322,18 +322,27 @@ export class SecurityPart implements Part {
       readonly hasPeers: boolean;
     },
   ): void {
-    const findProblem = (cert: string): string | undefined => {
-      const mismatch = hasPeers
-        ? findAdvertisedHostMismatch(this.#options, cert)
-        : undefined;
-      return mismatch === undefined
-        ? findPurposeProblem(cert, "serverAuth")
-        : `it ${mismatch.problem}. To repair it, ${mismatch.remedy}`;
-    };
+    // Either file counts, because the two are not reloaded at the same moment.
+    const ca = concatPem(this.#peerTls!.ca, material.ca);
+    const findProblem = (cert: string): string | undefined =>
+      findPurposeProblem(cert, "serverAuth") ??
+        (hasPeers ? this.#findServerProblemForPeers({ cert, ca }) : undefined);
     const problem = findProblem(material.cert);
     if (problem === undefined) return;
     if (findProblem(this.#tls!.cert) !== undefined) return;
     throw unusableCertificateError(files, problem);
+  }
+
+  /** Returns the reason why an agent that trusts `ca` would reject a server certificate. */
+  #findServerProblemForPeers(
+    material: Pick<CertificateMaterial, "cert" | "ca">,
+  ): string | undefined {
+    const mismatch = findAdvertisedHostMismatch(this.#options, material.cert);
+    if (mismatch !== undefined) {
+      return `it ${mismatch.problem}. To repair it, ${mismatch.remedy}`;
+    }
+    const problem = findChainProblem(material, this.#host.clock.wallMs());
+    return problem && `other agents would reject it: ${problem}`;
   }
 
   /**

@@ -41,6 +41,8 @@ export function watchCertificate(options: CertificateWatchOptions): Watch {
     paths: [files.certFile, files.keyFile, files.caFile],
     scheduler,
     ...(options.pollMs === undefined ? {} : { pollMs: options.pollMs }),
+    // A certificate from a CA with a fast clock becomes valid within seconds.
+    firstRetryPolls: 3,
     onSettled: () => Promise.resolve(reload(options)),
   });
 }

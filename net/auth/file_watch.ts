@@ -8,10 +8,10 @@ import type { Scheduler } from "../../core/env.ts";
 
 const POLL_MS_DEFAULT = 2_000;
 /**
- * Number of polls after which unusable files are loaded again: five minutes at
+ * Maximum number of polls after which unusable files are loaded again: five minutes at
  * the default interval.
  */
-const RETRY_INTERVAL_POLLS = 150;
+const RETRY_POLLS_MAX = 150;
 
 /** The options of {@link watchFiles}. */
 export interface FileWatchOptions {
@@ -19,10 +19,12 @@ export interface FileWatchOptions {
   readonly scheduler: Scheduler;
   /** The polling interval. Defaults to 2 seconds. */
   readonly pollMs?: number;
+  /** The number of polls before the first retry. It doubles up to the default, 150. */
+  readonly firstRetryPolls?: number;
   /**
    * Called after a change, once the files are identical in two consecutive
    * polls. It must not reject. It returns "retry" if the files are unusable,
-   * and is then called again every few minutes.
+   * and is then called again later.
    */
   readonly onSettled: () => Promise<"done" | "retry">;
 }
@@ -36,10 +38,12 @@ export interface Watch {
 /** Polls files for changes, and returns a handle that stops polling. */
 export function watchFiles(options: FileWatchOptions): Watch {
   const { scheduler, pollMs = POLL_MS_DEFAULT } = options;
+  const { firstRetryPolls = RETRY_POLLS_MAX } = options;
   let handledSignature = computeSignature(options.paths);
   let previousSignature = handledSignature;
   let isStopped = false;
   let pollsUntilRetry = Infinity;
+  let retryPolls = firstRetryPolls;
   let cancelTimer = scheduler.after(pollMs, poll);
 
   async function poll(): Promise<void> {
@@ -51,9 +55,12 @@ export function watchFiles(options: FileWatchOptions): Watch {
       isStable &&
       (currentSignature !== handledSignature || pollsUntilRetry <= 0)
     ) {
+      retryPolls = currentSignature === handledSignature
+        ? Math.min(2 * retryPolls, RETRY_POLLS_MAX)
+        : firstRetryPolls;
       handledSignature = currentSignature;
       const outcome = await options.onSettled();
-      pollsUntilRetry = outcome === "retry" ? RETRY_INTERVAL_POLLS : Infinity;
+      pollsUntilRetry = outcome === "retry" ? retryPolls : Infinity;
     }
     if (!isStopped) cancelTimer = scheduler.after(pollMs, poll);
   }

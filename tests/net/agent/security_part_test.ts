@@ -340,3 +340,35 @@ Deno.test("SecurityPart without peers reloads a server certificate for another h
     assert.equal(part.certificateProblem, undefined);
   });
 });
+
+Deno.test("SecurityPart with peers keeps its server certificate until it trusts the CA of the new one", async () => {
+  await withSecurity(
+    { validityDays: 90, bootstrapExpect: 3 },
+    async ({ part, directory, poll }) => {
+      const before = part.tls.cert;
+      const caDirectory = `${directory}/next`;
+      initSecurityFiles({ directory: caDirectory });
+      installCertificate(directory, "server", { caDirectory });
+      await poll();
+      assert.equal(part.tls.cert, before);
+      assert.match(part.certificateProblem, /not signed by the given CA/);
+      const nextCa = Deno.readTextFileSync(`${caDirectory}/ca.pem`);
+      Deno.writeTextFileSync(`${directory}/ca.pem`, nextCa, { append: true });
+      await poll();
+      assert.notEqual(part.tls.cert, before);
+    },
+  );
+});
+
+Deno.test("SecurityPart loads a certificate soon after it has become valid", async () => {
+  await withSecurity({ validityDays: 90 }, async (running) => {
+    const { part, directory, poll, passDays } = running;
+    const before = part.tls.cert;
+    renewCertificates({ directory, nowMs: Date.now() + DAY_MS });
+    await poll();
+    assert.match(part.certificateProblem, /is not valid before/);
+    await passDays(1);
+    await poll();
+    assert.notEqual(part.tls.cert, before);
+  });
+});

@@ -4,7 +4,7 @@ import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import type { KeyObject } from "node:crypto";
 import forge from "node-forge";
 import { readDer } from "./der.ts";
-import { parseBlocks } from "./pem.ts";
+import { decodeCertificates, parseBlocks } from "./pem.ts";
 
 const JKS_MAGIC = 0xfeedfeed;
 const JKS_KEY_TAG = 1;
@@ -22,8 +22,8 @@ export function parseKeyStore(bytes: Buffer, password: string): KeyStore {
   const blocks = parseBlocks({ path: "", text: bytes.toString() });
   if (blocks.length === 0) return parsePkcs12(bytes, password);
   const key = blocks.find(({ label }) => label.endsWith("PRIVATE KEY"))?.text;
-  const certificates = blocks.filter(({ label }) => label === "CERTIFICATE")
-    .map(({ text }) => new X509Certificate(text));
+  const certificates = decodeCertificates(bytes.toString())
+    .map((der) => new X509Certificate(der));
   return { certificates, readKey: (password) => decryptPem(key!, password) };
 }
 

@@ -212,6 +212,9 @@ function findRemedy(reason: string, config: ClientConfig): string {
   if (/does not name/.test(reason)) {
     return "use a name in it, or set ssl.endpoint.identification.algorithm to an empty value";
   }
+  if (/has not proved/.test(reason)) {
+    return "check that the address is the broker's, and that its key store has the key of its certificate";
+  }
   if (/cannot be checked/.test(reason)) {
     return "to accept any server, set enable.ssl.certificate.verification=false";
   }

@@ -114,7 +114,15 @@ function explainAlert(code: string): string {
  * for an unknown code.
  */
 function explainVerification(code: string, message = code): string {
+  // Node has no code for a violated name constraint.
+  if (message.endsWith("subtree violation")) {
+    return "the certificate has a name that its CA may not issue";
+  }
   switch (code) {
+    case "ERR_SSL_BAD_SIGNATURE":
+      return "the certificate is not the server's: it has not proved that it has the key";
+    case "PATH_LENGTH_EXCEEDED":
+      return "the certificate has more intermediate CAs than one of its CAs allows";
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
       // The runtime reports this code for each of these causes.
       return "the certificate is not signed by the given CA, or it has expired, or its algorithm is not supported, or its holder must also send the intermediate CA";
@@ -127,7 +135,7 @@ function explainVerification(code: string, message = code): string {
       // Node before 20.18 and 22.9 accepts only a root as a trust anchor.
       return "the certificate is not signed by the given CA alone: the CA file has its issuer, but not the root above it";
     case "CERT_HAS_EXPIRED":
-      return "the certificate has expired";
+      return "the certificate has expired, or one of its CAs has";
     case "CERT_NOT_YET_VALID":
       return "the certificate is not valid yet";
     case "INVALID_PURPOSE":

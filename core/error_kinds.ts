@@ -61,6 +61,7 @@ export type ErrorKind =
   | "follow"
   | "follow_directory"
   | "follow_pipe"
+  | "follower_silent"
   | "foreign_address"
   | "foreign_file"
   | "gaps_not_accepted"

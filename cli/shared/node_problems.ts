@@ -144,14 +144,18 @@ function* checkCertificates(
   if (tls && days < CERTIFICATE_DAYS_MIN) {
     yield {
       kind: "certificate",
-      summary: `has a certificate that expires in ${days} days`,
+      summary: `has a certificate that ${describeExpiry(days)}`,
     };
   }
   const caDays = Math.floor((Number(caEndsMs) - nowMs) / DAY_MS);
   if (Number(caEndsMs) > 0 && caDays < CERTIFICATE_DAYS_MIN) {
-    const state = caDays < 0 ? "has expired" : `expires in ${caDays} days`;
-    yield { kind: "ca", summary: `has a certificate whose CA ${state}` };
+    const summary = `has a certificate whose CA ${describeExpiry(caDays)}`;
+    yield { kind: "ca", summary };
   }
+}
+
+function describeExpiry(daysLeft: number): string {
+  return daysLeft < 0 ? "has expired" : `expires in ${daysLeft} days`;
 }
 
 /** Returns the ID of the transaction that keeps a node under disk pressure from freeing space. */

@@ -100,7 +100,9 @@ export class ThrottledLogger {
       const countField = suppressedCount > 1
         ? { left_out: suppressedCount - 1 }
         : {};
-      this.#logger[level](message, { ...fields, ...countField });
+      // The line gets the current time, although its condition may have ended.
+      const happened = "within the last minute";
+      this.#logger[level](message, { ...fields, ...countField, happened });
       this.#windows.set(key, { suppressedCount: 0, lastLine });
     }
   }

@@ -86,12 +86,12 @@ export interface UnaryCall {
   readonly deadlineMs: number;
 }
 
-/** Returns the error for a call that was abandoned because its agent hangs. */
+/** Returns the error for a call that was abandoned because its agent seems to hang. */
 export function unresponsiveError(address: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `The agent ${address} is not responding, and another agent is the leader`,
-    { outcome: "unknown" },
+    `The agent ${address} has not answered the request: it may hang, or be unable to reach the leader`,
+    { outcome: "unknown", details: { kind: "follower_silent" } },
   );
 }
 

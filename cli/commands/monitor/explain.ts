@@ -100,11 +100,15 @@ export async function explainAsJson(options: ClientOptions): Promise<string> {
 
 /** Formats an incident, its cause and the log lines that show it. */
 export function formatExplanation(
-  { timeMs, incident, cause, evidence }: Explanation,
+  { timeMs, incident, cause, isCauseUnknown, evidence }: Explanation,
 ): Line[] {
   return [
     { text: `${formatTimestamp(timeMs)}  ${incident}`, color: "bold" },
-    { text: `  because ${cause}` },
+    {
+      text: `  ${
+        isCauseUnknown ? "the cause is unknown:" : "because"
+      } ${cause}`,
+    },
     ...evidence.map((event): Line => ({
       text: `    ${formatEvent(event)}`,
       color: "dim",
@@ -135,12 +139,13 @@ function reportToJson({ explanations, events, findings }: IncidentReport) {
 
 /** Converts an explanation to its JSON output. */
 export function explanationToJson(
-  { timeMs, incident, cause, evidence }: Explanation,
+  { timeMs, incident, cause, isCauseUnknown, evidence }: Explanation,
 ) {
   return {
     time: new Date(timeMs).toISOString(),
     what: incident,
     why: cause,
+    ...(isCauseUnknown && { unexplained: true }),
     evidence: evidence.map(eventToJson),
   };
 }

@@ -15,6 +15,8 @@ export interface Explanation {
   readonly incident: string;
   /** The probable cause, in a sentence. */
   readonly cause: string;
+  /** Set if `cause` only says why the cause cannot be determined. */
+  readonly isCauseUnknown?: true;
   /** The log events that support the explanation. */
   readonly evidence: readonly TimelineEvent[];
 }
@@ -105,8 +107,9 @@ function explainMissingLeader(events: readonly TimelineEvent[]): Explanation[] {
     incident:
       `${campaign.node} stood for election, and no node has reported a leader since`,
     cause: nodes.size === 0
-      ? "the log lines show no cause; `proglog status` shows which nodes are missing"
+      ? "no log line shows one; `proglog status` shows which nodes are missing"
       : `${[...nodes].join(" and ")} stopped responding`,
+    ...(nodes.size === 0 && { isCauseUnknown: true }),
     evidence: [campaign, ...departures],
   }];
 }
@@ -168,7 +171,10 @@ interface LeaderChange {
   readonly timeline: Timeline;
 }
 
-type CauseWithEvidence = Pick<Explanation, "cause" | "evidence">;
+type CauseWithEvidence = Pick<
+  Explanation,
+  "cause" | "isCauseUnknown" | "evidence"
+>;
 
 /**
  * Returns the first cause that matches. Deliberate changes are tried first,
@@ -270,7 +276,7 @@ function detectRejectedCertificate(
   if (!timeline.rejectedNodes?.includes(leader)) return undefined;
   const cause =
     `${leader} is running, but its certificate is rejected, so its log lines from that time cannot be read`;
-  return { cause, evidence: [] };
+  return { cause, isCauseUnknown: true, evidence: [] };
 }
 
 /**
@@ -302,7 +308,7 @@ function detectCrash(
     : "before";
   return {
     cause:
-      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); it was restarted ${restart} the election`,
+      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); its current process started ${restart} the election`,
     evidence,
   };
 }
@@ -345,12 +351,13 @@ function detectMissingEvents(
   if (startedMs === undefined) {
     const cause =
       `${oldLeader} is unreachable now, so its log lines from that time cannot be read`;
-    return { cause, evidence: [] };
+    return { cause, isCauseUnknown: true, evidence: [] };
   }
   return {
     cause: startedMs <= current.timeMs
       ? `${oldLeader} was running, but its log lines from that time are no longer kept`
       : `${oldLeader} has been restarted since, so its log lines from that time are lost`,
+    isCauseUnknown: true,
     evidence: [],
   };
 }

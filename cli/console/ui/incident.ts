@@ -6,13 +6,14 @@ import { formatTime } from "./format.ts";
 
 /** Renders an incident with its cause and the log lines that support it. */
 export function Incident({ incident }: { readonly incident: Explanation }) {
-  const { what: summary, why: cause, evidence } = incident;
+  const { what: summary, why: cause, unexplained, evidence } = incident;
+  const lead = unexplained ? "the cause is unknown:" : "because";
   return html`
     <li>
       <time>${formatEventTime(incident)}</time>
       <div>
           <p><strong>${summary}</strong></p>
-          <p>because ${cause}</p>
+          <p>${lead} ${cause}</p>
           ${evidence.length > 0 && html`
             <details>
               <summary>Evidence</summary>

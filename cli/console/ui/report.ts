@@ -12,6 +12,8 @@ export interface Explanation {
   readonly what: string;
   /** The probable cause. The name is fixed by the JSON report. */
   readonly why: string;
+  /** Set if `why` only says why the cause cannot be determined. */
+  readonly unexplained?: true;
   readonly evidence: readonly LogEvent[];
 }
 

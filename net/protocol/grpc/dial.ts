@@ -194,7 +194,7 @@ function noResponseError(options: DialOptions): ProglogError {
     "unavailable",
     `Cannot connect to ${
       formatEndpoint(options)
-    }: no HTTP/2 response from the server`,
+    }: no HTTP/2 response from the server within ${options.connectTimeoutMs} ms`,
     { details: { silent: 1, kind: "silent" } },
   );
 }

@@ -59,3 +59,15 @@ Deno.test("ThrottledLogger.stop() logs the number of suppressed lines", () => {
   assert.deepEqual(written, ["refused", "refused +10"]);
   assert.equal(time.timerCount, 0);
 });
+
+Deno.test("ThrottledLogger marks a line that it logs late", () => {
+  const time = new VirtualTime();
+  const written = [];
+  const logger = { debug() {}, warn: (_, fields) => written.push(fields) };
+  const throttled = new ThrottledLogger({ logger, scheduler: time });
+  const line = { level: "warn", message: "no link", source: "a", fields: {} };
+  throttled.log(line);
+  throttled.log(line);
+  time.advance(2 * MINUTE_MS);
+  assert.deepEqual(written, [{}, { happened: "within the last minute" }]);
+});

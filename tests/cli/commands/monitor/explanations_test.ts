@@ -64,7 +64,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
     [
       "a killed leader that is restarted before a majority can vote",
       [],
-      /^the process of a ended .* restarted before the election$/,
+      /^the process of a ended .* current process started before the election$/,
       { a: 99 },
     ],
     [

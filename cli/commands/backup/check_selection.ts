@@ -108,7 +108,7 @@ export function listLogFeatures(
 }
 
 /** Returns the reason why the target cannot use a feature, if there is one. */
-function checkFeature(
+export function checkFeature(
   status: GetStatusResponse | undefined,
   feature: Feature,
 ): string | undefined {

@@ -14,11 +14,12 @@ import {
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
 } from "../../../core/cluster/logs/retention_pause.ts";
-import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
+  checkFeature,
   checkTables,
   findObstacles,
   formatObstacle,
@@ -33,16 +34,19 @@ import {
 } from "./read_backup.ts";
 import { checkTarget, hasOwnAccess, restoreBackup } from "./restore_backup.ts";
 import {
+  addJobs,
   addPartitions,
-  addStoredJobs,
   checkTargetNames,
   createLabels,
   getOffsetShift,
+  type LogSelection,
   restoreLogs,
   type RestoreLogsOptions,
   type SelectionContext,
   toRestoredLog,
 } from "./restore_logs.ts";
+import { findLetterLogId } from "./ended_jobs.ts";
+import { isRestorable } from "./restore_queues.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
 import {
   canPauseRetention,
@@ -386,9 +390,10 @@ async function restoreSelected(
           skipped,
         );
       }
-      const { selections, stored } = await addStoredJobs(
+      const { selections, stored } = await addJobs(
         context,
         skipObstacles(contents, requested, skipped),
+        { hasStores: !checkFeature(context.status, FEATURES.jobStores) },
       );
       checkTables(context, await checkTargetNames(context, selections));
       return {
@@ -398,7 +403,7 @@ async function restoreSelected(
       };
     },
   );
-  for (const { log } of selections) printOmissions(contents, log);
+  for (const selection of selections) printOmissions(contents, selection);
   if (options.json) {
     const { backupId, index } = contents.head;
     const counts = {
@@ -437,16 +442,36 @@ async function restoreSelected(
 }
 
 /** Prints a notice if a log has state that only the restore of a whole cluster brings back. */
-function printOmissions({ sections }: BackupContents, log: BackupLog): void {
+function printOmissions(
+  contents: BackupContents,
+  selection: LogSelection,
+): void {
+  const { sections } = contents;
+  const { log } = selection;
   for (const line of describeMissingStores(sections, log.id)) printNotice(line);
-  const hasLimits = sections.topics.find(log.name) !== undefined &&
-    sections.queues.listByLog(log.id).some((queue) =>
-      findQueueLimits(sections, queue)
-    );
-  if (!hasLimits && !sections.logs.ledgers.has(log.id)) return;
+  for (const line of describeDeadJobs(contents, selection)) printNotice(line);
+  if (!sections.logs.ledgers.has(log.id)) return;
   printNotice(
-    `${log.name}: --topic restores no idempotency keys, job IDs, results, schedules or queue limits; declare the last two again, or restore into a new cluster`,
+    `${log.name}: --topic restores no idempotency keys, job IDs, results or schedules; declare the schedules again, or restore into a new cluster`,
   );
+}
+
+/** Yields a line for each queue whose dead jobs cannot be restored as they were. */
+function* describeDeadJobs(
+  contents: BackupContents,
+  { log, ended }: LogSelection,
+): Generator<string> {
+  const range = { fromOffset: getOffsetShift(log), endOffset: Infinity };
+  for (const [queue, jobs] of ended ?? []) {
+    const dead = jobs.filter(({ state }) => state === "dead");
+    if (dead.length > 0 && findLetterLogId(contents, queue) === undefined) {
+      yield `${log.name}: the backup lacks the dead letters of queue "${queue.name}", so discarded jobs are restored as dead, and dead jobs without a record are omitted`;
+      continue;
+    }
+    const count = dead.filter((job) => !isRestorable(job, queue, range)).length;
+    if (count === 0) continue;
+    yield `${log.name}: --topic omits ${count} of the dead jobs of queue "${queue.name}"; their letters are in the dead-letter topic of the backup`;
+  }
 }
 
 /** Returns the status of the target, unless the caller lacks the permission to read it. */

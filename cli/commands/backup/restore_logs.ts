@@ -1,8 +1,8 @@
 /**
  * Restores selected logs of a backup into a running cluster. They are created
  * as new logs, and existing logs are never modified. A log that may have gaps keeps
- * its offsets. Those of any other log start at 0, or after the offsets of the open jobs
- * whose records have left it.
+ * its offsets. Those of any other log start at 0, or after the offsets of the open and
+ * dead jobs whose records have left it.
  * An interrupted restore resumes by the same mechanism as `proglog copy`.
  */
 import {
@@ -22,6 +22,7 @@ import {
   UNCHECKED,
 } from "../../../core/cluster/logs/retention_pause.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
@@ -45,6 +46,11 @@ import { DeltaExpander } from "../copy/stream_deltas.ts";
 import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
+import {
+  type EndedJobs,
+  findLetterLogId,
+  readEndedJobs,
+} from "./ended_jobs.ts";
 import {
   type BackupContents,
   type BackupLog,
@@ -72,8 +78,10 @@ export interface LogSelection {
   readonly omitsQueues?: boolean;
   /** Whether a Durable Stream is restored as a plain log. */
   readonly omitsStream?: boolean;
-  /** The offsets of its open jobs that precede its records. `addStoredJobs` sets it. */
+  /** The offsets of its open and dead jobs that precede its records. `addJobs` sets it. */
   readonly expired?: readonly number[];
+  /** The jobs whose endings the restore repeats. `addJobs` sets it. */
+  readonly ended?: EndedJobs;
 }
 
 /** A backup, and the status of its target if the caller may read that. */
@@ -144,21 +152,48 @@ export async function checkTargetNames(
   return missing;
 }
 
-/** Reads the stored jobs of the selections, and adds `expired` to each. */
-export async function addStoredJobs(
+/**
+ * Reads the stored and the ended jobs of the selections, and adds `expired` and `ended` to
+ * each. A dead job can bring its own record only if the target has stores.
+ */
+export async function addJobs(
   backup: Pick<RestoreLogsOptions, "disk" | "path" | "contents">,
   selections: readonly LogSelection[],
+  { hasStores }: { readonly hasStores: boolean },
 ): Promise<Pick<RestoreLogsOptions, "selections" | "stored">> {
   const listQueues = ({ log, omitsQueues }: LogSelection) =>
     omitsQueues ? [] : backup.contents.sections.queues.listByLog(log.id);
-  const stored = await readStoredJobs(backup, selections.flatMap(listQueues));
+  const allQueues = selections.flatMap(listQueues);
+  const stored = await readStoredJobs(backup, allQueues);
+  const allEnded = await readEndedJobs(backup, allQueues, stored);
   const complete = (selection: LogSelection): LogSelection => {
     const fromOffset = getOffsetShift(selection.log);
     const queues = listQueues(selection);
-    const expired = listExpiredJobs(queues, { stored, fromOffset });
-    return { ...selection, expired };
+    // Copied letters describe the dead jobs of a log that keeps its offsets.
+    const keepsLetters = fromOffset === 0 &&
+      findLetterSelection({ ...backup, selections }, selection) !== undefined;
+    const ended = new Map(queues.map((queue) => [
+      queue,
+      allEnded.get(queue)!
+        .filter(({ state }) => !keepsLetters || state === "canceled")
+        .map((job) => hasStores ? job : { ...job, record: undefined }),
+    ]));
+    const expired = listExpiredJobs(queues, { stored, ended, fromOffset });
+    return { ...selection, expired, ended };
   };
   return { selections: selections.map(complete), stored };
+}
+
+/** Returns the selection that restores the dead-letter log of a log for its new name. */
+function findLetterSelection(
+  { contents, selections }: Pick<RestoreLogsOptions, "contents" | "selections">,
+  { log, name }: LogSelection,
+): LogSelection | undefined {
+  const id = findLetterLogId(contents, { logId: log.id });
+  if (id === undefined) return undefined;
+  return selections.find((other) =>
+    other.log.id === id && other.name === deadLetterLogName(name)
+  );
 }
 
 /** Returns the offset in the backup that becomes the lowest offset of a restored log. */
@@ -217,7 +252,11 @@ export async function restoreLogs(
     );
     if (overrun !== undefined) throw foreignRecordError(overrun.endOffset - 1);
   }
-  for (const selection of selections) {
+  // A queue resolves letters, so the state of its dead-letter log is restored first.
+  const letterLogs = selections.flatMap((selection) =>
+    findLetterSelection(options, selection) ?? []
+  );
+  for (const selection of new Set([...letterLogs, ...selections])) {
     // The restored log ends before any aborted records that ended the original.
     const fromOffset = getOffsetShift(selection.log);
     const range = {
@@ -227,8 +266,11 @@ export async function restoreLogs(
     };
     await restoreCursors(options, selection, range);
     if (selection.omitsQueues) continue;
+    const letters = findLetterSelection(options, selection);
     await restoreQueues(client, {
       ...selection,
+      ended: selection.ended ?? new Map(),
+      copiedLetterShift: letters && getOffsetShift(letters.log),
       range,
       sections: contents.sections,
       stored: options.stored,

@@ -3,8 +3,10 @@ import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
+import type { JobDiscard } from "../../../net/client/jobs.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { ImportedJob } from "../../../net/service/queues/setup/store_import.ts";
+import type { EndedJob, EndedJobs } from "./ended_jobs.ts";
 import type { BackupLog } from "./read_backup.ts";
 import type { StoredJobs } from "./stored_jobs.ts";
 
@@ -17,25 +19,32 @@ const ITEMS_PER_REQUEST = 150;
 const REQUEST_BYTES_MAX = 256 * 1024;
 /** An upper bound on the size of a stored job without its record and its reason. */
 const JOB_OVERHEAD_BYTES = 64;
+/** Maximum number of jobs in one request that discards them. */
+const DISCARDED_JOBS_MAX = 1_000;
+/** The due time of a job that the restore is about to end. */
+const NEVER_MS = Number.MAX_SAFE_INTEGER;
 
 /** The offsets of a log in the backup, and where they are in the restored log. */
 export interface OffsetMapping extends OffsetRange {
   /**
-   * The offsets below `fromOffset` whose jobs are still open, in order. They become the
+   * The offsets below `fromOffset` whose jobs are open or dead, in order. They become the
    * offsets from 0 on, and `fromOffset` becomes the next.
    */
   readonly expired: readonly number[];
 }
 
-/** Returns the offsets below `fromOffset` at which the given queues have open jobs. */
+/** Returns the offsets below `fromOffset` at which the given queues have jobs with a record. */
 export function listExpiredJobs(
   queues: readonly QueueState[],
-  { stored, fromOffset }: {
+  { stored, ended, fromOffset }: {
     readonly stored: StoredJobs;
+    readonly ended: EndedJobs;
     readonly fromOffset: number;
   },
 ): number[] {
-  const offsets = queues.flatMap((queue) => stored.get(queue) ?? [])
+  const offsets = queues.flatMap((
+    queue,
+  ) => [...stored.get(queue) ?? [], ...toStoredJobs(ended.get(queue) ?? [])])
     .filter(({ offset, isDead }) => offset < fromOffset && !isDead)
     .map(({ offset }) => offset);
   return [...new Set(offsets)].sort((a, b) => a - b);
@@ -48,13 +57,16 @@ export function listExpiredJobs(
  */
 export async function restoreQueues(
   client: ProglogClient,
-  { log, name, range, sections, stored }: {
+  { log, name, range, sections, stored, ended, copiedLetterShift }: {
     readonly log: BackupLog;
     /** Name of the restored log. */
     readonly name: string;
     readonly range: OffsetMapping;
     readonly sections: Sections;
     readonly stored: StoredJobs;
+    readonly ended: EndedJobs;
+    /** The shift of the offsets of its dead-letter log, if that is restored with it. */
+    readonly copiedLetterShift: number | undefined;
   },
 ): Promise<void> {
   for (const queue of sections.queues.listByLog(log.id)) {
@@ -66,7 +78,9 @@ export async function restoreQueues(
       retryMs,
       byKey: isByKey,
     };
-    const { finished, failed } = shiftProgress(queue, range);
+    const endedJobs = (ended.get(queue) ?? [])
+      .filter((job) => isRestorable(job, queue, range));
+    const { finished, failed } = shiftProgress(queue, range, endedJobs);
     do {
       await client.queues.import({
         options,
@@ -75,13 +89,100 @@ export async function restoreQueues(
         keepsStored: true,
       });
     } while (finished.length + failed.length > 0);
-    for (const jobs of toRequests(stored.get(queue) ?? [], range)) {
+    const storedJobs = [...stored.get(queue) ?? [], ...toStoredJobs(endedJobs)];
+    for (const jobs of toRequests(storedJobs, range)) {
       await client.queues.import({ options, stored: jobs });
     }
+    const target = { log: name, queue: queue.name };
+    if (copiedLetterShift !== undefined) {
+      // The copies name the offsets in the backup, so new letters replace them.
+      const offsets = endedJobs.flatMap(({ letter }) => letter ?? [])
+        .map((letter) => letter - copiedLetterShift);
+      await discardJobs(client, { ...target, offsets, isLetter: true });
+    }
+    await endJobs(client, target, { jobs: endedJobs, range });
     if (sections.queues.pauses.has(queue)) {
-      await client.queues.pause({ log: name, queue: queue.name });
+      await client.queues.pause(target);
     }
   }
+}
+
+/** Reports whether the restored queue can have a job that has ended without success. */
+export function isRestorable(
+  { offset, record }: EndedJob,
+  { store }: QueueState,
+  { fromOffset, endOffset }: OffsetRange,
+): boolean {
+  return offset < endOffset &&
+    (record !== undefined || offset >= Math.max(fromOffset, store.startOffset));
+}
+
+/** Returns the dead jobs that bring their own record, as waiting jobs that `endJobs` ends. */
+function toStoredJobs(jobs: readonly EndedJob[]): ImportedJob[] {
+  return jobs.flatMap(({ offset, attempts, reason, record }) =>
+    record === undefined ? [] : {
+      offset,
+      // The discard that makes the job dead counts as its last attempt.
+      attempts: Math.max(attempts - 1, 0),
+      reason,
+      record,
+      dueMs: NEVER_MS,
+      appendTimeMs: Date.now(),
+      isAdmitted: false,
+      isDead: false,
+    }
+  );
+}
+
+/**
+ * Gives imported jobs their endings, as an operator would. Each request selects the jobs
+ * by their state or skips those that have ended, so it can be repeated.
+ */
+async function endJobs(
+  client: ProglogClient,
+  target: Pick<JobDiscard, "log" | "queue">,
+  { jobs, range }: {
+    readonly jobs: readonly EndedJob[];
+    readonly range: OffsetMapping;
+  },
+): Promise<void> {
+  const mapOffset = createOffsetMap(range);
+  const toOffsets = (group: readonly EndedJob[]) =>
+    group.map(({ offset }) => mapOffset(offset));
+  const toDiscard = ({ state, reason, attempts, record }: EndedJob) => {
+    if (state === "canceled") return { reason, drop: true };
+    // The import has made this job dead, unless the leader had parked it for its delay.
+    if (record === undefined) return { state: "delayed" } as const;
+    return { reason, state: attempts > 1 ? "retrying" : "delayed" } as const;
+  };
+  const groups = Map.groupBy(jobs, (job) => JSON.stringify(toDiscard(job)));
+  for (const group of groups.values()) {
+    const offsets = toOffsets(group);
+    await discardJobs(client, { ...target, ...toDiscard(group[0]!), offsets });
+  }
+  const offsets = toOffsets(jobs.filter(({ state }) => state === "resolved"));
+  await discardJobs(client, { ...target, offsets, state: "dead" });
+}
+
+/** Discards any number of jobs. */
+async function discardJobs(
+  client: ProglogClient,
+  selection: JobDiscard,
+): Promise<void> {
+  const { length } = selection.offsets;
+  for (let from = 0; from < length; from += DISCARDED_JOBS_MAX) {
+    const offsets = selection.offsets.slice(from, from + DISCARDED_JOBS_MAX);
+    await client.queues.discardJobs({ ...selection, offsets });
+  }
+}
+
+/** Returns the function that maps the offset of a job to that in the restored log. */
+function createOffsetMap(
+  { fromOffset, expired }: OffsetMapping,
+): (offset: number) => number {
+  const expiredOffsets = new Map(expired.map((offset, n) => [offset, n]));
+  return (offset) =>
+    expiredOffsets.get(offset) ?? offset - fromOffset + expired.length;
 }
 
 /**
@@ -112,22 +213,20 @@ export async function restoreQueueLimits(
 /** Yields the jobs of a store with their new offsets, in parts that fit into a request. */
 function* toRequests(
   jobs: readonly ImportedJob[],
-  { fromOffset, expired }: OffsetMapping,
+  range: OffsetMapping,
 ) {
-  const expiredOffsets = new Map(expired.map((offset, n) => [offset, n]));
+  const mapOffset = createOffsetMap(range);
   let [part, sizeBytes] = [[] as ReturnType<typeof toMessage>[], 0];
   for (const job of jobs) {
     // A dead job ends with its record.
-    if (job.offset < fromOffset && job.isDead) continue;
+    if (job.offset < range.fromOffset && job.isDead) continue;
     const jobBytes = job.record.length + 3 * job.reason.length +
       JOB_OVERHEAD_BYTES;
     if (part.length > 0 && sizeBytes + jobBytes > REQUEST_BYTES_MAX) {
       yield part;
       [part, sizeBytes] = [[], 0];
     }
-    const offset = expiredOffsets.get(job.offset) ??
-      job.offset - fromOffset + expired.length;
-    part.push(toMessage({ ...job, offset }));
+    part.push(toMessage({ ...job, offset: mapOffset(job.offset) }));
     sizeBytes += jobBytes;
   }
   if (part.length > 0) yield part;
@@ -142,14 +241,22 @@ function toMessage(job: ImportedJob) {
   };
 }
 
-/** Returns the finished ranges and failed jobs of a queue's main line, with their new offsets. */
+/**
+ * Returns the finished ranges and failed jobs of a queue's main line, with their new offsets.
+ * The ranges omit the jobs that are to end in another way than as done.
+ */
 function shiftProgress(
   queue: QueueState,
   { fromOffset, endOffset, expired }: OffsetMapping,
+  endedJobs: readonly EndedJob[],
 ) {
+  const ended = endedJobs.filter(({ record }) => record === undefined);
   const shift = fromOffset - expired.length;
   const { floor, runs } = queue.finished;
-  const finished = [{ start: queue.store.startOffset, end: floor }, ...runs]
+  const finished = omitJobs([
+    { start: queue.store.startOffset, end: floor },
+    ...runs,
+  ], ended)
     .filter(({ start, end }) =>
       Math.max(start, fromOffset) < Math.min(end, endOffset)
     )
@@ -169,6 +276,13 @@ function shiftProgress(
     ...queue.dead.map((job) => ({ ...job, dueMs: 0, isDead: true })),
   ].filter(({ offset }) =>
     offset >= fromOffset && !queue.store.returned.has(offset)
+  ).concat(
+    ended.filter(({ state, attempts }) => state !== "canceled" || attempts > 0)
+      .map((job) => ({
+        ...job,
+        dueMs: NEVER_MS,
+        isDead: job.state !== "canceled",
+      })),
   ).map((job) => ({
     offset: BigInt(job.offset - shift),
     attempts: job.attempts,
@@ -177,4 +291,22 @@ function shiftProgress(
     isDead: job.isDead,
   }));
   return { finished, failed };
+}
+
+/** Returns ranges without the offsets of some jobs. Both are sorted. A range may be empty. */
+function omitJobs(
+  ranges: readonly { readonly start: number; readonly end: number }[],
+  jobs: readonly EndedJob[],
+) {
+  const remaining = [];
+  let index = 0;
+  for (let { start, end } of ranges) {
+    for (; (jobs[index]?.offset ?? Infinity) < end; index++) {
+      const { offset } = jobs[index]!;
+      remaining.push({ start, end: offset });
+      start = Math.max(start, offset + 1);
+    }
+    remaining.push({ start, end });
+  }
+  return remaining;
 }

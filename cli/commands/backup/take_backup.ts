@@ -21,6 +21,7 @@ import {
   isLedgerName,
   withoutLedgers,
 } from "../../../core/cluster/logs/ledger_names.ts";
+import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
@@ -210,6 +211,15 @@ function selectState(
       sections.topics.find(name)?.logIds ?? id
     ),
   );
+  // The dead jobs of a queue are in the dead-letter log of its log.
+  for (const { logId } of sections.queues.values()) {
+    if (!ids.has(logId)) continue;
+    const letters = findDeadLetterLog(
+      sections.logs,
+      sections.logs.name(logId)!,
+    );
+    if (letters !== undefined) ids.add(letters.id);
+  }
   for (const id of [...ids].flatMap((id) => sections.logs.listHidden(id))) {
     ids.add(id);
   }

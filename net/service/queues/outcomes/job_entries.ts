@@ -273,17 +273,23 @@ export async function readDeath(
 }
 
 /** Decodes a death entry. Throws `corrupt` if it is malformed. */
-export function decodeDeath({ value, offsets }: LedgerEntry): StoredDeath {
+export function decodeDeath(
+  { value, offsets }: Pick<LedgerEntry, "value" | "offsets">,
+): StoredDeath {
   return { ...decode(DEATH, value, "the death of a job"), letter: offsets[0] };
 }
 
 /** Decodes the value of an outcome entry. Throws `corrupt` if it is malformed. */
-export function decodeOutcome({ value }: LedgerEntry): StoredOutcome {
+export function decodeOutcome(
+  { value }: Pick<LedgerEntry, "value">,
+): StoredOutcome {
   return decode(OUTCOME, value, "the outcome of a job");
 }
 
 /** Decodes the value of a failure entry. Throws `corrupt` if it is malformed. */
-export function decodeFailure({ value }: LedgerEntry): StoredFailure {
+export function decodeFailure(
+  { value }: Pick<LedgerEntry, "value">,
+): StoredFailure {
   return decode(FAILURE, value, "the failure of a job");
 }
 

@@ -99,3 +99,78 @@ Deno.test("a repeated import of stored jobs changes nothing", async () => {
   const [restored] = await Array.fromAsync(client.queues.list({ log: "b" }));
   assert.equal(restored.open, 2);
 });
+
+Deno.test("restore --topic reports no canceled or dead job as done", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const name = { log: "mail", queue: "workers" };
+  const queue = client.queue("mail", { attemptsMax: 1 });
+  const worker = queue.work(({ data }) => {
+    if (data !== "done") throw new Error(`${data} failed`);
+  });
+  for (const id of ["done", "expired"]) await queue.add(id, { id });
+  await queue.add("canceled", { id: "canceled", delayMs: 1e9 });
+  await queue.cancel("canceled");
+  for (const id of ["dead", "discarded"]) await queue.add(id, { id });
+  await queue.add("done", { id: "last" });
+  for (const id of ["done", "expired", "dead", "discarded", "last"]) {
+    await client.queues.job({ ...name, id, waitMs: 60_000 });
+  }
+  await worker.close();
+  await client.queues.discardJobs({ ...name, ids: ["discarded"] });
+  const [whole, trimmed] = ["a", "b"].map((f) => `${cluster.directory}/${f}`);
+  await run(cluster, `backup ${whole} --topic mail`);
+  await client.trim({ log: "mail", before: 2 });
+  await run(cluster, `backup ${trimmed} --topic mail`);
+
+  const ended = [
+    ["expired", "dead", 1, "expired failed"],
+    ["canceled", "canceled", 0, undefined],
+    ["dead", "dead", 1, "dead failed"],
+    ["discarded", "resolved", 1, "discarded failed"],
+    ["done", "done", 0, undefined],
+  ];
+  for (
+    const [title, log, args, firstOffset] of [
+      ["alone", "a", `${whole} -t mail=a`, 1],
+      ["with its letters", "b", `${whole} -t mail=b -t mail.dead=b.dead`, 1],
+      ["at other offsets", "c", `${trimmed} -t mail=c`, 0],
+      [
+        "at other offsets, with its letters",
+        "d",
+        `${trimmed} -t mail=d -t mail.dead=d.dead`,
+        0,
+      ],
+    ]
+  ) {
+    await t.step(title, async () => {
+      await run(cluster, `backup restore ${args}`);
+      const restored = { log, queue: "workers" };
+      for (const [index, expected] of ended.entries()) {
+        const offset = firstOffset + index;
+        const job = await client.queues.job({ ...restored, offset });
+        assert.deepEqual([
+          JSON.parse(new TextDecoder().decode(job.record.value)),
+          job.isCanceled ? "canceled" : job.state,
+          job.attempts,
+          job.reason?.replace("Error: ", ""),
+        ], expected);
+      }
+      const describe = async () =>
+        (await Array.fromAsync(client.queues.list({ log })))[0];
+      assert.partialDeepStrictEqual(await describe(), {
+        open: 0,
+        deadLetters: 2,
+      });
+      await run(cluster, `queues retry ${log} --all dead --yes`);
+      assert.partialDeepStrictEqual(await describe(), {
+        open: 2,
+        deadLetters: 0,
+      });
+      assert.equal(
+        (await client.logs.describe(log)).nextOffset,
+        firstOffset + 5,
+      );
+    });
+  }
+});

@@ -1,0 +1,239 @@
+/**
+ * Reads the jobs of a backup that have ended without success, for a restore of single
+ * logs. A queue's `finished` has their offsets, and only its ledger and its dead letters
+ * distinguish them from the jobs that are done.
+ */
+import { decodeStoredValue } from "../../../core/cluster/atomic_writes/ledger_entries.ts";
+import { ledgerName } from "../../../core/cluster/logs/ledger_names.ts";
+import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import {
+  decodeRecord,
+  skipRecords,
+} from "../../../core/log/record/record_walk.ts";
+import {
+  decodeDeath,
+  decodeFailure,
+  decodeOutcome,
+  type JobEntryKind,
+  parseEntryKey,
+} from "../../../net/service/queues/outcomes/job_entries.ts";
+import { findUnresolvedOffset } from "../../../net/service/queues/outcomes/resolved_letters.ts";
+import { STORED_RECORD_BYTES_MAX } from "../../../net/service/queues/store/store_format.ts";
+import type { BackupDisk } from "./backup_file.ts";
+import { selectCommitted } from "./committed_records.ts";
+import { type BackupContents, readBackupRecords } from "./read_backup.ts";
+import type { StoredJobs } from "./stored_jobs.ts";
+
+/** A job that has ended without success. */
+export interface EndedJob {
+  readonly offset: number;
+  /** A "resolved" job was dead, and can no longer be retried. */
+  readonly state: "canceled" | "dead" | "resolved";
+  readonly attempts: number;
+  readonly reason: string;
+  /** The offset of its unresolved dead letter, if the backup has one. */
+  readonly letter?: number;
+  /** The encoded record in that letter, if the job cannot be restored from its log. */
+  readonly record?: Uint8Array | undefined;
+}
+
+/** The jobs of some queues that have ended without success, in the order of their offsets. */
+export type EndedJobs = ReadonlyMap<QueueState, readonly EndedJob[]>;
+
+interface Backup {
+  readonly disk: BackupDisk;
+  readonly path: string;
+  readonly contents: BackupContents;
+}
+
+/** What the newest ledger entries of a job say, by their kind. */
+interface JobHistory {
+  outcome?: EndedJob | "done";
+  death?: ReturnType<typeof decodeDeath>;
+  failure?: EndedJob | undefined;
+  /** Its first unresolved dead letter, or else its last resolved one. */
+  letter?: EndedJob;
+}
+
+/** The histories of the jobs of each queue, by offset. */
+type Histories = ReadonlyMap<QueueState, Map<number, JobHistory>>;
+
+const decoder = new TextDecoder();
+
+/** Reads the jobs of some queues that have ended without success into memory. */
+export async function readEndedJobs(
+  backup: Backup,
+  queues: readonly QueueState[],
+  stored: StoredJobs,
+): Promise<EndedJobs> {
+  const histories: Histories = new Map(queues.map((it) => [it, new Map()]));
+  await readLedgers(backup, histories);
+  await readLetters(backup, histories);
+  return new Map(
+    histories.entries().map(([queue, jobs]) => {
+      const inStore = new Set(stored.get(queue)?.map(({ offset }) => offset));
+      const lacksLetters =
+        findLetterLogId(backup.contents, queue) === undefined;
+      const ended = [...jobs]
+        .filter(([offset]) =>
+          queue.finished.has(offset) && !inStore.has(offset)
+        )
+        .filter(([offset]) => !queue.deadOffsets.has(offset))
+        .flatMap(([offset, job]) =>
+          toEndedJob(offset, job, lacksLetters) ?? []
+        );
+      return [queue, ended.sort((a, b) => a.offset - b.offset)];
+    }),
+  );
+}
+
+/** Returns the ID of the dead-letter log of a queue, if the backup has it. */
+export function findLetterLogId(
+  { sections: { logs } }: BackupContents,
+  { logId }: Pick<QueueState, "logId">,
+): LogId | undefined {
+  return findDeadLetterLog(logs, logs.name(logId)!)?.id;
+}
+
+/**
+ * Returns the ending of a finished job, unless it is done. If the backup lacks the dead
+ * letters, it does not show which were resolved, and their jobs remain dead.
+ */
+function toEndedJob(
+  offset: number,
+  { outcome, death, failure, letter }: JobHistory,
+  lacksLetters: boolean,
+): EndedJob | undefined {
+  if (outcome !== undefined) return outcome === "done" ? undefined : outcome;
+  if (death === undefined) {
+    const state = lacksLetters ? "dead" : "resolved";
+    return letter ?? (failure && { ...failure, state });
+  }
+  if (death.isRetried) return undefined;
+  const { attempts, reason } = death;
+  if (letter !== undefined) return { ...letter, attempts };
+  const isDead = lacksLetters && death.letter !== undefined;
+  return { offset, attempts, reason, state: isDead ? "dead" : "resolved" };
+}
+
+/** Adds the ledger entries of the queues' current epochs to their histories. */
+async function readLedgers(
+  backup: Backup,
+  histories: Histories,
+): Promise<void> {
+  const { logs, topics, queues } = backup.contents.sections;
+  const partitions = new Map<LogId, readonly LogId[]>();
+  for (const { logId } of histories.keys()) {
+    const logIds = topics.findByLog(logId)?.topic.logIds ?? [logId];
+    const ledgerId = logs.findId(ledgerName(logIds[0]!));
+    if (ledgerId !== undefined) partitions.set(ledgerId, logIds);
+  }
+  for await (const { logId, record } of readRecords(backup, partitions)) {
+    const key = parseEntryKey(decoder.decode(record.key));
+    const sourceId = key && partitions.get(logId)![key.partition];
+    if (key === undefined || sourceId === undefined) continue;
+    const queue = queues.get({ logId: sourceId, name: key.name });
+    const jobs = queue?.epoch === key.epoch ? histories.get(queue) : undefined;
+    if (jobs === undefined || record.tombstone) continue;
+    const entry = decodeEntry(key, record.value);
+    jobs.set(key.offset, { ...jobs.get(key.offset), ...entry });
+  }
+}
+
+function decodeEntry(
+  { kind, offset }: { readonly kind: JobEntryKind; readonly offset: number },
+  bytes: Uint8Array,
+): JobHistory {
+  const entry = decodeStoredValue(bytes);
+  if (kind === "death") return { death: decodeDeath(entry) };
+  if (kind === "failure") {
+    const { isDead, attempts, reason } = decodeFailure(entry);
+    const job = { offset, state: "dead", attempts, reason } as const;
+    return { failure: isDead ? job : undefined };
+  }
+  const { result, attempts, reason } = decodeOutcome(entry);
+  const job = { offset, state: "canceled", attempts, reason } as const;
+  return { outcome: result === undefined ? job : "done" };
+}
+
+/** Adds the dead letters of the queues to their histories, which have the ledger entries. */
+async function readLetters(
+  backup: Backup,
+  histories: Histories,
+): Promise<void> {
+  const { contents } = backup;
+  const { sections } = contents;
+  const logIds = new Set(histories.keys().map(({ logId }) => logId));
+  const sources = new Map(
+    contents.logs.filter(({ id }) => logIds.has(id)).flatMap((log) => {
+      const id = findLetterLogId(contents, { logId: log.id });
+      return id === undefined ? [] : [[id, log] as const];
+    }),
+  );
+  for await (const scanned of readRecords(backup, sources)) {
+    const { logId, offset: letter } = scanned;
+    const log = sources.get(logId)!;
+    const head = decodeLetterHead(scanned.record);
+    const queue = head &&
+      sections.queues.get({ logId: log.id, name: head.queue });
+    const jobs = queue && histories.get(queue);
+    // An earlier topic with the same name may have left its letters.
+    if (!head || !queue || !jobs || scanned.timeMs < log.createdMs) continue;
+    const { offset, attempts, reason } = head;
+    const history = jobs.get(offset) ?? {};
+    const { death } = history;
+    if (death ? death.letter !== letter : history.letter?.state === "dead") {
+      continue;
+    }
+    jobs.set(offset, history);
+    history.letter = { offset, attempts, reason, state: "resolved" };
+    if (findUnresolvedOffset(sections, { logId, from: letter }) > letter) {
+      continue;
+    }
+    const needsRecord = death?.isCorrected ||
+      offset < Math.max(log.firstOffset, queue.store.startOffset);
+    const record = needsRecord && head.job
+      ? encodeRecords([head.job])
+      : undefined;
+    history.letter = {
+      ...history.letter,
+      state: "dead",
+      letter,
+      record: record && record.length <= STORED_RECORD_BYTES_MAX
+        ? record
+        : undefined,
+    };
+  }
+}
+
+/** Yields the committed records of the logs whose IDs are the keys of `selected`. */
+async function* readRecords(
+  { disk, path, contents }: Backup,
+  selected: ReadonlyMap<LogId, unknown>,
+) {
+  if (selected.size === 0) return;
+  const batches = selectCommitted(readBackupRecords(disk, path), {
+    ...contents,
+    logs: [...contents.logs, ...contents.ledgers],
+  });
+  for await (const { logId, baseOffset, appends, records } of batches) {
+    if (!selected.has(logId)) continue;
+    let [offset, position] = [baseOffset as number, 0];
+    for (const { count, timeMs, skipCount = 0 } of appends) {
+      offset += skipCount;
+      for (const end = offset + count; offset < end; offset++) {
+        yield {
+          logId,
+          offset,
+          timeMs,
+          record: decodeRecord(records, position),
+        };
+        position = skipRecords(records, position, 1);
+      }
+    }
+  }
+}

@@ -54,6 +54,7 @@ import {
 } from "./destination.ts";
 import { type DroppedJobs, planDroppedJobs } from "../dropped_jobs.ts";
 import { describeRevivedJobs } from "../revived_jobs.ts";
+import { beginQueue } from "../revived_letters.ts";
 import {
   cursorRef,
   type OpenedLog,
@@ -336,6 +337,16 @@ export function describeCursor(
 
 /** Executes a command after all pending commits, and notifies the cursor's readers. */
 export async function changeCursor(
+  raftGroup: RaftGroup,
+  command: Exclude<CursorCommand, { kind: "commit" }>,
+): Promise<void> {
+  const execute = () => executeAndNotify(raftGroup, command);
+  if (command.kind === "reset" && raftGroup.replica.queues.get(command)) {
+    await beginQueue(raftGroup, command, execute);
+  } else await execute();
+}
+
+async function executeAndNotify(
   { replica, consumers: { commits, leases, queues } }: RaftGroup,
   command: Exclude<CursorCommand, { kind: "commit" }>,
 ): Promise<void> {

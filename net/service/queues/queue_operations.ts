@@ -212,7 +212,8 @@ async function putQueue(
       access: "manage",
     });
   }
-  const queue = await openQueue(raftGroup, log, { options, call });
+  const isImport = request.keepsStored || outcomes.length + stored.length > 0;
+  const queue = await openQueue(raftGroup, log, { options, call, isImport });
   if (isCold(queue)) return queue;
   if (outcomes.length + stored.length === 0) return {};
   if (stored.length > 0) {

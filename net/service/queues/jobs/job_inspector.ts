@@ -35,6 +35,7 @@ import {
   openDeadLetters,
   type StoredDeadLetter,
 } from "../dead_letters/dead_letter_log.ts";
+import { isSameJob } from "../../revived_letters.ts";
 import {
   decodeFailure,
   decodeOutcome,
@@ -527,7 +528,7 @@ export class JobInspector {
    */
   async #findLetter(
     deadLetterLog: DeadLetterLog,
-    { offset, appendTimeMs }: InspectedJob,
+    { offset, appendTimeMs, record }: InspectedJob,
   ): Promise<StoredDeadLetter | undefined> {
     const end = this.getUnindexedEnd(deadLetterLog);
     if (end === 0) return undefined;
@@ -545,6 +546,7 @@ export class JobInspector {
       if (letter?.offset !== offset || letter.queue !== this.queue.name) {
         continue;
       }
+      if (record && letter.job && !isSameJob(letter.job, record)) continue;
       if (!deadLetterLog.isResolved(letter.letterOffset)) return letter;
       resolved = letter;
     }

@@ -30,6 +30,7 @@ import {
 } from "../../cursors/cursor_access.ts";
 import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
+import { beginQueue } from "../../revived_letters.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
@@ -70,9 +71,11 @@ export function requireOptions(
 export async function openQueue(
   raftGroup: RaftGroup,
   openedLog: OpenedLog,
-  { options, call }: {
+  { options, call, isImport = false }: {
     readonly options: QueueOptions;
     readonly call: Call;
+    /** Whether the caller imports progress, so that the queue's dead jobs stay dead. */
+    readonly isImport?: boolean;
   },
 ): Promise<LeaderQueue | Cold> {
   const { replica, consumers } = raftGroup;
@@ -105,14 +108,20 @@ export async function openQueue(
     ? resolvePosition(openedLog, position)
     : 0;
   if (isCold(offset)) return offset;
-  const response = await executeChange({ replica, call }, {
-    section: QUEUES,
-    bytes: encodeQueueCommand({
-      ...{ kind: "open", ...ref, ...settings },
-      offset,
-      createdBy: call.peer.subject ?? "",
-    }),
-  });
+  const open = () =>
+    executeChange({ replica, call }, {
+      section: QUEUES,
+      bytes: encodeQueueCommand({
+        ...{ kind: "open", ...ref, ...settings },
+        offset,
+        createdBy: call.peer.subject ?? "",
+      }),
+    });
+  // A cursor that becomes a queue keeps its offset.
+  const start = { ...ref, offset: replica.cursors.get(ref)?.offset ?? offset };
+  const response = existing === undefined && !isImport
+    ? await beginQueue(raftGroup, start, open)
+    : await open();
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
   const state = findQueue(raftGroup, openedLog, options.queue);
   const epoch = new ByteReader(response, "an epoch").varint();

@@ -78,3 +78,34 @@ Deno.test("get() finds an old dead job after a reset of its queue", () =>
     await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
     assert.equal(await queue.get("a"), undefined);
   }));
+
+const CURSOR = { log: "jobs", cursor: "workers" };
+/** The ways in which a queue begins again at the start of its log. */
+const RESTARTS = {
+  "is created again": (client) => client.cursors.delete(CURSOR),
+  "is reset": (client) =>
+    client.cursors.reset({ ...CURSOR, start: "earliest" }),
+};
+
+for (const [title, restart] of Object.entries(RESTARTS)) {
+  Deno.test(`a dead job that runs again is no longer dead after its queue ${title}`, () =>
+    withClient(async (client) => {
+      const listDead = (name) =>
+        Array.fromAsync(client.queues.jobs({ ...name, state: "dead" }));
+      const other = { log: "jobs", queue: "other" };
+      await addDeadJob(client, "a");
+      await client.queues.put(other);
+      await client.queues.discardJobs({ ...other, ids: ["a"] });
+      await client.queues.job({ ...other, id: "a", waitMs: HOUR_MS });
+      await restart(client);
+      await client.queues.put(QUEUE);
+      assert.equal((await client.queue("jobs").get("a")).state, "delayed");
+      assert.deepEqual(await listDead(QUEUE), []);
+      assert.equal((await listDead(other)).length, 1);
+
+      await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
+      assert.equal((await listDead(QUEUE)).length, 1);
+      const queues = await Array.fromAsync(client.queues.list({ log: "jobs" }));
+      assert.deepEqual(queues.map(({ deadLetters }) => deadLetters), [1, 1]);
+    }));
+}

@@ -96,9 +96,14 @@ async function trimStore(
 export function addStoredJobs(
   { replica: { queues } }: RaftGroup,
   plan: Plan,
-  logs: readonly { readonly logId: LogId }[],
+  logs: readonly (TrimBound & { readonly logId: LogId })[],
 ): Plan {
-  const count = logs.flatMap(({ logId }) => queues.listByLog(logId))
+  // No job precedes offset 0 or time 0. The latter is the bound of a mere erasure.
+  const count = logs
+    .filter(({ startOffset, beforeTimeMs }) =>
+      startOffset > 0 && beforeTimeMs !== 0
+    )
+    .flatMap(({ logId }) => queues.listByLog(logId))
     .reduce((sum, { store }) => sum + countStoredJobs(store), 0);
   if (count === 0) return plan;
   const remark =

@@ -109,6 +109,21 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   done: "done",
 };
 
+function describeState({ state, isCanceled, letter }: JobInfo): string {
+  if (isCanceled) return "canceled";
+  // A trim or retention deletes a letter whether or not anybody has resolved it.
+  return state === "resolved" && letter === undefined
+    ? "resolved: it was dead, and its dead letter no longer exists"
+    : STATE_DESCRIPTIONS[state];
+}
+
+/** Says why a job has no value. A done job has an append time only if its record exists. */
+function explainMissingValue({ state, appendTimeMs }: JobInfo): string {
+  return state === "done" && appendTimeMs > 0
+    ? "(not kept: the job was retried with other data)"
+    : "(the record was deleted)";
+}
+
 /** Formats all details of one job. */
 export function formatJobDetails(
   job: JobInfo,
@@ -122,7 +137,7 @@ export function formatJobDetails(
   const rows: [string, string | false | undefined][] = [
     ["job", `${job.offset} of queue ${queue} of log ${log}`],
     ["id", job.id],
-    ["state", job.isCanceled ? "canceled" : STATE_DESCRIPTIONS[state]],
+    ["state", describeState(job)],
     ["worker", job.worker],
     [
       "failures",
@@ -148,7 +163,7 @@ export function formatJobDetails(
       "header",
       `${name}=${decodeForDisplay(value.subarray(0, SHOWN_BYTES_MAX))}`,
     ]),
-    ["value", record ? formatValue(record.value) : "(the record was deleted)"],
+    ["value", record ? formatValue(record.value) : explainMissingValue(job)],
     ["result", result && formatValue(result)],
   ];
   return formatTable(

@@ -142,6 +142,7 @@ async function trimTopic(
   const deletions = topic.logIds.map((logId, partition) => ({
     logId,
     startOffset: offsets[partition]!,
+    beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
   }));
   const plan = erasure.describe(
     addTransactionRemarks(
@@ -155,11 +156,7 @@ async function trimTopic(
       logs.entries(),
       CONCURRENT_TRIMS,
       async ([partition, log]) => {
-        const startOffset = offsets[partition]!;
-        await trimWithJobs(raftGroup, log, {
-          startOffset,
-          beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
-        });
+        await trimWithJobs(raftGroup, log, deletions[partition]!);
       },
     );
   }

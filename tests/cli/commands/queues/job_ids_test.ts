@@ -245,3 +245,39 @@ Deno.test("queues schedule declares and deletes a schedule, and lists its runs",
     );
     assert.equal((await run("queues schedule mail tick")).code, 2);
   }));
+
+Deno.test("queues show and topics trim claim only what has happened to a job", () =>
+  withMail(async ({ run, client }) => {
+    await run("queues set one");
+    for (const id of ["corrected", "trimmed"]) {
+      await run(`produce --topic one --job-id ${id} 1`);
+      await run(`queues discard one --id ${id}`);
+      await run(`queues show one --id ${id} --wait 1m`);
+    }
+    await run("produce --topic one --job-id waiting --delay 1d 1");
+    await run("queues retry one --id corrected --value 2");
+    const worker = client.queue("one").work(() => "sent");
+    assert.match(
+      (await run("queues show one --id corrected --wait 1m")).out,
+      /^value +\(not kept: the job was retried with other data\)$/m,
+    );
+    await until(
+      "the delayed job is parked",
+      async () =>
+        /also deletes up to 1 /.test(
+          (await run("topics trim one --before latest --dry-run")).out,
+        ),
+    );
+    await worker.close();
+
+    await run("topics trim one.dead --before latest --yes");
+    assert.match(
+      (await run("queues show one --id trimmed")).out,
+      /^state +resolved: it was dead, and its dead letter no longer exists$/m,
+    );
+    for (const option of ["--erase-result-of corrected", "--before 0"]) {
+      const { code, out, err } = await run(`topics trim one ${option} --yes`);
+      assert.equal(code, 0, err);
+      assert.doesNotMatch(out + err, /also deletes/, option);
+    }
+  }));

@@ -17,6 +17,8 @@ import { DeadLetterLog } from "./dead_letter_log.ts";
  * addition to one record of each.
  */
 const READ_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum time that one request waits for dead letters in the archive. */
+const ARCHIVE_WAIT_MS = 2_000;
 
 /** The counts of one dead-letter log up to an offset. */
 interface Tally {
@@ -49,8 +51,8 @@ export class DeadLetterCounts {
   /**
    * Returns the queues with the name of their dead-letter log and their count.
    * Records beyond the read limit are attributed to the queue of the last dead
-   * letter read, until later requests have read them. So are records in the
-   * archive, which a listing must not wait for.
+   * letter read, until later requests have read them. So are records that the
+   * archive does not return in time. It is read only for a log with several queues.
    */
   async addCounts<Queue extends QueueName>(
     queues: readonly Queue[],
@@ -61,12 +63,16 @@ export class DeadLetterCounts {
       if (logs.get(id) === undefined) this.#tallies.delete(id);
     }
     const budget = { bytes: READ_BYTES_MAX };
+    const deadlineMs = this.#raftGroup.clock.monotonicMs() + ARCHIVE_WAIT_MS;
     const counted = [];
     for (const [log, logQueues] of Map.groupBy(queues, ({ log }) => log)) {
       const state = findDeadLetterLog(logs, log);
       const deadLetterLog = state &&
-        new DeadLetterLog(this.#raftGroup, state, { signal });
-      const tally = deadLetterLog && await this.#update(deadLetterLog, budget);
+        new DeadLetterLog(this.#raftGroup, state, { signal, deadlineMs });
+      const tally = deadLetterLog &&
+        await this.#update(deadLetterLog, budget, {
+          readsArchive: this.#hasSeveralQueues(log),
+        });
       const unreadCount = deadLetterLog?.countUnresolvedFrom(tally?.end ?? 0) ??
         0;
       const unreadQueue = logQueues.find(({ name }) =>
@@ -81,6 +87,12 @@ export class DeadLetterCounts {
     return counted;
   }
 
+  #hasSeveralQueues(log: string): boolean {
+    const { logs, queues } = this.#raftGroup.replica;
+    const logId = logs.findId(log);
+    return logId !== undefined && queues.listByLog(logId).length > 1;
+  }
+
   /**
    * Counts the dead letters that were added since the cached tally, within the
    * read budget.
@@ -88,6 +100,7 @@ export class DeadLetterCounts {
   async #update(
     deadLetterLog: DeadLetterLog,
     budget: { bytes: number },
+    { readsArchive }: { readonly readsArchive: boolean },
   ): Promise<Tally> {
     const from = deadLetterLog.firstUnresolvedOffset;
     const version = `${from} ${deadLetterLog.resolvedOffsets?.countAboveFloor}`;
@@ -98,7 +111,7 @@ export class DeadLetterCounts {
     let lastQueue = existing?.lastQueue;
     const isArchived = this.#raftGroup.replica.hasArchive &&
       Math.max(end, from) < deadLetterLog.log.packedOffset;
-    if (isArchived) return { version, end, counts, lastQueue };
+    if (isArchived && !readsArchive) return { version, end, counts, lastQueue };
     try {
       for await (const entry of deadLetterLog.scanUnresolved(end)) {
         end = entry.offset + 1;

@@ -172,6 +172,28 @@ Deno.test("status, listings and scrapes read nothing from the archive, and a que
   assert.deepEqual(jobs, [[0, 1], [1, 1], [2, 1]]);
 });
 
+Deno.test("archived dead letters count for their own queue, and a failing archive does not fail the listing", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const path = await enableArchive(cluster);
+  await client.produce(["a", "b", "c"]);
+  for (const [queue, offsets] of [["audit", [0]], ["jobs", [1, 2]]] as const) {
+    await client.queues.put({ queue });
+    await client.queues.discardJobs({ queue, offsets });
+    await Array.fromAsync(client.queues.jobs({ queue, state: "dead" }));
+  }
+  assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+  await cluster.stop();
+  await cluster.resume();
+  const countDead = () =>
+    Array.fromAsync(cluster.client.queues.list(), (it) => it.deadLetters);
+  Deno.renameSync(path, `${path}.away`);
+  const [first, second] = await countDead();
+  assert.equal(first! + second!, 3);
+  Deno.renameSync(`${path}.away`, path);
+  await waitFor(async () => (await countDead()).join() === "1,2");
+});
+
 Deno.test("a job in a failing archive is not overtaken by later jobs", async () => {
   await using cluster = await TestCluster.start();
   const { client } = cluster;

@@ -69,7 +69,12 @@ export async function restoreQueues(
     readonly copiedLetterShift: number | undefined;
   },
 ): Promise<void> {
-  for (const queue of sections.queues.listByLog(log.id)) {
+  const queues = sections.queues.listByLog(log.id);
+  if (queues.length === 0) return;
+  const existing = new Set(
+    await Array.fromAsync(client.queues.list({ log: name }), (it) => it.queue),
+  );
+  for (const queue of queues) {
     const { attemptsMax, retryMs, isByKey } = queue;
     const options = {
       log: name,
@@ -80,6 +85,14 @@ export async function restoreQueues(
     };
     const endedJobs = (ended.get(queue) ?? [])
       .filter((job) => isRestorable(job, queue, range));
+    const target = { log: name, queue: queue.name };
+    if (!existing.has(queue.name)) {
+      // Unless it imports progress, a new queue resolves the letters of its log's jobs.
+      const keepsStored = copiedLetterShift !== undefined;
+      await client.queues.import({ options, keepsStored });
+      const letterShift = copiedLetterShift ?? 0;
+      await resolveOldLetters(client, target, { jobs: endedJobs, letterShift });
+    }
     const { finished, failed } = shiftProgress(queue, range, endedJobs);
     do {
       await client.queues.import({
@@ -93,18 +106,39 @@ export async function restoreQueues(
     for (const jobs of toRequests(storedJobs, range)) {
       await client.queues.import({ options, stored: jobs });
     }
-    const target = { log: name, queue: queue.name };
-    if (copiedLetterShift !== undefined) {
-      // The copies name the offsets in the backup, so new letters replace them.
-      const offsets = endedJobs.flatMap(({ letter }) => letter ?? [])
-        .map((letter) => letter - copiedLetterShift);
-      await discardJobs(client, { ...target, offsets, isLetter: true });
-    }
     await endJobs(client, target, { jobs: endedJobs, range });
     if (sections.queues.pauses.has(queue)) {
       await client.queues.pause(target);
     }
   }
+}
+
+/**
+ * Resolves the letters that dead jobs already have in the target, because new ones replace
+ * them. They were restored too, or have outlived the topic, and name the former offsets.
+ */
+async function resolveOldLetters(
+  client: ProglogClient,
+  target: { readonly log: string; readonly queue: string },
+  { jobs, letterShift }: {
+    readonly jobs: readonly EndedJob[];
+    readonly letterShift: number;
+  },
+): Promise<void> {
+  const jobsByLetter = new Map(
+    jobs.flatMap((job) =>
+      job.letter === undefined ? [] : [[job.letter - letterShift, job] as const]
+    ),
+  );
+  if (jobsByLetter.size === 0) return;
+  const offsets: number[] = [];
+  for await (const dead of client.queues.jobs({ ...target, state: "dead" })) {
+    const { letter, offset, reason = "" } = dead;
+    if (letter === undefined) continue;
+    const job = jobsByLetter.get(letter);
+    if (job?.offset === offset && job.reason === reason) offsets.push(letter);
+  }
+  await discardJobs(client, { ...target, offsets, isLetter: true });
 }
 
 /** Reports whether the restored queue can have a job that has ended without success. */

@@ -141,9 +141,16 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
         `${trimmed} -t mail=d -t mail.dead=d.dead`,
         0,
       ],
+      [
+        "beside the letters of the deleted topic",
+        "mail",
+        `${trimmed} -t mail`,
+        0,
+      ],
     ]
   ) {
     await t.step(title, async () => {
+      if (log === "mail") await run(cluster, "topics delete mail --yes");
       await run(cluster, `backup restore ${args}`);
       const restored = { log, queue: "workers" };
       for (const [index, expected] of ended.entries()) {

@@ -77,7 +77,7 @@ function JobItem(
           html`<p class="job-reason text">Result: ${renderPreview(result)}</p>`}
         <button class="job-value text" aria-expanded=${isOpen}
           onClick=${() => setOpen(!isOpen)}>${row === undefined
-            ? "The record was deleted."
+            ? "The job's data is no longer stored."
             : renderPreview(row)}</button>
         ${!isFinished && !isReadOnly() &&
           html`<p class="job-actions">${

@@ -21,6 +21,7 @@ import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { GroupReplica } from "../../replica.ts";
+import { releaseChains } from "./chain_release.ts";
 import { JobParking, type JobParkingOptions } from "./job_parking.ts";
 import { OldestRetries } from "./oldest_retries.ts";
 import { forgetEndedJobs } from "./store_cleanup.ts";
@@ -113,6 +114,8 @@ export class JobMover implements StoreView {
    */
   #hadChains: boolean;
   #isLoaded: boolean;
+  /** The position from which the store may have chains to release, or undefined if none. */
+  #releasePosition: number | undefined = 0;
   /** The current pass over the tasks, if there is one. */
   #running: Promise<void> | undefined;
   #error: ProglogError | undefined;
@@ -297,7 +300,26 @@ export class JobMover implements StoreView {
       getDelayMs: () =>
         getParkDelayMs(this.#hasTooManyBlockedJobs ? 0 : Infinity),
       run: () => this.#park((draft) => parking.parkBlockedJobs(draft)),
+    }, {
+      getDelayMs: () => this.#hasObsoleteChains ? 0 : Infinity,
+      run: () => this.#releaseChains(),
     }];
+  }
+
+  /** Whether jobs wait for their keys, although the queue no longer orders by key. */
+  get #hasObsoleteChains(): boolean {
+    const { isByKey, store } = this.#options.writer.store.queue;
+    return !isByKey && store.summary.chainCount > 0 &&
+      this.#releasePosition !== undefined;
+  }
+
+  async #releaseChains(): Promise<boolean> {
+    let next: number | undefined;
+    await this.#write(async (draft) => {
+      next = await releaseChains(draft, this.#releasePosition!);
+    });
+    this.#releasePosition = next;
+    return true;
   }
 
   get #hasTooManyBlockedJobs(): boolean {

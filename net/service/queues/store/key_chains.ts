@@ -97,6 +97,36 @@ export class KeyChains {
     return isEmpty || taken.size > 0;
   }
 
+  /**
+   * Gives the jobs of an existing chain timers that are due, and deletes the chain. Reports
+   * false if the write filled up first.
+   */
+  async dissolve(key: string): Promise<boolean> {
+    const write = this.#write;
+    const { store, signal } = write;
+    const chain = { ...this.#chains.get(key)! };
+    const released = new Set<number>();
+    while (chain.firstLink < chain.endLink && !write.isFull) {
+      const linkKey = toLinkKey(key, chain.firstLink);
+      const offset = await store.find(linkKey, varint, signal);
+      const job = offset === undefined || released.has(offset)
+        ? undefined
+        : await store.findWaiting(offset, signal);
+      if (job?.state === "blocked") {
+        if (!write.fits(job.record.length)) break;
+        const state = job.attempts > 0 ? "retrying" : "delayed";
+        const dueMs = Math.max(job.dueMs, job.appendTimeMs);
+        write.update(job, { ...job, state, dueMs });
+        released.add(job.offset);
+      }
+      write.delete(linkKey);
+      chain.firstLink += 1;
+    }
+    const isEmpty = chain.firstLink === chain.endLink;
+    this.#set(key, isEmpty ? undefined : chain);
+    return isEmpty;
+  }
+
   /** Adds the changed chains to the write. Call it last. */
   finish(): void {
     for (const key of this.#changedKeys) {

@@ -1,6 +1,9 @@
 /** Tests the moves of jobs into and out of a queue's store. */
 import assert from "node:assert/strict";
+import { encodeQueueCommand } from "../../../../../core/cluster/queues/queue_commands.ts";
+import { QUEUES } from "../../../../../core/cluster/section_tags.ts";
 import { Sections } from "../../../../../core/cluster/sections.ts";
+import { MOVED_JOBS_MAX } from "../../../../../net/service/queues/store/store_write.ts";
 import { DAY_MS, QUEUE, testQueue } from "../queue_fixture.ts";
 import {
   addOversizedJob,
@@ -204,6 +207,32 @@ testQueue(
     atomicWriter.publish(f.queue.store.id);
     await f.time.run(MOVE_MS);
     assert.deepEqual(await drain(f, worker), [1, 2]);
+  },
+  BY_KEY,
+);
+
+testQueue(
+  "the blocked jobs in the store run when the queue no longer orders by key",
+  async (f) => {
+    const first = await f.join("a", { capacity: 2 });
+    await f.add(MOVED_JOBS_MAX + 2, { key: "k" });
+    await f.add(2, { key: "other" });
+    await f.time.until(() => first.jobs.length === 2);
+    await f.settle("a", first.jobs, "retry", { retryAfterMs: DAY_MS });
+    await f.time.until(() => countWaiting(f) === MOVED_JOBS_MAX + 4);
+    await first.leave("done");
+    const bytes = encodeQueueCommand({
+      ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "" },
+      isByKey: false,
+    });
+    await f.time.settled(f.group.execute({ section: QUEUES, bytes }));
+    f.lead();
+    const worker = await f.join("b", { capacity: 1_000 });
+    await f.time.run(MOVE_MS);
+    assert.equal((await drain(f, worker)).length, MOVED_JOBS_MAX + 2);
+    await skip(f, DAY_MS);
+    assert.deepEqual(await drain(f, worker), [0, MOVED_JOBS_MAX + 2]);
+    assertStoreIsEmpty(f);
   },
   BY_KEY,
 );

@@ -463,7 +463,8 @@ export class LeaderQueue {
       if (job.worker === name) this.#detach(job);
       else this.#revoke(job.offset);
       if (result.outcome !== "released") {
-        outcomes.push(toOutcome(this.#options, result, job.attempts));
+        const { attempts, reason } = job;
+        outcomes.push(toOutcome(this.#options, result, attempts, reason));
         continue;
       }
       this.#dispatcher.join(name, 0);

@@ -10,7 +10,10 @@ import {
 
 const BACKOFF_MAX_MS = 3_600_000;
 
-/** Converts a result other than "released" to the outcome to store. */
+/**
+ * Converts a result other than "released" to the outcome to store. `attemptsBefore` and
+ * `reasonBefore` describe the job's earlier failures, which a postponement keeps.
+ */
 export function toOutcome(
   { state: { attemptsMax, retryMs }, clock }: {
     readonly state: QueueSettings;
@@ -18,6 +21,7 @@ export function toOutcome(
   },
   result: Omit<JobResult, "attempt" | "epoch">,
   attemptsBefore: number,
+  reasonBefore = "",
 ): JobOutcome {
   const { offset, outcome, retryAfterMs, result: value, isCanceled } = result;
   const reason = truncateReason(result.reason ?? "");
@@ -35,7 +39,12 @@ export function toOutcome(
   const isPostponed = outcome === "postponed";
   const attempts = isPostponed ? attemptsBefore : attemptsBefore + 1;
   const stack = isPostponed ? undefined : truncateStack(result.stack);
-  const failure = { offset, attempts, reason, stack };
+  const failure = {
+    offset,
+    attempts,
+    reason: isPostponed && attempts > 0 ? reasonBefore : reason,
+    stack,
+  };
   if (outcome === "dead" || (!isPostponed && attempts >= attemptsMax)) {
     return { kind: "dead", ...failure };
   }

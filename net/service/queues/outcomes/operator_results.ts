@@ -95,12 +95,13 @@ export class OperatorResults {
 
   /** Commits decisions on active jobs. Returns the offsets of those that ended first. */
   async #changeActiveJobs(results: readonly JobResult[]): Promise<number[]> {
-    const { state, writer, revoke } = this.#options;
+    const { state, dispatcher, writer, revoke } = this.#options;
     const outcomes = results.map((result) => {
+      const isRunning = dispatcher.get(result.offset)?.state === "running";
       revoke(result.offset);
       const { attempts = 0, reason = "" } = state.failed.get(result.offset) ??
         {};
-      return this.#toOutcome(result, { attempts, reason });
+      return this.#toOutcome(result, { attempts, reason, isRunning });
     });
     this.#pin(results, 1);
     try {
@@ -155,16 +156,24 @@ export class OperatorResults {
     write.outcomes.push(outcome!);
   }
 
-  /** Converts a decision to an outcome. "released" makes a job due now. */
+  /**
+   * Converts a decision to an outcome. "released" makes a job due now. A decision that
+   * ends a job counts an attempt only if it aborts one.
+   */
   #toOutcome(
     result: JobResult,
-    { attempts, reason }: {
+    { attempts, reason, isRunning = false }: {
       readonly attempts: number;
       readonly reason: string;
+      readonly isRunning?: boolean;
     },
   ): JobOutcome {
     if (result.outcome !== "released") {
-      return toOutcome(this.#options, result, attempts);
+      const outcome = toOutcome(this.#options, result, attempts);
+      const startedCount = isRunning ? attempts + 1 : attempts;
+      return outcome.kind === "dead"
+        ? { ...outcome, attempts: startedCount }
+        : { ...outcome, cancelAttempts: startedCount };
     }
     const dueMs = Math.floor(this.#options.clock.wallMs());
     return { kind: "retry", offset: result.offset, attempts, dueMs, reason };

@@ -32,7 +32,7 @@ export type JobOutcome =
   & {
     /** The reason for a cancellation, if an operator gave one. */
     readonly cancelReason?: string | undefined;
-    /** The number of failed attempts, if the last of them has caused the cancellation. */
+    /** The number of attempts of a canceled job, including one that has just ended. */
     readonly cancelAttempts?: number;
     /** Set if the job had ended before its entry could be written. */
     isLate?: true;

@@ -109,3 +109,46 @@ for (const [title, restart] of Object.entries(RESTARTS)) {
       assert.deepEqual(queues.map(({ deadLetters }) => deadLetters), [1, 1]);
     }));
 }
+
+Deno.test("get() counts an attempt of a canceled or discarded job only if it was running", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs");
+    const ending = Promise.withResolvers();
+    const worker = queue.work(() => ending.promise, {
+      concurrency: 2,
+      onWarning() {},
+    });
+    const cases = [
+      { name: "running", delayMs: 0, attempts: 1 },
+      { name: "in memory", delayMs: 50_000, attempts: 0 },
+      { name: "stored", delayMs: DAY_MS, attempts: 0 },
+    ];
+    for (const { name, delayMs, attempts } of cases) {
+      const [canceled, dead] = [`canceled ${name}`, `dead ${name}`];
+      for (const id of [canceled, dead]) await queue.add(id, { id, delayMs });
+      await fixture.sleep(2_000);
+      await queue.cancel(canceled);
+      await client.queues.discardJobs({ ...QUEUE, ids: [dead] });
+      await client.queues.job({ ...QUEUE, id: dead, waitMs: HOUR_MS });
+      for (const [state, id] of Object.entries({ canceled, dead })) {
+        assert.partialDeepStrictEqual(await queue.get(id), { state, attempts });
+      }
+    }
+    ending.resolve();
+    await worker.close();
+  }));
+
+Deno.test("get() keeps the error of a job that is postponed after a failure", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs");
+    await queue.add("a", { id: "a" });
+    const worker = queue.work((job) =>
+      job.attempt === 1
+        ? job.retry({ afterMs: 1, reason: "503" })
+        : job.postpone({ afterMs: DAY_MS })
+    );
+    await fixture.sleep(3_000);
+    await worker.close();
+    const { state, attempts, error } = await queue.get("a");
+    assert.deepEqual([state, attempts, error], ["retrying", 1, "503"]);
+  }));

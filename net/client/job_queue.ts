@@ -67,7 +67,10 @@ export interface JobStatus<Data = unknown, Result = unknown> {
   readonly id: string;
   /** The state. A dead job that an operator has discarded remains "dead". */
   readonly state: UnfinishedJobState | "done" | "canceled";
-  /** The number of attempts that have started, including a running one. */
+  /**
+   * The number of attempts that have started, including a running one. A run that is
+   * postponed, released or restarted by an operator is not an attempt.
+   */
   readonly attempts: number;
   /** The message of the last failure, if there was one. */
   readonly error: string | undefined;
@@ -228,7 +231,11 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return await this.#tryAddJobs(this.#encodeJobs(jobs, "queue.tryAddBulk()"));
   }
 
-  /** Returns the state of a job, or undefined if its ID is unknown or has expired. */
+  /**
+   * Returns the state of a job, or undefined if its ID is unknown or has expired. It is
+   * also undefined if the job's record was deleted and nothing shows how the job ended.
+   * Such an ID stays in use for 24 hours after its add, unless `replace` takes it.
+   */
   async get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
     checkExtraArguments("queue.get()", arguments, ["id"]);
     const checked = jobId(id, "id");

@@ -281,25 +281,48 @@ function toPlan(
 ): Plan {
   const { topic, id } = command.opts();
   const place = topic === undefined || id ? "" : ` in log ${log}`;
-  const [first, ...rest] = changes.changed;
+  const changed = action.name === "retry"
+    ? changes.changed.filter((job) => !isAlreadyDue(job))
+    : changes.changed;
+  const [first, ...rest] = changed;
   const jobs = first !== undefined && rest.length === 0
     ? `job ${id ? first.id : first.offset}`
-    : formatCount(changes.changed.length, "job");
+    : formatCount(changed.length, "job");
   const change = `${action.name} ${jobs} of queue ${queue}${place}`;
   const remarks = action.describeEffects(changes);
   return localPlan(change, done ? "do" : "dry_run", remarks);
+}
+
+/**
+ * Reports whether a retry leaves a job unchanged. A ready job has a worker only if that
+ * worker is absent, and a retry ends the wait for it.
+ */
+function isAlreadyDue(
+  { state, worker }: JobChanges["changed"][number],
+): boolean {
+  return state === "blocked" || (state === "ready" && !worker);
 }
 
 function describeRetry(
   changes: JobChanges,
   { isCorrected }: { readonly isCorrected: boolean },
 ): string[] {
-  const { dead, running, waiting } = countByState(changes);
+  const due = changes.changed.filter(isAlreadyDue);
+  const blocked = due.filter(({ state }) => state === "blocked").length;
+  const ready = due.length - blocked;
+  const { dead, running, waiting: open } = countByState(changes);
+  const waiting = open - due.length;
   const otherQueues = changes.otherQueues.join(", ");
   return [
     waiting > 0 && `${formatCount(waiting, "waiting job")}: due now`,
+    ready > 0 &&
+    `${formatCount(ready, "ready job")}: unchanged, and waiting for a worker`,
+    blocked > 0 &&
+    `${
+      formatCount(blocked, "blocked job")
+    }: unchanged, and waiting for an earlier job with the same key`,
     running > 0 &&
-    `${formatCount(running, "running job")}: aborted and started again`,
+    `${formatCount(running, "running job")}: aborted and due now`,
     dead > 0 &&
     `${formatCount(dead, "dead job")}: due now, with new attempts${
       isCorrected ? " and the new value" : ""

@@ -1,6 +1,6 @@
 /** Serves the requests that select jobs by their IDs. It runs on the leader. */
 import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
-import { ProglogError } from "../../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { quoteName } from "../../../../core/names.ts";
 import {
   type GetJobRequest,
@@ -77,7 +77,7 @@ async function findJob(
   for (let found = await lookUp(id); found !== undefined;) {
     const scope = toScope(raftGroup, request, [found]);
     const inspector = new JobInspector(raftGroup, scope, call);
-    const job = await inspector.getJob(found.offset);
+    const job = await getRegisteredJob(inspector, found);
     // A requeue or a replacement may have moved the ID since the lookup.
     const { logId } = found;
     if (job.state === JobState.RESOLVED || job.isCanceled) {
@@ -92,6 +92,30 @@ async function findJob(
     `There is no job ${quoteName(id)} in topic "${request.log}"`,
     { details: { kind: "unknown_job" } },
   );
+}
+
+/** Returns the job that has an ID. Throws `not_found` if its ending is not known. */
+async function getRegisteredJob(
+  inspector: JobInspector,
+  { id, offset, isRecent }: RegisteredJob,
+): Promise<InspectedJob> {
+  try {
+    return await inspector.getJob(offset);
+  } catch (error) {
+    const isDeleted = offset < inspector.openedLog.log.lowestOffset;
+    if (!isProglogError(error, "not_found") || !isDeleted) throw error;
+    if (error.details.kind !== "unknown_job") throw error;
+    const note = isRecent
+      ? ". Its ID is still in use, so only a job with `replace` (--replace) can take it"
+      : "";
+    throw new ProglogError(
+      "not_found",
+      `Cannot tell whether job ${
+        quoteName(id)
+      } has run: its record was deleted, and no result is stored${note}`,
+      { details: error.details },
+    );
+  }
 }
 
 /**

@@ -281,3 +281,24 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
       assert.doesNotMatch(out + err, /also deletes/, option);
     }
   }));
+
+Deno.test("queues retry and show report only what is known about a job", () =>
+  withMail(async ({ run, client }) => {
+    await run("queues set plain --by-key");
+    const queue = client.queue("plain");
+    for (const id of ["a", "b"]) await queue.add(id, { id, key: "k" });
+    await run("queues list");
+    assert.deepEqual(await run("queues retry plain 0 1"), {
+      code: 0,
+      out: "retried 0 jobs of queue workers\n" +
+        "1 ready job: unchanged, and waiting for a worker\n" +
+        "1 blocked job: unchanged, and waiting for an earlier job with the same key\n",
+      err: "",
+    });
+
+    await run("topics trim plain --before latest --yes");
+    const { code, err } = await run("queues show plain --id a");
+    assert.equal(code, 1);
+    assert.match(err, /record was deleted.*ID is still in use.*--replace/s);
+    assert.doesNotMatch(err, /Check the name/);
+  }));

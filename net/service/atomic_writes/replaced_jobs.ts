@@ -15,7 +15,11 @@ import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { authorizeCursor } from "../cursors/cursor_access.ts";
-import type { RegisteredJob } from "../queues/outcomes/job_entries.ts";
+import { ledgerMissingError, type NewEntry } from "../ledger/types.ts";
+import {
+  createReplacedEntry,
+  type RegisteredJob,
+} from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { findKnownJob } from "./job_selection.ts";
@@ -23,7 +27,7 @@ import { findKnownJob } from "./job_selection.ts";
 /**
  * Throws `permission_denied` unless the caller may cancel jobs in the queues of each topic
  * for which a job has `replace`, whether or not its ID is known. Throws `conflict` if a job
- * in `replaced` waits in a log without a queue, because a later queue would run it.
+ * in `replaced` waits in a log without a queue, because nothing could cancel it now.
  */
 export function authorizeReplacements(
   raftGroup: RaftGroup,
@@ -95,12 +99,40 @@ export async function cancelReplacedJobs(
     if (logId === undefined) continue;
     offsetsByLog.set(logId, (offsetsByLog.get(logId) ?? new Set()).add(offset));
   }
-  const cancellations = [...offsetsByLog].flatMap(([logId, offsets]) =>
-    listQueues(raftGroup, logId).map((state) =>
-      cancelInQueue(raftGroup, { state, offsets }, term)
-    )
-  );
-  await Promise.all(cancellations);
+  await Promise.all([...offsetsByLog].map(async ([logId, offsets]) => {
+    const cancel = (state: QueueState): Promise<void> =>
+      cancelInQueue(raftGroup, { state, offsets }, term);
+    const queues = listQueues(raftGroup, logId);
+    await Promise.all([
+      ...queues.map(cancel),
+      markReplaced(raftGroup, { logId, offsets }, term),
+    ]);
+    // A queue that was created meanwhile may have missed the marks.
+    const newQueues = listQueues(raftGroup, logId)
+      .filter((state) => !queues.includes(state));
+    await Promise.all(newQueues.map(cancel));
+  }));
+}
+
+/** Stores the entries from which a later queue learns that some jobs were replaced. */
+async function markReplaced(
+  { replica, ledgers }: RaftGroup,
+  { logId, offsets }: {
+    readonly logId: LogId;
+    readonly offsets: ReadonlySet<number>;
+  },
+  term: AbortSignal,
+): Promise<void> {
+  const entries: NewEntry[] = [];
+  for (const offset of offsets) {
+    if (offset < (replica.logs.startOffset(logId) ?? Infinity)) continue;
+    const entry = createReplacedEntry(replica, { logId, offset });
+    if (await ledgers.get(entry, term) === undefined) entries.push(entry);
+  }
+  if (entries.length === 0) return;
+  // All entries of such a key are equal, so the write needs no lock.
+  const { kind } = await ledgers.write({}, entries);
+  if (kind !== "applied") throw ledgerMissingError();
 }
 
 async function cancelInQueue(

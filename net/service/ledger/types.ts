@@ -12,6 +12,7 @@ export const ENTRY_KINDS = {
   idempotencyKey: "k",
   jobId: "j",
   outcome: "o",
+  replacedJob: "r",
   schedule: "s",
 } as const;
 

@@ -8,6 +8,7 @@ import {
   isJobOpen,
   mayBeDead,
   parseEntryKey,
+  parseReplacedKey,
   readDeath,
   resolveIdEntry,
 } from "../outcomes/job_entries.ts";
@@ -15,6 +16,7 @@ import {
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
  * ending other than a success of a job that can still be found, and would seem done.
+ * The mark of a replaced job stays while a new queue could read the job's record.
  */
 export async function isEntryInUse(
   raftGroup: RaftGroup,
@@ -24,6 +26,8 @@ export async function isEntryInUse(
   if (entry.key.startsWith(ENTRY_KINDS.jobId)) {
     return await resolveIdEntry(raftGroup, entry, signal) !== undefined;
   }
+  const replaced = parseReplacedKey(entry.key);
+  if (replaced !== undefined) return isRecordKept(raftGroup, entry, replaced);
   const key = parseEntryKey(entry.key);
   if (key === undefined) return false;
   const { kind, partition, offset, epoch, name } = key;
@@ -54,4 +58,17 @@ export async function isEntryInUse(
       await isJobOpen(replica, { logId: log.id, offset }, signal);
   }
   return (isCurrent && hasRecord) || await mayBeDead(raftGroup, job, signal);
+}
+
+/** Reports whether the topic of an entry still has the record at some position. */
+function isRecordKept(
+  { replica: { topics, logs } }: RaftGroup,
+  { ownerId }: LedgerEntry,
+  { partition, offset }: {
+    readonly partition: number;
+    readonly offset: number;
+  },
+): boolean {
+  const logId = topics.findByLog(ownerId)?.topic.logIds[partition];
+  return logId !== undefined && offset >= (logs.startOffset(logId) ?? Infinity);
 }

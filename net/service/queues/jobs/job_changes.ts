@@ -4,6 +4,7 @@
 import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { readDeath } from "../outcomes/job_entries.ts";
+import { listSupersededJobs } from "../outcomes/superseded_jobs.ts";
 import { changeStoredDeadJobs } from "../dead_letters/stored_dead_jobs.ts";
 import type { Call } from "../../types.ts";
 import {
@@ -30,6 +31,8 @@ import {
 /** Maximum number of jobs in one request. */
 const JOBS_MAX = 1_000;
 const DEFAULT_REASON = "discarded by an operator";
+const SUPERSEDED_PROBLEM =
+  "a newer job has replaced it, so it can only finish its attempt or be canceled";
 
 /** A changed job, with the fields of the response message. */
 interface ChangedJob {
@@ -202,10 +205,16 @@ export class JobChange {
     const { request, action } = this.#options;
     const jobs: ChangedJob[] = [];
     const due: ChangedJob[] = [];
+    const isCanceled = action === "discard" && request.drop;
+    const superseded = new Set(listSupersededJobs(this.#inspector.queue));
     for (const { offset, state, worker } of open) {
       if (!this.#checkStateFilter(offset, state)) continue;
       if (request.value !== undefined) {
         this.#skip(offset, "only a dead job can be retried with other data");
+        continue;
+      }
+      if (superseded.has(offset) && !isCanceled) {
+        this.#skip(offset, SUPERSEDED_PROBLEM);
         continue;
       }
       // A ready job has a worker if that worker has been absent since an election.
@@ -215,7 +224,6 @@ export class JobChange {
       (isNoOp ? due : jobs).push({ offset, state, worker });
     }
     if (request.dryRun || jobs.length === 0) return [...due, ...jobs];
-    const isCanceled = action === "discard" && request.drop;
     const discardOutcome = isCanceled ? "done" : "dead";
     const outcome = action === "retry" ? "released" : discardOutcome;
     const reason = request.reason || (isCanceled ? "" : DEFAULT_REASON);

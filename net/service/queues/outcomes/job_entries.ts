@@ -6,10 +6,12 @@
  *   o PARTITION OFFSET EPOCH QUEUE   the result or cancellation of a job in a queue
  *   o!PARTITION OFFSET EPOCH QUEUE   its last failure
  *   o+PARTITION OFFSET EPOCH QUEUE   its last death, with the offset of its dead letter
+ *   rPARTITION OFFSET                a job that was replaced, for queues created later
  *
  * The queue's epoch keeps an outcome from describing the run after a reset. A failure has
  * a key of its own, so that a completion neither reads nor replaces it.
  */
+import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
 import {
   convert,
   decode,
@@ -89,6 +91,9 @@ const KEY_MARKS = { outcome: "", failure: "!", death: "+" } as const;
 
 /** The key of such an entry: its mark, partition, offset, epoch and queue. */
 const ENTRY_KEY = /^o([!+]?)(\d+) (\d+) (\d+) (.*)$/;
+
+/** The key of the entry of a replaced job: its partition and offset. */
+const REPLACED_KEY = /^r(\d+) (\d+)$/;
 
 /** The kind of an entry about one job in one queue. */
 export type JobEntryKind = keyof typeof KEY_MARKS;
@@ -196,6 +201,25 @@ export function parseEntryKey(key: string): {
     epoch: Number(epoch),
     name,
   };
+}
+
+/** Returns the entry that marks a job as replaced. It requires feature level 15. */
+export function createReplacedEntry(
+  replica: Replica,
+  { logId, offset }: Pick<RegisteredJob, "logId" | "offset">,
+): NewEntry {
+  const { ownerId, partition } = locateLog(replica, logId);
+  const key = `${ENTRY_KINDS.replacedJob}${partition} ${offset}`;
+  return { ownerId, key, value: EMPTY_BYTES, ttlMs: JOB_ID_TTL_MS };
+}
+
+/** Parses the key of a replaced job. Returns undefined for any other key. */
+export function parseReplacedKey(
+  key: string,
+): Pick<RegisteredJob, "partition" | "offset"> | undefined {
+  const match = REPLACED_KEY.exec(key);
+  if (match === null) return undefined;
+  return { partition: Number(match[1]), offset: Number(match[2]) };
 }
 
 /** Returns the entry that gives an ID to a record that the same write appends to `logId`. */

@@ -32,6 +32,7 @@ import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.t
 import type { RaftGroup } from "../../raft_group.ts";
 import { beginQueue } from "../../revived_letters.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
+import { EarlierReplacements } from "./earlier_replacements.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
@@ -88,8 +89,16 @@ export async function openQueue(
     ? searchTailPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;
   const position = search === undefined ? options : await search;
+  const replacements = replica.queues.get(ref) === undefined
+    ? await scanReplacements(raftGroup, { openedLog, ref, position, call })
+    : undefined;
   const release = consumers.leases.pendingRelease(ref);
   if (release !== undefined) await release;
+  const open = async (state: QueueState): Promise<LeaderQueue> => {
+    const queue = consumers.queues.open(state);
+    await replacements?.cancel(queue);
+    return queue;
+  };
   const existing = replica.queues.get(ref);
   const settings = parseSettings(options);
   const changes = existing === undefined
@@ -102,7 +111,7 @@ export async function openQueue(
   } else {
     const access = changes.length === 0 ? "use" : "manage";
     authorizeCursor(raftGroup, call.peer, { cursor: ref, access });
-    if (changes.length === 0) return consumers.queues.open(existing);
+    if (changes.length === 0) return await open(existing);
   }
   const offset = existing === undefined
     ? resolvePosition(openedLog, position)
@@ -125,11 +134,32 @@ export async function openQueue(
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
   const state = findQueue(raftGroup, openedLog, options.queue);
   const epoch = new ByteReader(response, "an epoch").varint();
-  if (state.epoch === epoch) return consumers.queues.open(state);
+  if (state.epoch === epoch) return await open(state);
   throw new ProglogError(
     "unavailable",
     `Queue "${ref.name}" was reset during the request`,
   );
+}
+
+/** Finds the replaced jobs that a new queue would run. */
+async function scanReplacements(
+  raftGroup: RaftGroup,
+  { openedLog, ref, position, call }: {
+    readonly openedLog: OpenedLog;
+    readonly ref: CursorRef;
+    readonly position: Parameters<typeof resolvePosition>[1];
+    readonly call: Call;
+  },
+): Promise<EarlierReplacements> {
+  const start = raftGroup.replica.cursors.get(ref)?.offset ??
+    resolvePosition(openedLog, position);
+  const replacements = new EarlierReplacements(
+    raftGroup,
+    ref.logId,
+    isCold(start) ? 0 : start,
+  );
+  await replacements.scan(call.signal);
+  return replacements;
 }
 
 /** Returns the settings that a request specifies. Throws `invalid_argument`. */

@@ -91,3 +91,32 @@ Deno.test("cancel() also aborts a running job that had the ID before", () =>
     finish(() => undefined);
     await worker.close();
   }));
+
+Deno.test("a queue that is created later cancels the jobs that were replaced before", () =>
+  withClient(async (client) => {
+    const first = client.queue("jobs");
+    for (const data of ["oldest", "old", "new"]) await first.add(data, REPLACE);
+    const late = client.queue("jobs", { queue: "late" });
+    const runs = [];
+    const worker = late.work(({ data }) => void runs.push(data));
+    await late.waitFor("a");
+    await worker.close();
+    assert.deepEqual(runs, ["new"]);
+    const job = { log: "jobs", queue: "late", offset: 0 };
+    assert.match((await client.queues.job(job)).reason, /replaced/);
+  }));
+
+Deno.test("retryJobs() and discardJobs() skip a superseded job, which can only be canceled", () =>
+  withClient(async (client) => {
+    const { worker, finish } = await startAndReplace(client);
+    const selection = { log: "jobs", queue: "workers", offsets: [0] };
+    for (const action of ["retryJobs", "discardJobs"]) {
+      const { changed, skipped } = await client.queues[action](selection);
+      assert.deepEqual(changed, [], action);
+      assert.match(skipped[0].reason, /replaced/, action);
+    }
+    await client.queues.discardJobs({ ...selection, drop: true });
+    assert.equal((await waitForOldJob(client)).isCanceled, true);
+    finish(() => undefined);
+    await worker.close();
+  }));

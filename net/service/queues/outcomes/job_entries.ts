@@ -358,7 +358,8 @@ export async function findLastJob(
   return entry && decodeIdEntry(replica, entry);
 }
 
-function decodeIdEntry(
+/** Returns the job of an ID entry, even if it has expired, unless its log is deleted. */
+export function decodeIdEntry(
   { topics }: Replica,
   { ownerId, key, value, offsets, isExpired }: LedgerEntry,
 ): RegisteredJob | undefined {
@@ -480,6 +481,7 @@ export async function isJobOpen(
   return hasRecord && queues.length === 0;
 }
 
-function listQueues({ queues }: Replica, logId: LogId): QueueState[] {
+/** Returns the queues of a log, without the internal ones. */
+export function listQueues({ queues }: Replica, logId: LogId): QueueState[] {
   return queues.listByLog(logId).filter((queue) => !isInternalCursor(queue));
 }

@@ -31,6 +31,7 @@ import {
 import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { beginQueue } from "../../revived_letters.ts";
+import { finishReplacements } from "../jobs/replacements.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { EarlierReplacements } from "./earlier_replacements.ts";
 import { executeChange } from "../../requests/level_raise.ts";
@@ -89,6 +90,7 @@ export async function openQueue(
     ? searchTailPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;
   const position = search === undefined ? options : await search;
+  await finishReplacements(raftGroup, ref.logId);
   const replacements = replica.queues.get(ref) === undefined
     ? await scanReplacements(raftGroup, { openedLog, ref, position, call })
     : undefined;

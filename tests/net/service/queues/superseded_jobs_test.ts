@@ -1,5 +1,6 @@
 /** Tests what happens to a job that is replaced while it runs. */
 import assert from "node:assert/strict";
+import { ProglogError } from "../../../../core/errors.ts";
 import { withClient } from "../atomic_writes/fixture.ts";
 
 const REPLACE = { id: "a", replace: true };
@@ -119,4 +120,23 @@ Deno.test("retryJobs() and discardJobs() skip a superseded job, which can only b
     assert.equal((await waitForOldJob(client)).isCanceled, true);
     finish(() => undefined);
     await worker.close();
+  }));
+
+Deno.test("a new leader completes a replacement before a worker gets the replaced job", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs");
+    await queue.add("old", REPLACE);
+    const { consumers, replica } = fixture.cluster.leader.group;
+    const [state] = replica.queues.listByLog(replica.logs.findId("jobs"));
+    consumers.queues.open(state).superseded.replace = () => {
+      throw new ProglogError("unavailable", "The cancellation is interrupted");
+    };
+    const append = { topic: "jobs", newJobs: [{ data: "new", ...REPLACE }] };
+    await assert.rejects(client.transact({ appends: [append] }));
+    await fixture.changeLeader();
+    const runs = [];
+    const worker = queue.work(({ data }) => void runs.push(data));
+    await queue.waitFor("a");
+    await worker.close();
+    assert.deepEqual(runs, ["new"]);
   }));

@@ -22,9 +22,11 @@ import {
   parseEntryKey,
 } from "../../../net/service/queues/outcomes/job_entries.ts";
 import { findUnresolvedOffset } from "../../../net/service/queues/outcomes/resolved_letters.ts";
+import { REPLACED_REASON } from "../../../net/service/queues/outcomes/superseded_jobs.ts";
 import { STORED_RECORD_BYTES_MAX } from "../../../net/service/queues/store/store_format.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
+import { PendingReplacements } from "./pending_replacements.ts";
 import { type BackupContents, readBackupRecords } from "./read_backup.ts";
 import type { StoredJobs } from "./stored_jobs.ts";
 
@@ -39,6 +41,8 @@ export interface EndedJob {
   readonly letter?: number;
   /** The encoded record in that letter, if the job cannot be restored from its log. */
   readonly record?: Uint8Array | undefined;
+  /** Whether it has been replaced, but still waits in the store of the backup. */
+  readonly isStored?: boolean;
 }
 
 /** The jobs of some queues that have ended without success, in the order of their offsets. */
@@ -71,7 +75,7 @@ export async function readEndedJobs(
   stored: StoredJobs,
 ): Promise<EndedJobs> {
   const histories: Histories = new Map(queues.map((it) => [it, new Map()]));
-  await readLedgers(backup, histories);
+  const replaced = await readLedgers(backup, histories);
   await readLetters(backup, histories);
   return new Map(
     histories.entries().map(([queue, jobs]) => {
@@ -86,9 +90,38 @@ export async function readEndedJobs(
         .flatMap(([offset, job]) =>
           toEndedJob(offset, job, lacksLetters) ?? []
         );
+      const pending = replaced.get(queue.logId) ?? new Set();
+      for (const job of listReplacedJobs(queue, { pending, stored })) {
+        ended.push(job);
+      }
       return [queue, ended.sort((a, b) => a.offset - b.offset)];
     }),
   );
+}
+
+/** Yields the open jobs of a queue whose cancellation is `pending` after a replacement. */
+function* listReplacedJobs(
+  queue: QueueState,
+  { pending, stored }: {
+    readonly pending: ReadonlySet<number>;
+    readonly stored: StoredJobs;
+  },
+): Generator<EndedJob> {
+  const ending = {
+    state: "canceled",
+    attempts: 0,
+    reason: REPLACED_REASON,
+  } as const;
+  for (const { offset, isDead } of stored.get(queue) ?? []) {
+    if (pending.has(offset) && !isDead) {
+      yield { ...ending, offset, isStored: true };
+    }
+  }
+  for (const offset of pending) {
+    const isOpen = !queue.finished.has(offset) &&
+      !queue.deadOffsets.has(offset);
+    if (isOpen) yield { ...ending, offset };
+  }
 }
 
 /** Returns the ID of the dead-letter log of a queue, if the backup has it. */
@@ -120,11 +153,14 @@ function toEndedJob(
   return { offset, attempts, reason, state: isDead ? "dead" : "resolved" };
 }
 
-/** Adds the ledger entries of the queues' current epochs to their histories. */
+/**
+ * Adds the ledger entries of the queues' current epochs to their histories. Returns, for
+ * each log, the jobs that have been replaced, but that the queues may not have canceled yet.
+ */
 async function readLedgers(
   backup: Backup,
   histories: Histories,
-): Promise<void> {
+): Promise<ReadonlyMap<LogId, ReadonlySet<number>>> {
   const { logs, topics, queues } = backup.contents.sections;
   const partitions = new Map<LogId, readonly LogId[]>();
   for (const { logId } of histories.keys()) {
@@ -132,8 +168,13 @@ async function readLedgers(
     const ledgerId = logs.findId(ledgerName(logIds[0]!));
     if (ledgerId !== undefined) partitions.set(ledgerId, logIds);
   }
+  const replacements = new PendingReplacements();
   for await (const { logId, record } of readRecords(backup, partitions)) {
-    const key = parseEntryKey(decoder.decode(record.key));
+    const name = decoder.decode(record.key);
+    if (!record.tombstone) {
+      replacements.add(partitions.get(logId)!, name, record.value);
+    }
+    const key = parseEntryKey(name);
     const sourceId = key && partitions.get(logId)![key.partition];
     if (key === undefined || sourceId === undefined) continue;
     const queue = queues.get({ logId: sourceId, name: key.name });
@@ -142,6 +183,7 @@ async function readLedgers(
     const entry = decodeEntry(key, record.value);
     jobs.set(key.offset, { ...jobs.get(key.offset), ...entry });
   }
+  return replacements.list();
 }
 
 function decodeEntry(

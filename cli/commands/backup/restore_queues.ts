@@ -143,10 +143,11 @@ async function resolveOldLetters(
 
 /** Reports whether the restored queue can have a job that has ended without success. */
 export function isRestorable(
-  { offset, record }: EndedJob,
+  { offset, record, isStored = false }: EndedJob,
   { store }: QueueState,
   { fromOffset, endOffset }: OffsetRange,
 ): boolean {
+  if (isStored) return true;
   return offset < endOffset &&
     (record !== undefined || offset >= Math.max(fromOffset, store.startOffset));
 }
@@ -156,8 +157,7 @@ function toStoredJobs(jobs: readonly EndedJob[]): ImportedJob[] {
   return jobs.flatMap(({ offset, attempts, reason, record }) =>
     record === undefined ? [] : {
       offset,
-      // The discard that makes the job dead counts as its last attempt.
-      attempts: Math.max(attempts - 1, 0),
+      attempts,
       reason,
       record,
       dueMs: NEVER_MS,
@@ -187,7 +187,7 @@ async function endJobs(
     if (state === "canceled") return { reason, drop: true };
     // The import has made this job dead, unless the leader had parked it for its delay.
     if (record === undefined) return { state: "delayed" } as const;
-    return { reason, state: attempts > 1 ? "retrying" : "delayed" } as const;
+    return { reason, state: attempts > 0 ? "retrying" : "delayed" } as const;
   };
   const groups = Map.groupBy(jobs, (job) => JSON.stringify(toDiscard(job)));
   for (const group of groups.values()) {
@@ -284,7 +284,9 @@ function shiftProgress(
   { fromOffset, endOffset, expired }: OffsetMapping,
   endedJobs: readonly EndedJob[],
 ) {
-  const ended = endedJobs.filter(({ record }) => record === undefined);
+  const ended = endedJobs.filter(({ record, isStored }) =>
+    record === undefined && !isStored
+  );
   const shift = fromOffset - expired.length;
   const { floor, runs } = queue.finished;
   const finished = omitJobs([

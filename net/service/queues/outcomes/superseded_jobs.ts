@@ -26,7 +26,8 @@ import type { JobOutcome } from "./outcome_writer.ts";
  */
 export const SUPERSEDED_DUE_MS = DAY_MS - 1;
 
-const REASON = "replaced by a newer job with its ID";
+/** The reason with which a replaced job is canceled. */
+export const REPLACED_REASON = "replaced by a newer job with its ID";
 
 /** The dependencies of `SupersededJobs`. */
 export interface SupersededJobsOptions {
@@ -87,7 +88,7 @@ export class SupersededJobs {
       offset,
       count: 1,
       isCanceled: true,
-      cancelReason: REASON,
+      cancelReason: REPLACED_REASON,
       cancelAttempts: attempts,
     };
   }
@@ -134,6 +135,6 @@ function toCancellation(offset: number): JobResult {
     epoch: 0,
     outcome: "done",
     isCanceled: true,
-    reason: REASON,
+    reason: REPLACED_REASON,
   };
 }

@@ -96,7 +96,7 @@ export async function openQueue(
     : undefined;
   const release = consumers.leases.pendingRelease(ref);
   if (release !== undefined) await release;
-  const open = async (state: QueueState): Promise<LeaderQueue> => {
+  const activate = async (state: QueueState): Promise<LeaderQueue> => {
     const queue = consumers.queues.open(state);
     await replacements?.cancel(queue);
     return queue;
@@ -113,7 +113,7 @@ export async function openQueue(
   } else {
     const access = changes.length === 0 ? "use" : "manage";
     authorizeCursor(raftGroup, call.peer, { cursor: ref, access });
-    if (changes.length === 0) return await open(existing);
+    if (changes.length === 0) return await activate(existing);
   }
   const offset = existing === undefined
     ? resolvePosition(openedLog, position)
@@ -136,7 +136,7 @@ export async function openQueue(
   if (changes.includes("isByKey")) consumers.queues.restart(ref);
   const state = findQueue(raftGroup, openedLog, options.queue);
   const epoch = new ByteReader(response, "an epoch").varint();
-  if (state.epoch === epoch) return await open(state);
+  if (state.epoch === epoch) return await activate(state);
   throw new ProglogError(
     "unavailable",
     `Queue "${ref.name}" was reset during the request`,

@@ -1,5 +1,7 @@
 /** Tests that backups, restores, copies and resets lose no job that waits in a store. */
 import assert from "node:assert/strict";
+import { SupersededJobs } from "../../../../net/service/queues/outcomes/superseded_jobs.ts";
+import { until } from "../../../e2e/support/process.ts";
 import {
   checkStoredJobs,
   writeStoredJobs,
@@ -180,4 +182,41 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
       );
     });
   }
+});
+
+Deno.test("restore --topic cancels a job whose replacement the backup has interrupted", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const queue = client.queue("mail");
+  const name = { log: "mail", queue: "workers" };
+  const later = { delayMs: 1e9, replace: true };
+  await queue.add("old", { ...later, id: "stored" });
+  const worker = queue.work(() => undefined);
+  await until("the job is in the store", async () => {
+    const cursors = await Array.fromAsync(client.cursors.list({ log: "mail" }));
+    return cursors[0].nextOffset === 1;
+  });
+  await worker.close();
+  await queue.pause();
+  await queue.add("old", { id: "ready" });
+  const canceling = Promise.withResolvers();
+  const backedUp = Promise.withResolvers();
+  const { replace } = SupersededJobs.prototype;
+  SupersededJobs.prototype.replace = () => {
+    SupersededJobs.prototype.replace = replace;
+    canceling.resolve();
+    return backedUp.promise;
+  };
+  const replacing = queue.addBulk(
+    ["stored", "ready"].map((id) => ({ ...later, id, data: "new" })),
+  );
+  await canceling.promise;
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file} --topic mail`);
+  backedUp.resolve();
+  await replacing;
+
+  await run(cluster, `backup restore ${file} --topic mail=r`);
+  const jobs = await Array.fromAsync(client.queues.jobs({ ...name, log: "r" }));
+  assert.deepEqual(jobs.map(({ offset }) => offset).sort(), [2, 3]);
 });

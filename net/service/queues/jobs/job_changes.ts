@@ -49,6 +49,8 @@ export interface JobChangeOptions {
   readonly request: Plain<ChangeJobsRequest> & InspectorScope;
   readonly call: Call;
   readonly locks: DeadLetterLocks;
+  /** Called before each write that changes jobs. */
+  readonly onWrite: () => void;
 }
 
 /** Throws `invalid_argument` if a request selects too many jobs. */
@@ -234,6 +236,7 @@ export class JobChange {
       reason,
       isCanceled,
     } as const;
+    this.#options.onWrite();
     const lost = new Set(
       await this.#openQueue().applyOperatorResults(
         jobs.map(({ offset }) => ({ ...decision, offset })),
@@ -289,6 +292,7 @@ export class JobChange {
     if (action === "discard") this.#authorizeOwner();
     else this.#raftGroup.guard.authorize(call.peer, openedLog.name, "produce");
     const { value } = request;
+    if (!request.dryRun) this.#options.onWrite();
     const changed = request.dryRun
       ? new Set(offsets)
       : await changeStoredDeadJobs(this.#raftGroup, this.#openQueue(), {
@@ -317,6 +321,7 @@ export class JobChange {
         batch = undefined;
       } else if (pending.length > 0) {
         await deadLetterLog.prepareResolve();
+        this.#options.onWrite();
         if (await batch?.retry(deadLetterLog)) this.#hasAppended = true;
         await deadLetterLog.resolve(pending);
       }

@@ -1,6 +1,6 @@
 /** The operations with which an operator inspects and repairs jobs. */
 import { isCold } from "../../../../core/cold_read.ts";
-import { ProglogError } from "../../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import {
   type NewRecord,
   toTimeFields,
@@ -28,7 +28,7 @@ import {
   unlessDryRun,
 } from "../../requests/dispatcher.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { JobChange } from "./job_changes.ts";
+import { JobChange, type JobChangeOptions } from "./job_changes.ts";
 import { changeJobsById, waitForJob } from "./job_ids.ts";
 import { type InspectedJob, JobInspector } from "./job_inspector.ts";
 import { JobListing } from "./job_listing.ts";
@@ -75,9 +75,7 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
       isAudited: unlessDryRun,
       authorize,
       execute: (raftGroup, call, request: Plain<ChangeJobsRequest>) =>
-        request.ids.length > 0
-          ? changeJobsById(raftGroup, { action, request, call, locks })
-          : new JobChange(raftGroup, { action, request, call, locks }).run(),
+        executeJobChange(raftGroup, { action, request, call, locks }),
     });
   return {
     listJobs: dispatcher.onLeader({
@@ -113,6 +111,30 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
       },
     }),
   };
+}
+
+/**
+ * Retries or discards jobs. Callers repeat a request after `not_leader`, and a repetition
+ * would change its jobs again, so that error must not follow a write.
+ */
+async function executeJobChange(
+  raftGroup: RaftGroup,
+  change: Omit<JobChangeOptions, "onWrite">,
+): Promise<Fields<ChangeJobsResponse>> {
+  let mayHaveWritten = false;
+  const options = { ...change, onWrite: () => void (mayHaveWritten = true) };
+  try {
+    return change.request.ids.length > 0
+      ? await changeJobsById(raftGroup, options)
+      : await new JobChange(raftGroup, options).run();
+  } catch (cause) {
+    if (!mayHaveWritten || !isProglogError(cause, "not_leader")) throw cause;
+    throw new ProglogError(
+      "outcome_unknown",
+      `The leader changed during the request to ${change.action} jobs, so some or all of them may have changed`,
+      { cause },
+    );
+  }
 }
 
 async function getJob(

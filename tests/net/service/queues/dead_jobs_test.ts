@@ -1,5 +1,6 @@
 /** Tests the retry of dead jobs, and how long their IDs are known. */
 import assert from "node:assert/strict";
+import { outcomeOf, ProglogError } from "../../../../core/errors.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { isEntryInUse } from "../../../../net/service/queues/jobs/entry_use.ts";
 import { withClient } from "../atomic_writes/fixture.ts";
@@ -151,4 +152,23 @@ Deno.test("get() keeps the error of a job that is postponed after a failure", ()
     await worker.close();
     const { state, attempts, error } = await queue.get("a");
     assert.deepEqual([state, attempts, error], ["retrying", 1, "503"]);
+  }));
+
+Deno.test("discardJobs() is not repeated if the leadership ends after its write", () =>
+  withClient(async (client, fixture) => {
+    await client.queue("jobs").add("a", { id: "a", delayMs: DAY_MS });
+    const { consumers, replica } = fixture.cluster.leader.group;
+    const [state] = replica.queues.listByLog(replica.logs.findId("jobs"));
+    const queue = consumers.queues.open(state);
+    const apply = queue.applyOperatorResults.bind(queue);
+    queue.applyOperatorResults = async (results) => {
+      await apply(results);
+      throw new ProglogError("not_leader", "The leadership has ended");
+    };
+    await assert.rejects(
+      client.queues.discardJobs({ ...QUEUE, ids: ["a"] }),
+      (error) => outcomeOf(error) === "unknown",
+    );
+    const job = await client.queues.job({ ...QUEUE, id: "a", waitMs: HOUR_MS });
+    assert.equal(job.state, "dead");
   }));

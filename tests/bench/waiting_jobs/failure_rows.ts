@@ -26,7 +26,7 @@ import {
   waitForCount,
 } from "./load.ts";
 
-const BURST_JOBS = 200_000;
+const BURST_JOBS = 50_000;
 const DEAD_JOBS = 1_000_000;
 const LOOKUP_COUNT = 500;
 

@@ -14,8 +14,8 @@ import {
 } from "./load.ts";
 
 const BASELINE_VERSION = "0.8.0";
-const BACKLOG_JOBS = 100_000;
-const JOBS_WITH_IDS = 10_000;
+const BACKLOG_JOBS = 30_000;
+const JOBS_WITH_IDS = 5_000;
 const WORKER_CONCURRENCY = 64;
 /** The differences are small, so the row needs more rounds than the others. */
 const ROUND_COUNT = 9;

@@ -218,6 +218,13 @@ interface BasicConstraints {
   readonly pathLength: number;
 }
 
+/** Reports whether a DER-encoded certificate is marked as that of a CA. */
+export function isCaCertificate(der: Uint8Array): boolean {
+  const certificate = parseCertificate(der);
+  return certificate !== undefined &&
+    readBasicConstraints(certificate).isCa === true;
+}
+
 function readBasicConstraints({ tbsFields }: Certificate): BasicConstraints {
   const values = readExtension(EXTENSION.basicConstraints, tbsFields);
   if (values === "missing") return { isCa: undefined, pathLength: Infinity };

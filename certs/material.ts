@@ -66,6 +66,17 @@ export function parseMaterial(
 ): CertificateMaterial {
   const keyPair = findKeyPair({ cert, key });
   const chain = orderChain(keyPair.certificate, parseCertificates(cert));
+  const issued = chain.find((other) =>
+    !other.ca && isIssuer(keyPair.certificate, other)
+  );
+  if (keyPair.certificate.ca && issued !== undefined) {
+    throw pemError(
+      key.path,
+      `is the key of a CA in ${cert.path}, not of ${
+        formatName(issued.subject)
+      }`,
+    );
+  }
   const trustedCas = parseCertificates(ca);
   const issuers = findIssuers(keyPair.certificate, [...trustedCas, ...chain]);
   return {

@@ -20,7 +20,7 @@ import { checkServerConstraints } from "../../certs/server_constraints.ts";
 import { checkCertificateHost, parseAddress } from "./certificate_hosts.ts";
 import { checkCommonNameConstraints } from "./common_name_constraints.ts";
 import { guardChainReads, readPeerChain } from "./peer_chain.ts";
-import { UNSUPPORTED_CHAIN_REASON } from "./tls_errors.ts";
+import { explainUnsupportedChain } from "./tls_errors.ts";
 
 /**
  * The checks of a server: "any_host" accepts a certificate for another host, and "none"
@@ -112,7 +112,9 @@ export class TlsClient {
     const checkedHost = verification === "full" ? host : undefined;
     const reason = this.#checkChain(socket, checkedHost);
     if (reason !== undefined) return new Error(reason);
-    if (!socket.authorized) return new Error(UNSUPPORTED_CHAIN_REASON);
+    if (!socket.authorized) {
+      return new Error(explainUnsupportedChain(readPeerChain(socket)));
+    }
     if (checkedHost === undefined) return undefined;
     return checkCertificateHost(host, socket.getPeerCertificate());
   }

@@ -2,15 +2,21 @@
  * Translates TLS and socket errors into messages that name the likely cause.
  * The error codes are those observed in Deno's node:tls.
  */
+import { isCaCertificate } from "../../certs/chain_verifier.ts";
 
 /** The reason for rejecting a plaintext client on a TLS port. */
 export const NO_TLS_REASON = "the client does not speak TLS";
 
-/** The reason if the runtime rejects a chain that `ChainVerifier` accepts. */
-export const UNSUPPORTED_CHAIN_REASON =
-  "the certificate is signed by the given CA, but TLS rejects it: it is a CA's certificate, " +
-  "has the wrong purpose or a name that its CA may not issue, or its chain has a critical " +
-  "certificatePolicies or a constraint on directory names, which cannot be checked";
+/** Returns the reason why the runtime rejects a chain that `ChainVerifier` accepts. */
+export function explainUnsupportedChain([leaf]: readonly Uint8Array[]): string {
+  const prefix =
+    "the certificate is signed by the given CA, but TLS rejects it";
+  if (leaf !== undefined && isCaCertificate(leaf)) {
+    return `${prefix}: it is a CA's certificate, so issue one without CA:TRUE`;
+  }
+  return `${prefix}: it has the wrong purpose or a name that its CA may not issue, or its chain ` +
+    "has a critical certificatePolicies or a constraint on directory names, which cannot be checked";
+}
 
 /**
  * Describes why the handshake of a client failed, from the server's point of

@@ -2,6 +2,7 @@
  * Tests loading certificates and keys in the formats that other programs write.
  */
 import assert from "node:assert/strict";
+import { parseMaterial } from "../../../certs/material.ts";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
@@ -206,4 +207,17 @@ Deno.test("readCertificateFiles() explains what is wrong with an unusable file",
   for (const [files, message] of rows) {
     assert.throws(() => loadFiles(files), message);
   }
+});
+
+Deno.test("parseMaterial() rejects the key of a chain's CA", () => {
+  const label = (path, text) => ({ path, text });
+  assert.throws(
+    () =>
+      parseMaterial({
+        cert: label("server.pem", cert + issuing.certificatePem),
+        key: label("server-key.pem", issuing.keyPem),
+        ca: label("ca.pem", ca),
+      }),
+    /server-key.pem is the key of a CA in server.pem, not of .*CN=server/,
+  );
 });

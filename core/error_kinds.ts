@@ -61,9 +61,9 @@ export type ErrorKind =
   | "follow"
   | "follow_directory"
   | "follow_pipe"
-  | "follower_silent"
   | "foreign_address"
   | "foreign_file"
+  | "forwarding"
   | "gaps_not_accepted"
   | "gossip_key"
   | "groups_incomplete"
@@ -162,3 +162,10 @@ export type ErrorKind =
   | "wants_tls"
   | "withheld"
   | "worker_exited";
+
+/** The kinds of errors with which a client rejects the certificate of a server. */
+export const CERTIFICATE_ERROR_KINDS: readonly ErrorKind[] = [
+  "certificate_host",
+  "server_certificate",
+  "server_untrusted",
+];

@@ -11,7 +11,10 @@ import type {
   ReplicaStatus,
 } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { parseSupportedLevel } from "../../core/membership/node_view.ts";
-import type { ErrorKind } from "../../core/error_kinds.ts";
+import {
+  CERTIFICATE_ERROR_KINDS,
+  type ErrorKind,
+} from "../../core/error_kinds.ts";
 import {
   type ErrorCode,
   isProglogError,
@@ -33,13 +36,6 @@ const UNANSWERED_CODES: readonly ErrorCode[] = [
   "not_leader",
   "overloaded",
   "unavailable",
-];
-
-/** The kinds of errors with which a client rejects the certificate of a server. */
-const CERTIFICATE_ERROR_KINDS: readonly ErrorKind[] = [
-  "certificate_host",
-  "server_certificate",
-  "server_untrusted",
 ];
 
 /** The reason why this client rejects the certificate of a node. */

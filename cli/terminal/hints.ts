@@ -240,7 +240,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
   no_leader: "`proglog status` shows the missing nodes",
-  follower_silent: "`proglog doctor` checks the nodes and their certificates",
+  forwarding: "`proglog doctor` checks the nodes and their certificates",
   handshake_closed:
     "The agent logs why it rejects a connection. If it is not restarting, check --tls-cert-file and --tls-key-file, or the token",
   handshake_failure:

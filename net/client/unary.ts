@@ -91,7 +91,7 @@ export function unresponsiveError(address: string): ProglogError {
   return new ProglogError(
     "unavailable",
     `The agent ${address} has not answered the request: it may hang, or be unable to reach the leader`,
-    { outcome: "unknown", details: { kind: "follower_silent" } },
+    { outcome: "unknown", details: { kind: "forwarding" } },
   );
 }
 

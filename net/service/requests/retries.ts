@@ -1,11 +1,7 @@
 /** The retry policy of a node that forwards a request to the leader. */
 import { type Backoff, backoffMs } from "../../../core/timing/backoff.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
-import {
-  outcomeOf,
-  type ProglogError,
-  withOutcome,
-} from "../../../core/errors.ts";
+import { outcomeOf, ProglogError, withOutcome } from "../../../core/errors.ts";
 import {
   isRetriable,
   isSafeToRepeat,
@@ -13,6 +9,7 @@ import {
   type Repeatable,
   toCallerError,
 } from "../../../core/outcomes.ts";
+import { CERTIFICATE_ERROR_KINDS } from "../../../core/error_kinds.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { Call } from "../types.ts";
 
@@ -31,6 +28,14 @@ const BACKOFF: Backoff = { initialMs: 5, maxMs: 50, jitterFraction: 0.5 };
  * other nodes may know a leader that this one cannot reach, and the caller can try them.
  */
 const LEADERLESS_MAX_MS = 1_000;
+/**
+ * The kinds of errors with which TLS to a running leader fails. No election ends them,
+ * so they are retried only for `LEADERLESS_MAX_MS`.
+ */
+const HANDSHAKE_ERROR_KINDS: ReadonlySet<unknown> = new Set([
+  ...CERTIFICATE_ERROR_KINDS,
+  "handshake_closed",
+]);
 
 /** The sources of time and jitter for retries. */
 export interface RetryEnvironment {
@@ -49,6 +54,8 @@ export class RetryState {
   /** Whether an earlier attempt may have taken effect. */
   #mayBeApplied = false;
   #leaderlessSinceMs: number | undefined;
+  /** Since when every attempt has failed in the TLS handshake. */
+  #rejectedSinceMs: number | undefined;
 
   constructor(
     environment: RetryEnvironment,
@@ -74,7 +81,26 @@ export class RetryState {
     if (!isSafeToRepeat(error, isRepeatable)) {
       throw toCallerError(leaderConnectionLostError(error), isRepeatable);
     }
+    this.#checkHandshake(error);
     await this.#backOff(error);
+  }
+
+  /** Throws if TLS to the leader keeps failing, so that the caller tries another node. */
+  #checkHandshake(cause: ProglogError): void {
+    if (!HANDSHAKE_ERROR_KINDS.has(cause.details["kind"])) {
+      this.#rejectedSinceMs = undefined;
+      return;
+    }
+    const nowMs = this.#environment.clock.monotonicMs();
+    this.#rejectedSinceMs ??= nowMs;
+    if (nowMs - this.#rejectedSinceMs < LEADERLESS_MAX_MS) return;
+    throw this.#finalError(
+      new ProglogError(
+        "not_leader",
+        `The agent cannot forward the request to the leader: ${cause.message}`,
+        { outcome: "not_done", details: { kind: "forwarding" }, cause },
+      ),
+    );
   }
 
   /**

@@ -452,7 +452,7 @@ function printOmissions(
   for (const line of describeDeadJobs(contents, selection)) printNotice(line);
   if (!sections.logs.ledgers.has(log.id)) return;
   printNotice(
-    `${log.name}: --topic restores no idempotency keys, job IDs, results or schedules; declare the schedules again, or restore into a new cluster`,
+    `${log.name}: --topic restores no idempotency keys, job IDs, results or schedules; declare the schedules again, or restore into a new cluster. Open jobs still run, but cannot be found or canceled by ID. Dead jobs get the time of the restore, and jobs that were dead before lose those failures`,
   );
 }
 

@@ -94,6 +94,8 @@ function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
   if (oldest === undefined) return "-";
   const { offset, ageMs, attempts, worker } = oldest;
   if (open === delayed && attempts === 0) return "none due";
+  // The job is delayed. The others wait for their keys, or have not been read yet.
+  if (delayed > 0 && ageMs === 0 && attempts === 0 && !worker) return "-";
   const failures = attempts === 0
     ? ""
     : `, failed ${formatCount(attempts, "time")}`;

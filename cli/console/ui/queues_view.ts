@@ -165,9 +165,10 @@ function renderCountLink(row: QueueRow, tab: Tab, className = "") {
 /** Describes the oldest job that is due, if there is one. */
 export function renderOldestDueJob(queue: Queue) {
   const { oldestOffset, oldestMs, oldestAttempts, oldestWorker } = queue;
-  const areAllDelayed = Number(queue.open) === queue.delayed &&
-    oldestAttempts === 0;
-  if (oldestOffset === undefined || areAllDelayed) return undefined;
+  const hasNoAge = queue.delayed > 0 && Number(oldestMs) === 0 && !oldestWorker;
+  const isDelayed = oldestAttempts === 0 &&
+    (Number(queue.open) === queue.delayed || hasNoAge);
+  if (oldestOffset === undefined || isDelayed) return undefined;
   const details = [
     `${formatDuration(Number(oldestMs))} old`,
     oldestAttempts > 0 && `failed ${pluralize(oldestAttempts, "time")}`,

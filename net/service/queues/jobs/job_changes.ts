@@ -177,7 +177,10 @@ export class JobChange {
   #skipMissing(offsets: Iterable<number>): void {
     for (const offset of offsets) {
       if (this.#isCancellation && this.#inspector.queue.finished.has(offset)) {
-        this.#skip(offset, "it has finished");
+        this.#skip(
+          offset,
+          "it has finished, or is dead. Discard a dead job without dropping it",
+        );
         continue;
       }
       this.#skip(

@@ -108,6 +108,8 @@ export class JobMover implements StoreView {
   /** The loaded jobs that wait for the scan of the main line, highest offset first. */
   #unplacedJobs: PlacedJob[] = [];
   #firstTimer: Timer | undefined;
+  /** Whether jobs have left the store since the first timer was last checked. */
+  #mayHaveStaleTimer = false;
   /**
    * Whether the store had chains after the last call of `committed`. The replicated state
    * loses a chain before the dispatcher gets its last jobs, which no new job may pass.
@@ -125,7 +127,7 @@ export class JobMover implements StoreView {
   #cancelTimer: () => void = () => undefined;
   /** Since when each lingering task has had work, on the monotonic clock. */
   readonly #lingerSinceMs: Partial<
-    Record<"park" | "forget", number | undefined>
+    Record<"park" | "forget" | "drop", number | undefined>
   > = {};
 
   constructor(options: JobMoverOptions) {
@@ -238,6 +240,8 @@ export class JobMover implements StoreView {
     }
     for (const key of write.endedChains) dispatcher.resumeKey(key);
     this.#hadChains = write.summary.chainCount > 0;
+    this.#mayHaveStaleTimer ||= write.summary.runs.length > 0 &&
+      write.returned.length + write.removed.length > 0;
     this.#firstTimer = findEarliest(this.#state.summary.runs);
   }
 
@@ -303,6 +307,10 @@ export class JobMover implements StoreView {
     }, {
       getDelayMs: () => this.#hasObsoleteChains ? 0 : Infinity,
       run: () => this.#releaseChains(),
+    }, {
+      // The statistics name the job of the first timer.
+      getDelayMs: () => this.#linger("drop", this.#mayHaveStaleTimer ? 1 : 0),
+      run: () => this.#write((draft) => this.#dropStaleTimers(draft)),
     }];
   }
 
@@ -341,7 +349,7 @@ export class JobMover implements StoreView {
   }
 
   /** Returns the time until a task with `count` jobs should run. */
-  #linger(task: "park" | "forget", count: number): number {
+  #linger(task: "park" | "forget" | "drop", count: number): number {
     if (count === 0) {
       this.#lingerSinceMs[task] = undefined;
       return Infinity;
@@ -489,13 +497,19 @@ export class JobMover implements StoreView {
       const timer = await timers.takeDue({ nowMs, endOffset });
       if (timer === undefined) return;
       await timeSlicer.yieldIfDue();
-      const job = await write.store.findWaiting(timer.offset, write.signal);
-      const isCurrent = job?.dueMs === timer.dueMs && job.state !== "blocked";
-      if (!isCurrent || taken.has(job.offset)) continue;
+      const job = await timers.findJob(timer);
+      if (job === undefined || taken.has(job.offset)) continue;
       write.takeBack(job);
       taken.add(job.offset);
       sizeBytes += job.record.length;
     }
+  }
+
+  async #dropStaleTimers({ timers, timeSlicer }: Draft): Promise<boolean> {
+    const isComplete = await timers.dropStale(MOVED_JOBS_MAX, timeSlicer);
+    this.#mayHaveStaleTimer = !isComplete;
+    if (isComplete) this.#lingerSinceMs.drop = undefined;
+    return true;
   }
 
   #forget(draft: Draft, offsets: Iterable<number>): Promise<void> {

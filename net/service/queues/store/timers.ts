@@ -17,7 +17,8 @@ import {
   type TimerRun,
 } from "../../../../core/cluster/queues/store_state.ts";
 import { ProglogError } from "../../../../core/errors.ts";
-import { TIMER_PAGE, toPageKey } from "./store_format.ts";
+import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
+import { type PlacedJob, TIMER_PAGE, toPageKey } from "./store_format.ts";
 import type { StoreWrite } from "./store_write.ts";
 
 /** Maximum number of timers in a page. */
@@ -60,6 +61,29 @@ export class Timers {
     const run = findEarliest(this.#runs);
     const isDue = run && run.dueMs <= nowMs && run.offset < endOffset;
     return isDue ? await this.#take(run) : undefined;
+  }
+
+  /**
+   * Removes up to `countMax` stale timers from the front. Reports whether the earliest
+   * timer is then that of a waiting job, or there is none.
+   */
+  async dropStale(countMax: number, timeSlicer: TimeSlicer): Promise<boolean> {
+    for (let count = 0; count < countMax; count++) {
+      const run = findEarliest(this.#runs);
+      if (run === undefined || await this.findJob(run) !== undefined) {
+        return true;
+      }
+      await this.#take(run);
+      await timeSlicer.yieldIfDue();
+    }
+    return false;
+  }
+
+  /** Returns the job that waits for a timer, or undefined if the timer is stale. */
+  async findJob({ offset, dueMs }: Timer): Promise<PlacedJob | undefined> {
+    const { store, signal } = this.#write;
+    const job = await store.findWaiting(offset, signal);
+    return job?.dueMs === dueMs && job.state !== "blocked" ? job : undefined;
   }
 
   /** Discards all runs. The caller must delete their pages. */

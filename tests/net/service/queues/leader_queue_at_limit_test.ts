@@ -1,5 +1,6 @@
 /** Tests a work queue that has as many waiting jobs as its limit allows. */
 import assert from "node:assert/strict";
+import { whenWarm } from "../../../../core/cold_read.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
 import {
   DAY_MS,
@@ -42,7 +43,8 @@ for (
       });
       assert.deepEqual([again.claims.lost, formatJobs(again)], [[], []]);
       assert.ok(most <= 8_000, `${most} records in one turn`);
-      assert.equal(fixture.stats.isAtLimit, false);
+      const stats = await time.settled(whenWarm(() => fixture.stats));
+      assert.equal(stats.isAtLimit, false);
     },
     { isByKey: true },
   );

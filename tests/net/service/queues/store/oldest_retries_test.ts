@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { whenWarm } from "../../../../../core/cold_read.ts";
 import { DAY_MS, testQueue } from "../queue_fixture.ts";
-import { countWaiting, MOVE_MS, range, skip } from "./store_fixture.ts";
+import { countWaiting, MOVE_MS, park, range, skip } from "./store_fixture.ts";
 
 /** Adds jobs, and lets them fail once and move to the store. */
 async function parkFailedJobs(f, worker, count) {
@@ -49,5 +49,17 @@ testQueue(
     await cancel(f, range(0, 599));
     await parkFailedJobs(f, worker, 1);
     assert.deepEqual(await describeOldest(f), [599, 1, 2]);
+  },
+);
+
+testQueue(
+  "the oldest job is never a delayed job that was canceled",
+  async (f) => {
+    await f.join("a");
+    await park(f, 2, { delayMs: DAY_MS });
+    await park(f, 1, { delayMs: 9 * DAY_MS });
+    await cancel(f, [1]);
+    await cancel(f, [0]);
+    assert.deepEqual(await describeOldest(f), [2, 0, 0]);
   },
 );

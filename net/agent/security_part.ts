@@ -34,6 +34,7 @@ import {
   createAllowAllGuard,
   type GuardSource,
 } from "../service/access/guard.ts";
+import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import {
@@ -220,7 +221,7 @@ export class SecurityPart implements Part {
       clock,
       scheduler,
       onDistrusted: (socket, reason) => {
-        logger.warn("closed a connection to another agent", {
+        logger.warn(LOG_MESSAGES.closedUntrustedLink, {
           address: formatRemoteAddress(socket),
           reason,
         });

@@ -22,6 +22,7 @@ export const LOG_MESSAGES = {
   transferredForDisk: "left the lead to a node with a better disk",
   transferredForCertificate:
     "transferred leadership because a certificate has expired",
+  closedUntrustedLink: "closed a connection to another agent",
   packingFailed: "cannot pack old records",
   packDamaged: "found a missing or damaged pack",
   packRepaired: "repaired a pack",

@@ -186,6 +186,7 @@ function findCause(change: LeaderChange): CauseWithEvidence {
     detectCrash(change) ??
     detectMissingEvents(change) ?? detectLostMajority(change) ??
     detectDiskProblem(change) ?? detectStall(change) ??
+    detectClosedLink(change) ??
     attributeToNetwork(change);
 }
 
@@ -277,6 +278,20 @@ function detectRejectedCertificate(
   const cause =
     `${leader} is running, but its certificate is rejected, so its log lines from that time cannot be read`;
   return { cause, isCauseUnknown: true, evidence: [] };
+}
+
+/** Detects that a node closed a link whose certificate it no longer trusted. */
+function detectClosedLink(
+  { current, nearbyEvents }: LeaderChange,
+): CauseWithEvidence | undefined {
+  const closing = nearbyEvents.find(({ message, timeMs }) =>
+    message === LOG_MESSAGES.closedUntrustedLink && timeMs <= current.timeMs &&
+    timeMs >= current.timeMs - TOLERANCE_MS
+  );
+  return closing && {
+    cause: `${closing.node} ${closing.message}: ${closing.fields["reason"]}`,
+    evidence: [closing],
+  };
 }
 
 /**
@@ -560,7 +575,7 @@ function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
   const unavailable = description === "" ? "" : ` (${description})`;
   return {
     cause:
-      `${oldLeader} was running, but could not reach a majority${unavailable}: the network was partitioned, slow or losing packets`,
+      `${oldLeader} was running, but could not reach a majority${unavailable}. The network may have been partitioned or slow, or the nodes overloaded`,
     evidence,
   };
 }

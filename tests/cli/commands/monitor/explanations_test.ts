@@ -68,6 +68,14 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       { a: 99 },
     ],
     [
+      "links that were closed for their certificates",
+      [
+        [98, "a", "closed a connection to another agent", { reason: "no CA" }],
+        [98.3, "a", "stepped down", { reason: "no quorum" }],
+      ],
+      /^a closed a connection to another agent: no CA$/,
+    ],
+    [
       "no cause for a leader that is still unreachable",
       [],
       /^a stopped responding and is still unreachable, so the cause is not known/,
@@ -126,7 +134,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
         [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
       ],
-      /^a was running, but could not reach a majority.*losing packets/,
+      /^a was running, but could not reach a majority\. The network may/,
     ],
     [
       "a stalled disk",
@@ -193,7 +201,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [97, "a", "member failed", { member: "c" }],
       ],
-      /^a was running, but could not reach a majority \(c was down\): the network/,
+      /^a was running, but could not reach a majority \(c was down\)\. The network/,
       { c: 98 },
     ],
     [

@@ -1,6 +1,6 @@
 /**
  * Lists the jobs of a queue on the leader. A listing visits the queue's log or its
- * dead-letter log first, and then its store. A job that is parked in between appears twice.
+ * dead-letter log first, and then its store. A job that is parked meanwhile can appear again.
  */
 import { countStoredJobs } from "../../../../core/cluster/queues/store_state.ts";
 import { JobState } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
@@ -209,15 +209,35 @@ export class JobListing {
   ): AsyncGenerator<Visit> {
     const { store, context } = this.#inspector;
     const positions = { from: from - STORE_PAGE_BASE, end };
+    const listedKeys = new Set<string>();
     for await (const record of store.scan(positions, context)) {
-      const job = select(await this.#describe(record, state), state);
-      const isCurrent = job && await store.isCurrent(record, context.signal);
+      const job = listedKeys.has(record.key)
+        ? undefined
+        : await this.#findStoredJob(record, { state, end });
+      if (job !== undefined) listedKeys.add(record.key);
       yield {
         range: { from: STORE_PAGE_BASE + record.position, end },
         sizeBytes: record.key.length + (record.value?.length ?? 0),
-        job: isCurrent ? job : undefined,
+        job,
       };
     }
+  }
+
+  /**
+   * Returns the job to list at a record of the store. A replaced record stands in for its
+   * successor if that was written after the listing began, at `end` or later.
+   */
+  async #findStoredJob(
+    record: StoreRecord,
+    { state, end }: { readonly state: JobState; readonly end: number },
+  ): Promise<InspectedJob | undefined> {
+    const { store, context } = this.#inspector;
+    const job = select(await this.#describe(record, state), state);
+    if (job === undefined) return undefined;
+    const newest = await store.findRecord(record.key, context.signal);
+    if (newest?.position === record.position) return job;
+    if (newest === undefined || newest.position < end) return undefined;
+    return select(await this.#describe(newest, state), state);
   }
 
   /** Returns the job of a record of the store, as if the record were current. */

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { outcomeOf, ProglogError } from "../../../../core/errors.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { isEntryInUse } from "../../../../net/service/queues/jobs/entry_use.ts";
+import { until } from "../../../e2e/support/process.ts";
 import { withClient } from "../atomic_writes/fixture.ts";
 
 const QUEUE = { log: "jobs", queue: "workers" };
@@ -171,4 +172,28 @@ Deno.test("discardJobs() is not repeated if the leadership ends after its write"
     );
     const job = await client.queues.job({ ...QUEUE, id: "a", waitMs: HOUR_MS });
     assert.equal(job.state, "dead");
+  }));
+
+Deno.test("a listing includes a job that is stored again between its pages", () =>
+  withClient(async (client, { cluster }) => {
+    const { replica } = cluster.leader.group;
+    const count = 1_100;
+    const queue = client.queue("jobs");
+    let hasRun = false;
+    const worker = queue.work((job) => {
+      hasRun = true;
+      return job.postpone({ afterMs: DAY_MS });
+    });
+    await queue.addBulk(Array(count).fill({ data: 1, delayMs: DAY_MS }));
+    const ref = { logId: replica.logs.findId("jobs"), name: "workers" };
+    const isStored = () =>
+      replica.queues.get(ref)?.store.summary.delayed === count;
+    await until("all jobs are stored", isStored);
+    const listing = client.queues.jobs(QUEUE);
+    const offsets = new Set([(await listing.next()).value.offset]);
+    await client.queues.retryJobs({ ...QUEUE, offsets: [count - 1] });
+    await until("the job is stored again", () => hasRun && isStored());
+    for await (const { offset } of listing) offsets.add(offset);
+    await worker.close();
+    assert.equal(offsets.size, count);
   }));

@@ -87,9 +87,7 @@ export class RaftEventLogger {
       this.#isCampaigning = true;
       this.#logger.info(LOG_MESSAGES.campaigning, {
         term,
-        reason: this.#lastLeaderId === undefined
-          ? "no leader"
-          : `no contact with ${this.#getMemberName(this.#lastLeaderId)}`,
+        reason: this.#describeCampaign(role),
       });
     }
     if (isCandidate) this.#logBlockedElection();
@@ -108,6 +106,15 @@ export class RaftEventLogger {
     if (reason === undefined || reason === this.#blockedReason) return;
     this.#blockedReason = reason;
     this.#logger.warn("cannot elect a leader", { reason });
+  }
+
+  /** Returns the reason for a campaign. Only a transfer skips the pre-vote. */
+  #describeCampaign(firstRole: "pre_candidate" | "candidate"): string {
+    if (this.#lastLeaderId === undefined) return "no leader";
+    const leader = this.#getMemberName(this.#lastLeaderId);
+    return firstRole === "candidate"
+      ? `${leader} is transferring leadership`
+      : `no contact with ${leader}`;
   }
 
   #logLeaderChange(leaderId: NodeId | undefined): void {

@@ -35,6 +35,11 @@ const STALE_THRESHOLD_MS = 3_000;
 const FAILURE_DETECTION_MS = 20_000;
 /** The time that a normal start may take to find the leader and catch up. */
 const START_GRACE_MS = 3_000;
+/**
+ * The time for gossip to report which nodes have an expired certificate. Nodes often share
+ * the time of expiry, and a transfer to another such node would only disturb clients.
+ */
+const EXPIRY_GOSSIP_MS = 3_000;
 /** The checks that fail for a moment during a normal start. */
 const START_CHECKS: readonly string[] = [
   "leader_known",
@@ -84,7 +89,7 @@ export interface ReadinessOptions {
   readonly certificateExpiryMs: () => number | undefined;
   /** Returns the reason why a certificate file is unusable, if one is. */
   readonly certificateProblem: () => string | undefined;
-  /** Called at each run of the checks while a certificate has expired. */
+  /** Called at each run of the checks, from shortly after a certificate has expired. */
   readonly onCertificateExpired: () => void;
   /** Reports whether an operator has drained this node. */
   readonly isDraining: () => boolean;
@@ -188,7 +193,8 @@ export class Readiness implements Part {
       () => this.update(),
     );
     this.#publish();
-    if (this.#describeExpiry() !== undefined) {
+    const expiryMs = this.#options.certificateExpiryMs() ?? Infinity;
+    if (clock.wallMs() >= expiryMs + EXPIRY_GOSSIP_MS) {
       this.#options.onCertificateExpired();
     }
     this.#probe().catch((cause) => this.#options.host.fail(cause));

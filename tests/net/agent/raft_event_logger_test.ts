@@ -21,6 +21,9 @@ Deno.test("RaftEventLogger logs repeated election attempts once, with the reason
     "info  leader changed leader=log1 leader_id=0a term=4\n",
     'info  standing for election term=4 reason="no contact with log1"\n',
   ]);
+  log.log({ kind: "leader_changed", leaderId: voter.id });
+  log.log({ kind: "role_changed", role: "candidate", term: term(5) });
+  assert.match(lines.at(-1), /reason="log1 is transferring leadership"/);
 });
 
 Deno.test("RaftEventLogger logs the leader of a joining node once it knows its name", () => {

@@ -213,6 +213,9 @@ Deno.test("Readiness reports an unusable certificate, and gives up leadership on
     await node.time.run(2_000);
     assert.equal(node.isServing, false);
     assert.deepEqual(node.tags, { cert: "expired" });
+    // The other nodes may have the same expiry, which gossip has yet to report.
+    assert.equal(node.expiredCount, 0);
+    await node.time.run(2_000);
     assert.ok(node.expiredCount > 0);
   });
 });

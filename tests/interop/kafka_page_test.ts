@@ -173,13 +173,19 @@ testWith(
 testWith(
   goWithModules(),
   "docs/kafka.md: the Go example works",
-  () =>
-    checkExample({
+  async () => {
+    // The first build compiles the libraries, which can exceed the terminal's timeout.
+    const source = new URL("../../examples/kafka/orders.go", import.meta.url);
+    const args = ["build", "-C", GO_MODULE, "-o", "/dev/null", source.pathname];
+    const { success, stderr } = await new Deno.Command("go", { args }).output();
+    assert.ok(success, new TextDecoder().decode(stderr));
+    await checkExample({
       name: "orders.go",
       // The program runs in the directory of the certificates, outside the module.
       interpreter: [
         ...["sh", "-ec"],
         `go build -C "${GO_MODULE}" -o "$PWD/orders" "$0"; exec ./orders`,
       ],
-    }),
+    });
+  },
 );

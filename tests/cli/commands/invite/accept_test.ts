@@ -88,6 +88,8 @@ class Site {
       CONFIG_DIR: this.path("new"),
       HOME: this.root,
       XDG_STATE_HOME: this.root,
+      // Other agents of this machine must not be found.
+      PROGLOG_RUNTIME_DIR: this.path("run"),
     };
     const { code, out, err } = await proglog(args, { env });
     return `${code} ${out}${err}`;

@@ -113,6 +113,9 @@ testWith(
           `127.0.0.1:${ports.get(name)}`,
           "--kafka-addr",
           `127.0.0.1:${kafkaPorts.get(name)}`,
+          // On a busy machine, an election would fail a write of the test.
+          "--election-timeout",
+          "3s",
         ],
       });
       const scraper = await startPrometheus(workspace, [...ports.values()]);

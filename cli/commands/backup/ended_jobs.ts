@@ -54,7 +54,7 @@ interface Backup {
   readonly contents: BackupContents;
 }
 
-/** What the newest ledger entries of a job say, by their kind. */
+/** The history of a job: its newest ledger entry of each kind, and its dead letter. */
 interface JobHistory {
   outcome?: EndedJob | "done";
   death?: ReturnType<typeof decodeDeath>;

@@ -37,6 +37,8 @@ export interface CertificateDescription {
    * does.
    */
   readonly endsFirst?: string;
+  /** Set if the files beside the certificate have CAs, and none of them issued it. */
+  readonly isUntrusted?: true;
 }
 
 /**
@@ -62,6 +64,12 @@ export function describeCertificate(
     ...certificates,
     ...findIssuers(certificate, [...certificates, ...neighbors]),
   ];
+  const cas = neighbors.filter(({ ca }) => ca);
+  // The neighbors include this file, whose own CAs do not make it trusted.
+  const isTrusted = certificate.ca || cas.length === 0 ||
+    findIssuers(certificate, [...certificates, ...cas]).some((issuer) =>
+      countCopies(issuer, cas) > countCopies(issuer, certificates)
+    );
   const { subject, atMs } = findFirstToExpire(chain);
   const certificateSubject = formatName(certificate.subject);
   return {
@@ -75,7 +83,17 @@ export function describeCertificate(
     daysLeft: Math.floor((atMs - nowMs) / DAY_MS),
     serial: certificate.serialNumber.toLowerCase(),
     ...(subject === certificateSubject ? {} : { endsFirst: subject }),
+    ...(isTrusted ? {} : { isUntrusted: true }),
   };
+}
+
+function countCopies(
+  certificate: X509Certificate,
+  list: readonly X509Certificate[],
+): number {
+  return list.filter((other) =>
+    other.fingerprint256 === certificate.fingerprint256
+  ).length;
 }
 
 /**

@@ -52,6 +52,15 @@ export function checkCertificates(directory: string): Diagnosis[] {
   try {
     return describeCertificates(directory, Date.now()).map((description) => {
       const { file, role, daysLeft } = description;
+      // The cluster may trust a CA that this machine does not have.
+      if (description.isUntrusted && daysLeft >= EXPIRY_WARNING_DAYS) {
+        return {
+          observation:
+            `certificate ${file} was issued by no CA in ${directory}`,
+          remedy: "If the cluster no longer trusts its CA, issue it again",
+          isNotice: true,
+        };
+      }
       const state = daysLeft < 0
         ? "has expired"
         : `expires in ${daysLeft} days`;

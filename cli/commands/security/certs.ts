@@ -316,6 +316,9 @@ function formatCertificate(certificate: CertificateDescription): string {
     ...(certificate.endsFirst === undefined ? [] : [
       `  limited  by ${certificate.endsFirst}, which expires first`,
     ]),
+    ...(certificate.isUntrusted
+      ? ["  trusted  by no CA of this directory"]
+      : []),
   ].join("\n");
 }
 

@@ -32,3 +32,24 @@ Deno.test("describeCertificates() reports the CA of a bundle that is in use", ()
   assert.equal(getDaysLeft(), 9);
   Deno.removeSync(directory, { recursive: true });
 });
+
+Deno.test("describeCertificates() marks a certificate whose CA has been replaced", () => {
+  const [former, current] = [issue("ca", 400), issue("ca", 400)];
+  const directory = Deno.makeTempDirSync();
+  const files = {
+    "ca.pem": [current],
+    "chain.pem": [issue("chain", 90, former), former],
+    "new.pem": [issue("new", 90, current), current],
+    "old.pem": [issue("old", 90, issue("ca", 400))],
+  };
+  for (const [name, issued] of Object.entries(files)) {
+    const pem = issued.map(({ certificatePem }) => certificatePem).join("");
+    Deno.writeTextFileSync(join(directory, name), pem);
+  }
+  assert.deepEqual(
+    describeCertificates(directory, NOW).filter((it) => it.isUntrusted)
+      .map(({ file }) => file),
+    ["chain.pem", "old.pem"],
+  );
+  Deno.removeSync(directory, { recursive: true });
+});

@@ -45,6 +45,11 @@ export async function beginQueue<T>(
   } catch (error) {
     // An unreadable letter must not stop the queue. The remaining ones stay unresolved.
     if (!isProglogError(error)) throw error;
+    raftGroup.warn?.("cannot resolve the letters of jobs that run again", {
+      log: logs.name(start.logId) ?? "",
+      queue: start.name,
+      reason: error.message,
+    });
   }
   return result;
 }

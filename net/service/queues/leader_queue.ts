@@ -316,6 +316,11 @@ export class LeaderQueue {
     return this.#dispatcher.get(offset);
   }
 
+  /** Returns the first job of a key among those that have become due in memory. */
+  findFirstOfKey(key: string): JobStatus | undefined {
+    return this.#dispatcher.findFirstOfKey(key);
+  }
+
   /** Returns a lower bound on the time at which an open job first becomes due. */
   estimateDueMs(offset: number): number {
     const job = this.#dispatcher.get(offset);

@@ -72,6 +72,21 @@ Deno.test("job() reports a job as blocked while an earlier job with the same key
     assert.deepEqual(await listOffsets(client, "blocked"), [1]);
   }));
 
+Deno.test("job() reports a job as blocked before the leader has read it", () =>
+  withJobsLog(async ({ client }) => {
+    const worker = new TestWorker(client, MAIL, { byKey: true });
+    await produce(client, [{ key: "first", value: "x" }]);
+    await worker.take();
+    // The ready jobs end the leader's scan, because no worker can take them.
+    const keys = Array.from({ length: 3_000 }, (_, n) => `k${n}`);
+    const records = [...keys, "k2999", "first", "last"]
+      .map((key) => ({ key, value: "x" }));
+    await produce(client, records);
+    assert.equal(await getState(client, 3_000), "ready");
+    assert.equal(await getState(client, 3_001), "blocked");
+    assert.deepEqual(await listOffsets(client, "blocked"), [3_001, 3_002]);
+  }));
+
 Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
   withJobsLog(async ({ client }) => {
     const { worker, running } = await fillQueue(client);

@@ -48,6 +48,7 @@ import {
   type RegisteredJob,
   type StoredDeath,
 } from "../outcomes/job_entries.ts";
+import { KeyBlockers } from "./key_blockers.ts";
 import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
 import {
   readRecord,
@@ -105,6 +106,7 @@ export class JobInspector {
   readonly context: ScanContext;
   readonly #raftGroup: RaftGroup;
   readonly #call: Call;
+  readonly #blockers: KeyBlockers;
   /** The version of the store when the current lookup began. */
   #storeVersion = 0;
   readonly #registered: InspectorScope["registered"];
@@ -141,6 +143,13 @@ export class JobInspector {
         this.currentQueue();
       },
     };
+    this.#blockers = new KeyBlockers({
+      store: this.store,
+      context: this.context,
+      findQueue: () => raftGroup.consumers.queues.get(queue),
+      isDelayed: (record) =>
+        this.getNotBeforeMs(record) > raftGroup.clock.wallMs(),
+    });
   }
 
   /**
@@ -225,7 +234,7 @@ export class JobInspector {
           ? { offset }
           : await this.read(offset);
         if (this.isActive(offset)) {
-          return scanned && this.describeActiveJob(scanned);
+          return scanned && await this.describeActiveJob(scanned);
         }
       }
       const stored = await this.store.findWaiting(offset, this.#call.signal);
@@ -562,11 +571,11 @@ export class JobInspector {
   }
 
   /** Describes an active job, including its live state if the leader has scanned it. */
-  describeActiveJob(
+  async describeActiveJob(
     { offset, record, appendTimeMs = 0 }: Partial<ScannedRecord> & {
       offset: number;
     },
-  ): InspectedJob {
+  ): Promise<InspectedJob> {
     const queue = this.#raftGroup.consumers.queues.get(this.queue);
     const live = queue?.describe(offset);
     const failure = this.queue.failed.get(offset);
@@ -581,19 +590,20 @@ export class JobInspector {
       dueMs: headerMs,
       ...failure,
     };
-    const isBlocked = live?.state === "blocked";
     const isRunning = live?.state === "running" || live?.state === "settling";
     const holder = live?.state === "held" ? queue?.absentWorker : live?.worker;
-    return {
+    const state = isRunning ? JobState.RUNNING : this.#toWaitingState(job);
+    const described = {
       ...job,
-      state: isRunning
-        ? JobState.RUNNING
-        : this.#toWaitingState(job, { isBlocked }),
+      state,
       reason: job.reason || (live?.reason ?? ""),
       dueMs: isRunning || job.dueMs === SUPERSEDED_DUE_MS ? 0 : job.dueMs,
       worker: holder ?? live?.lease?.worker ?? "",
       ...{ appendTimeMs, letter: undefined, record },
     };
+    const isBlocked = state === JobState.READY &&
+      await this.#blockers.isBlocked(offset, record);
+    return isBlocked ? { ...described, state: JobState.BLOCKED } : described;
   }
 
   /** Describes a job that waits in the store. */
@@ -619,7 +629,7 @@ export class JobInspector {
 
   #toWaitingState(
     { attempts, dueMs }: Pick<InspectedJob, "attempts" | "dueMs">,
-    { isBlocked }: { readonly isBlocked: boolean },
+    { isBlocked } = { isBlocked: false },
   ): JobState {
     if (attempts > 0) return JobState.RETRYING;
     if (dueMs > this.#raftGroup.clock.wallMs()) return JobState.DELAYED;

@@ -148,7 +148,7 @@ export class JobListing {
     for await (const scanned of this.#scanCandidates(state, { from, end })) {
       const { offset, sizeBytes } = scanned;
       const job = inspector.isActive(offset)
-        ? inspector.describeActiveJob(scanned)
+        ? await inspector.describeActiveJob(scanned)
         : undefined;
       yield {
         range: { from: offset, end },

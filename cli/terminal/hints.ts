@@ -267,7 +267,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   rotation:
     "Run this command again when the agents have loaded the files: it continues where it stopped",
   server_certificate:
-    "This concerns the server's certificate: replace it or its CA, or check this machine's clock",
+    "Check the server's certificate, this machine's CA file (`proglog certs show`) and this machine's clock",
   server_untrusted:
     "Select the CA of this cluster with --tls-ca-file. If the server's certificate has intermediate CAs, append them to its certificate file",
   silent:

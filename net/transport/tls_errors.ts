@@ -133,6 +133,7 @@ function explainVerification(code: string, message = code): string {
       // The runtime reports this code for each of these causes.
       return "the certificate is not signed by the given CA, or it has expired, or its algorithm is not supported, or its holder must also send the intermediate CA";
     case "UNABLE_TO_GET_ISSUER_CERT_LOCALLY":
+      return "the certificate is not signed by the given CA, or its holder must also send an intermediate CA";
     case "SELF_SIGNED_CERT_IN_CHAIN":
     case "DEPTH_ZERO_SELF_SIGNED_CERT":
     case "CERT_SIGNATURE_FAILURE":
@@ -145,7 +146,7 @@ function explainVerification(code: string, message = code): string {
     case "CERT_NOT_YET_VALID":
       return "the certificate is not valid yet";
     case "INVALID_PURPOSE":
-      return "the certificate is not valid for this purpose";
+      return "the certificate is not valid for this purpose, or one of its issuers is not a CA";
     default:
       return message;
   }

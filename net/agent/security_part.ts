@@ -68,6 +68,7 @@ export class SecurityPart implements Part {
   #peerProblem: string | undefined;
   #filePolicy: Pick<Authorizer, "digest"> | undefined;
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
+  readonly #reloadListeners: (() => void)[] = [];
   #guard: GuardSource = createAllowAllGuard();
   #tokens: TokenStore | undefined;
   #tls: TlsMaterial | undefined;
@@ -146,6 +147,11 @@ export class SecurityPart implements Part {
    */
   onRotation(listener: (material: TlsMaterial) => void): void {
     this.#rotationListeners.push(listener);
+  }
+
+  /** Registers a listener that is called when a reloaded certificate is in use. */
+  onReload(listener: () => void): void {
+    this.#reloadListeners.push(listener);
   }
 
   async start(): Promise<void> {
@@ -291,6 +297,7 @@ export class SecurityPart implements Part {
         listener(material);
         this.#recordMaterial(files, { use, material });
         this.#checkPeer();
+        for (const notify of this.#reloadListeners) notify();
         logger.info("reloaded the certificates", {
           file: files.certFile,
           valid_until: new Date(material.expiry.atMs).toISOString(),

@@ -43,6 +43,8 @@ export interface LaneEnvironment {
    * `ProglogError`.
    */
   readonly dial: (address: string) => Promise<Socket>;
+  /** Returns a text that identifies the certificates of both ends of a dialled socket. */
+  readonly identifyCertificates?: (socket: Socket) => string | undefined;
   /**
    * Bytes to send before the hello, by which a listener without TLS detects the
    * protocol.
@@ -101,6 +103,7 @@ export class LaneLink {
    */
   #hasLostConnection = false;
   #pump: SocketPump | undefined;
+  #certificates: string | undefined;
   #cancelTimer: () => void = () => undefined;
 
   constructor(env: LaneEnvironment, options: LaneOptions) {
@@ -130,6 +133,11 @@ export class LaneLink {
 
   get state(): LaneState {
     return this.#state;
+  }
+
+  /** Identifies the certificates of the latest connection; undefined without TLS. */
+  get certificates(): string | undefined {
+    return this.#certificates;
   }
 
   /** The number of bytes that wait to be written. */
@@ -200,6 +208,19 @@ export class LaneLink {
     }
   }
 
+  /**
+   * Replaces the connection with a new one, and queues messages meanwhile. Those that
+   * are in flight may be lost. `onDown` is called only if the new connection fails.
+   */
+  renew(): void {
+    if (this.#state === "stopped") return;
+    this.#hasLostConnection ||= this.#state === "open";
+    this.#drop(
+      new ProglogError("unavailable", "The certificates have changed"),
+    );
+    this.#connect();
+  }
+
   /** Closes the connection and stops reconnecting. */
   stop(): void {
     this.#drop(
@@ -233,7 +254,8 @@ export class LaneLink {
       socket.destroy();
       return;
     }
-    const { clock, scheduler, limits } = this.#env;
+    const { clock, scheduler, limits, identifyCertificates } = this.#env;
+    this.#certificates = identifyCertificates?.(socket);
     this.#pump = new SocketPump({
       socket,
       open: () => this.#createProtocol(attempt),

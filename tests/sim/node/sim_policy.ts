@@ -100,6 +100,7 @@ export class SimPolicy {
       ...{ chainExpiries: new Map(), expiryMs: undefined, digests: {} },
       ...{ leafExpiryMs: undefined, certificateProblem: undefined },
       onRotation: () => {},
+      onReload: () => {},
       start: () => Promise.resolve(),
       stop: () => Promise.resolve(),
     };

@@ -317,6 +317,7 @@ function createDial(options: {
           client: link.client,
           close: () => link.close(),
           isOutdated: () => credentials.isReplaced(tls),
+          hasLostCa: () => credentials.hasLostCa(tls),
         };
       });
     } catch (error) {

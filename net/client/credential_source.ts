@@ -29,7 +29,7 @@ export class CredentialSource {
   #nextReloadMs: number;
   /** The time at which a read last had a different result than the one before. */
   #changedMs = -Infinity;
-  /** The signature of the certificate and key files when `isReplaced` last read them. */
+  /** The signature of the TLS files when `isReplaced` last read them. */
   #fileSignature = "";
   #nextPollMs = -Infinity;
 
@@ -49,10 +49,18 @@ export class CredentialSource {
     return this.#credentials.token;
   }
 
-  /** Reports whether the client certificate of a connection is no longer the current one. */
+  /** Reports whether the client certificate or the CAs of a connection are no longer current. */
   isReplaced(tls: Credentials["tls"]): boolean {
     this.#reloadIfChanged();
-    return tls?.cert !== this.#credentials.tls?.cert;
+    const current = this.#credentials.tls;
+    return tls?.cert !== current?.cert || tls?.ca !== current?.ca;
+  }
+
+  /** Reports whether one of the CAs of a connection has been removed from the CA file. */
+  hasLostCa(tls: Credentials["tls"]): boolean {
+    const [former, current = ""] = [tls?.ca, this.#credentials.tls?.ca];
+    if (former === undefined || former === current) return false;
+    return former.split("-----").some((part) => !current.includes(part.trim()));
   }
 
   /**
@@ -102,14 +110,12 @@ export class CredentialSource {
     );
   }
 
-  /** Reloads the certificate if its files have changed, which is far cheaper to check. */
+  /** Reloads the TLS files if they have changed, which is far cheaper to check. */
   #reloadIfChanged(): void {
-    const { tls } = this.#options;
-    if (tls === undefined || !("certFile" in tls)) return;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < Math.max(this.#nextPollMs, this.#nextReloadMs)) return;
     this.#nextPollMs = nowMs + RELOAD_INTERVAL_MS;
-    const signature = [tls.certFile, tls.keyFile].map(getFileSignature).join();
+    const signature = listTlsFiles(this.#options).map(getFileSignature).join();
     if (signature === this.#fileSignature) return;
     this.#fileSignature = signature;
     this.#reload();
@@ -158,11 +164,16 @@ export class CredentialSource {
   }
 }
 
+function listTlsFiles({ tls }: CredentialOptions): string[] {
+  if (tls === undefined) return [];
+  const paths = "certFile" in tls ? [tls.certFile, tls.keyFile] : [];
+  return "caFile" in tls ? [...paths, tls.caFile] : paths;
+}
+
 /** Reports whether the credentials come from regular files. A pipe can be read only once. */
 function isReloadable({ tls, token, tokenFile }: CredentialOptions): boolean {
   if (tls === undefined) return false;
-  const paths = "certFile" in tls ? [tls.certFile, tls.keyFile] : [];
-  if ("caFile" in tls) paths.push(tls.caFile);
+  const paths = listTlsFiles({ tls });
   if (token === undefined && tokenFile !== undefined) paths.push(tokenFile);
   return paths.length > 0 &&
     paths.every((path) =>

@@ -14,6 +14,8 @@ export interface PooledConnection {
   close(): void;
   /** Reports whether new calls should use a new connection, as after a change of credentials. */
   isOutdated?(): boolean;
+  /** Reports whether a CA that may have vouched for the server is no longer trusted. */
+  hasLostCa?(): boolean;
 }
 
 /** Connects to "host:port", or rejects with ProglogError (`unavailable`, `unauthenticated`). */
@@ -82,7 +84,8 @@ export class ConnectionPool {
     );
     const outdated = usable.filter((connection) =>
       connection.isOutdated?.() &&
-      !(this.#mayFallBack && this.#retained.has(connection))
+      (!this.#mayFallBack || !this.#retained.has(connection) ||
+        connection.hasLostCa?.())
     );
     const connections = usable.filter((connection) =>
       !outdated.includes(connection)
@@ -182,6 +185,9 @@ export class ConnectionPool {
     try {
       return await this.#dialOnce(address);
     } catch (error) {
+      for (const connection of outdated) {
+        if (connection.hasLostCa?.()) connection.close();
+      }
       if (!this.#mayFallBack) throw error;
       for (const connection of outdated) this.#retained.add(connection);
       const fallback = outdated.find(({ client }) => isUsable(client));

@@ -93,6 +93,19 @@ Deno.test("CredentialSource notices a renewal without a new connection", async (
   assert.equal(files.source.isReplaced(tls), true);
 });
 
+Deno.test("CredentialSource ends the use of a connection whose CA was replaced", async () => {
+  using files = setUp();
+  const tls = await files.connectAfter(0);
+  const check = () => {
+    files.advance(1_000);
+    return [files.source.isReplaced(tls), files.source.hasLostCa(tls)];
+  };
+  files.renew("caFile");
+  assert.deepEqual(check(), [true, true]);
+  Deno.writeTextFileSync(`${files.directory}/ca.pem`, tls.ca, { append: true });
+  assert.deepEqual(check(), [true, false]);
+});
+
 Deno.test("CredentialSource names its expired intermediate CA if the server closes the handshake", async () => {
   using files = setUp();
   installCertificate(files.directory, "root-client", { issuerDays: 1 });

@@ -5,7 +5,7 @@ import { ConnectionPool } from "../../../../net/protocol/grpc/connection_pool.ts
 
 /** Creates a pool whose connections are outdated once `server.version` has changed. */
 function setUp() {
-  const server = { version: 1, accepts: true, dialCount: 0 };
+  const server = { version: 1, caVersion: 1, accepts: true, dialCount: 0 };
   const dial = () => {
     server.dialCount += 1;
     if (!server.accepts) {
@@ -16,6 +16,7 @@ function setUp() {
     return Promise.resolve({
       client,
       isOutdated: () => version !== server.version,
+      hasLostCa: () => server.caVersion > version,
       close: () => client.state = "closed",
     });
   };
@@ -56,4 +57,14 @@ Deno.test("ConnectionPool does not return to outdated connections after it has u
   server.accepts = false;
   await assert.rejects(acquire("a:1"), /Rejected/);
   await assert.rejects(acquire("b:1"), /Rejected/);
+});
+
+Deno.test("ConnectionPool closes a connection whose CA was removed if it cannot open another", async () => {
+  const { server, acquire } = setUp();
+  const old = await acquire();
+  Object.assign(server, { version: 2, accepts: false });
+  assert.equal(await acquire(), old);
+  Object.assign(server, { version: 3, caVersion: 3 });
+  await assert.rejects(acquire(), /Rejected/);
+  assert.equal(old.client.state, "closed");
 });

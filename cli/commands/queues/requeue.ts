@@ -48,7 +48,7 @@ export async function requeue(
       printNotice(
         `skipped ${
           formatRecordCount(skipped)
-        }: not a dead letter, or the letter of a deleted job`,
+        }: not a dead letter, or the letter of a deleted or replaced job`,
       );
     }
   }

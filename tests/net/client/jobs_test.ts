@@ -87,6 +87,22 @@ Deno.test("job() reports a job as blocked before the leader has read it", () =>
     assert.deepEqual(await listOffsets(client, "blocked"), [3_001, 3_002]);
   }));
 
+Deno.test("retryJobs() keeps the order of a key, whichever of its jobs died first", () =>
+  withJobsLog(async ({ client }) => {
+    const queue = client.queue(MAIL.log, { queue: MAIL.queue, byKey: true });
+    const offsets = Array.from({ length: 100 }, (_, n) => n);
+    await queue.addBulk(offsets.map((data) => ({ data, key: "k" })));
+    for (const offset of offsets.toReversed()) {
+      await client.queues.discardJobs({ ...MAIL, offsets: [offset] });
+    }
+    await client.queues.retryJobs({ ...MAIL, offsets: offsets.toReversed() });
+    const runs = [];
+    const worker = queue.work(({ data }) => void runs.push(data));
+    await until("all jobs have run", () => runs.length === offsets.length);
+    await worker.close();
+    assert.deepEqual(runs, offsets);
+  }));
+
 Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
   withJobsLog(async ({ client }) => {
     const { worker, running } = await fillQueue(client);

@@ -53,9 +53,10 @@ export async function retryLetters(
   await deadLetterLog?.prepareResolve();
   await mover.forget(letters.map(({ letter }) => letter.offset));
   const retried = new Map<number, RetriedLetter>();
-  const pending = letters.filter(({ record }) =>
-    record.length <= STORED_RECORD_BYTES_MAX
-  );
+  // The jobs become due in this order, which is the order of their keys.
+  const pending = letters
+    .filter(({ record }) => record.length <= STORED_RECORD_BYTES_MAX)
+    .sort((a, b) => a.letter.offset - b.letter.offset);
   for (let index = 0; index < pending.length;) {
     await storeWriter.run(async ({ write, timeSlicer }) => {
       for (

@@ -47,6 +47,7 @@ import type { RaftGroup } from "../../raft_group.ts";
 import type { NewEntry } from "../../ledger/types.ts";
 import {
   createIdEntry,
+  createReplacedEntry,
   decodeFailure,
   findHistory,
   findLiveJob,
@@ -138,6 +139,19 @@ export class JobBatch {
   get isFull(): boolean {
     return this.#sizeBytes >= BATCH_THRESHOLD_BYTES ||
       this.count >= BATCH_JOBS_MAX;
+  }
+
+  /** Reports whether a newer job with its ID has replaced the job of a letter. */
+  async isReplaced(
+    job: NewRecord | undefined,
+    { offset }: StoredDeadLetter,
+  ): Promise<boolean> {
+    if (job === undefined || readIdHeader(job) === undefined) return false;
+    const { replica, ledgers } = this.#raftGroup;
+    const logId = getLogId(this.#log);
+    const mark = createReplacedEntry(replica, { logId, offset });
+    return ledgers.has(mark.ownerId) &&
+      await ledgers.get(mark, this.#call.signal) !== undefined;
   }
 
   /**
@@ -268,7 +282,7 @@ function removeDelay(encoded: Uint8Array, nowMs: number): Uint8Array {
 export interface RequeueResult {
   /** The number of requeued jobs, by target log. */
   readonly requeued: Record<string, number>;
-  /** The number of records that were skipped because they contain no job. */
+  /** The number of records that were skipped because they contain no job, or a replaced one. */
   readonly skipped: number;
   /** The offsets that remain for the next request, if any. */
   readonly next: PageRange | undefined;
@@ -395,6 +409,10 @@ async function requeueBatch(
       );
     }
     const job = await deadLetterLog.readJob(letter);
+    if (await batch.isReplaced(job, letter)) {
+      skipped += 1;
+      continue;
+    }
     const rejectionReason = batch.add(job, letter);
     if (job === undefined) skipped += 1;
     else if (rejectionReason !== undefined) {

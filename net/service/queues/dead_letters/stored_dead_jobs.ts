@@ -34,6 +34,8 @@ export async function changeStoredDeadJobs(
   },
 ): Promise<Set<number>> {
   await mover.forget(offsets);
+  // The jobs become due in this order, which is the order of their keys.
+  offsets = offsets.toSorted((a, b) => a - b);
   const changed = new Set<number>();
   for (let index = 0; index < offsets.length;) {
     await storeWriter.run(async ({ write, timeSlicer }) => {

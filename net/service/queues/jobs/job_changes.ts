@@ -338,11 +338,10 @@ export class JobChange {
       if (action === "retry") {
         const logName = this.#inspector.openedLog.name;
         batch ??= new JobBatch(this.#raftGroup, logName, call);
-        const problem = batch.add(
-          await deadLetterLog.readJob(letter),
-          letter,
-          request.value,
-        );
+        const job = await deadLetterLog.readJob(letter);
+        const problem = await batch.isReplaced(job, letter)
+          ? "a newer job with its ID has replaced it, so it can only be discarded"
+          : batch.add(job, letter, request.value);
         if (problem !== undefined) {
           this.#skip(requestedOffset, problem);
           continue;

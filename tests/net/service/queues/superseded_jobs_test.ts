@@ -140,3 +140,19 @@ Deno.test("a new leader completes a replacement before a worker gets the replace
     await worker.close();
     assert.deepEqual(runs, ["new"]);
   }));
+
+Deno.test("retryJobs() skips a dead job that has been replaced", () =>
+  withClient(async (client) => {
+    const queue = client.queue("jobs");
+    const selection = { log: "jobs", queue: "workers", offsets: [0] };
+    await queue.add("old", REPLACE);
+    await client.queues.discardJobs(selection);
+    await queue.add("new", REPLACE);
+    const { changed, skipped } = await client.queues.retryJobs(selection);
+    assert.deepEqual(changed, []);
+    assert.match(skipped[0].reason, /replaced/);
+    assert.equal(
+      (await client.queues.discardJobs(selection)).changed.length,
+      1,
+    );
+  }));

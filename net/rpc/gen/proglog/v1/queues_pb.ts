@@ -1606,7 +1606,7 @@ export type RequeueLettersResponse = Message<"proglog.v1.RequeueLettersResponse"
   requeued: { [key: string]: number };
 
   /**
-   * Number of records that were skipped because they hold no job.
+   * Number of records that were skipped because they hold no job, or a replaced one.
    *
    * @generated from field: uint32 skipped = 2;
    */

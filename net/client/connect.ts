@@ -80,7 +80,8 @@ export interface ClientOptions {
   /**
    * Time limit of each call in milliseconds, including retries. Defaults to
    * 10,000. If set, it is also the default `reconnectTimeoutMs` of consumers
-   * and subscriptions.
+   * and subscriptions. If every agent refuses the connection, only idempotent
+   * writes, such as `add`, wait for a restart; other calls fail at once.
    */
   readonly timeoutMs?: number;
   /** Maximum size of a response message in bytes. Defaults to 64 MiB. */

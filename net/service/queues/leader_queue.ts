@@ -286,9 +286,10 @@ export class LeaderQueue {
       this.#deferred.countDelayed(this.#options.clock.wallMs());
   }
 
-  /** Whether all jobs have been scanned, so that `delayedCount` is exact. */
+  /** Whether all jobs have been scanned and none is moving, so that `delayedCount` is exact. */
   get isScanned(): boolean {
-    return this.#pump.isAtEnd;
+    return this.#pump.isAtEnd && this.mover.isLoaded &&
+      !this.storeWriter.isBusy;
   }
 
   /** Whether the limit on waiting jobs prevents later ones from being read. */

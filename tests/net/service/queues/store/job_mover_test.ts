@@ -236,3 +236,27 @@ testQueue(
   },
   BY_KEY,
 );
+
+testQueue(
+  "the count of delayed jobs is exact or marked as partial while they move",
+  async (f) => {
+    await f.join("a");
+    await f.add(5, { delayMs: DAY_MS });
+    const writer = f.queues.open(f.state).storeWriter;
+    const run = writer.run.bind(writer);
+    const seen = [];
+    writer.run = (plan) =>
+      run(async (draft) => {
+        const result = await plan(draft);
+        if (draft.write.parked.length > 0) seen.push(f.stats);
+        return result;
+      });
+    await f.time.run(MOVE_MS);
+    assert.equal(seen.length, 1);
+    assert.ok(seen[0].isDelayedPartial || seen[0].delayed === 5);
+    assert.deepEqual([f.stats.delayed, f.stats.isDelayedPartial], [
+      5,
+      undefined,
+    ]);
+  },
+);

@@ -174,6 +174,11 @@ export const FEATURES = {
     name: "the stores of jobs",
     section: JOB_STORES,
   },
+  importsByOffset: {
+    level: 15,
+    version: "0.9.0",
+    name: "imports into groups that are in use",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

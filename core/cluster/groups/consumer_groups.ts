@@ -8,7 +8,7 @@
  * 1. A group has an entry in `offsets` only for a log on which its cursor exists.
  * 2. No two groups have the same cursor name.
  * 3. A generation changes in one step, however many entries carry it.
- * 4. An import changes only an unused group, and every other write makes it used.
+ * 4. An import changes only an unused offset, and every other write makes it used.
  * 5. A share group has no offsets, never expires, and keeps its type until its deletion.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
@@ -45,6 +45,7 @@ import type {
 } from "./consumer_group_types.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { CursorObserver, Cursors } from "../cursors/cursors.ts";
+import { FEATURES } from "../features/feature_levels.ts";
 import { applyGenerationChange, isShareGroup } from "./generation_changes.ts";
 import type { Logs } from "../logs/logs.ts";
 import type { Queues } from "../queues/queues.ts";
@@ -75,8 +76,9 @@ export interface ConsumerGroupsParts {
   readonly logs: Pick<Logs, "get">;
   readonly cursors: Cursors;
   readonly queues: Pick<Queues, "get">;
+  readonly features: { readonly level: number };
   readonly transactions: {
-    hasPendingOffset(groupId: string): boolean;
+    hasPendingOffset(groupId: string, logId?: LogId): boolean;
     deletePendingOffsets(groupId: string, logIds?: readonly LogId[]): void;
   };
 }
@@ -196,6 +198,18 @@ export class ConsumerGroups implements TableSection, CursorObserver {
       );
   }
 
+  /** Reports whether anything but an import has moved an offset, or is about to. */
+  isOffsetUsed({ id, cursorName: name }: GroupIdentity, logId: LogId): boolean {
+    return this.#isCursorUsed({ logId, name }) ||
+      this.#parts.transactions.hasPendingOffset(id, logId);
+  }
+
+  /** Reports whether an import skips all offsets of a group, as below feature level 15. */
+  isClosedToImports(groupId: string): boolean {
+    return this.#parts.features.level < FEATURES.importsByOffset.level &&
+      this.isUsed(groupId);
+  }
+
   #isCursorUsed(ref: CursorRef): boolean {
     const { committedMs = 0, epoch = 0 } = this.#parts.cursors.get(ref) ?? {};
     return committedMs !== 0 || epoch !== 0;
@@ -299,16 +313,16 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     return { ok: true, response: Uint8Array.from(codes) };
   }
 
-  /** Stores the offsets of unused groups. The others have the result "group_taken". */
+  /** Stores the offsets that are unused. The others have the result "group_taken". */
   #importAll(
     commits: readonly GroupCommit[],
     entry: CommittedEntry,
   ): CommandResult {
     const codes = commits.flatMap(({ group, offsets }) => {
-      const isUsed = this.isUsed(group.id);
+      const isClosed = this.isClosedToImports(group.id);
       return offsets.map((offset) => {
         const cursor = { logId: offset.logId, name: group.cursorName };
-        const result = isUsed || this.#isCursorUsed(cursor)
+        const result = isClosed || this.isOffsetUsed(group, offset.logId)
           ? "group_taken"
           : this.#commit(group, offset, entry);
         if (result === "done") {

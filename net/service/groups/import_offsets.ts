@@ -1,5 +1,6 @@
 /** Stores the offsets that consumer groups have in another cluster, on the leader. */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import type { CommittedOffset } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -13,7 +14,7 @@ import type { Call } from "../types.ts";
 /** Maximum number of groups in a request. */
 const GROUPS_MAX = 100;
 
-/** Stores the offsets that differ, in the groups that are unused. */
+/** Stores the offsets that differ, unless they have moved. */
 export async function importOffsets(
   raftGroup: RaftGroup,
   call: Call,
@@ -43,38 +44,62 @@ async function importGroup(
   request: Plain<api.ImportOffsetsRequest_Group> & { dryRun: boolean },
 ): Promise<Fields<api.ImportOffsetsResponse_Result>> {
   const { replica, leaderTerm, offsetWriter } = raftGroup;
+  const { consumerGroups: groups, featureGate } = replica;
   const { name: groupId, dryRun } = request;
   const resolver = new access.PartitionResolver(raftGroup, call.peer, "admin");
+  const nobody = { ...call.peer, subject: "" };
+  const identify = () => store.identifyGroup(raftGroup, nobody, groupId);
   let failure: commits.CommitFailure;
-  let wasBehind = false;
-  const offsets = request.offsets.flatMap((offset) => {
+  const checked = request.offsets.map((offset) => {
     const next = commits.checkOffset(raftGroup, resolver, offset);
-    if ("failure" in next) {
-      // A dry run precedes the creation of the topics.
-      if (!dryRun || next.failure !== resolver.notFound) failure = next.failure;
-      return [];
-    }
-    const old = replica.consumerGroups.getOffset(groupId, next.logId);
-    wasBehind ||= old !== undefined && old.offset < next.offset;
+    if (!("failure" in next)) return next;
+    // A dry run precedes the creation of the topics.
+    if (!dryRun || next.failure !== resolver.notFound) failure = next.failure;
+    return undefined;
+  });
+  const isClosed = groups.isClosedToImports(groupId) &&
+    !featureGate.allows(FEATURES.importsByOffset);
+  const hasMoved = ({ logId }: CommittedOffset): boolean =>
+    isClosed || groups.isOffsetUsed(identify(), logId);
+  const valid = checked.filter((offset) => offset !== undefined);
+  const offsets = valid.filter((next) => {
+    const old = groups.getOffset(groupId, next.logId);
     const isSame = old?.offset === next.offset &&
       old.metadata === next.metadata;
-    return isSame ? [] : [next];
+    return !isSame && !hasMoved(next);
   });
-  // The command checks this again, because a consumer may come first.
-  const isUsed = () => replica.consumerGroups.isUsed(groupId);
-  if (offsets.length > 0 && !dryRun && !isUsed()) {
-    await raiseForRequest({ replica, call }, FEATURES.importedOffsets);
+  if (offsets.length > 0 && !dryRun) {
+    const feature = groups.isUsed(groupId)
+      ? FEATURES.importsByOffset
+      : FEATURES.importedOffsets;
+    await raiseForRequest({ replica, call }, feature);
     const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
-    const nobody = { ...call.peer, subject: "" };
-    const group = store.identifyGroup(raftGroup, nobody, groupId);
-    const results = await offsetWriter.write(
-      { group, offsets },
-      term,
-      "import",
+    const commit = { group: identify(), offsets };
+    const results = await offsetWriter.write(commit, term, "import");
+    // The command checks each offset again, because a consumer may come first.
+    const result = results.find((result, index) =>
+      result !== "done" && !hasMoved(offsets[index]!)
     );
-    const result = results.find((result) => result !== "done") ?? "done";
-    if (!isUsed()) failure ??= commits.toFailure(result, { groupId, resolver });
+    failure ??= commits.toFailure(result ?? "done", { groupId, resolver });
   }
-  const error = isProglogError(failure) ? failure.message : failure ?? "";
-  return { isUsed: isUsed(), wasBehind, error };
+  let wasBehind = false;
+  for (const { logId, offset } of valid.filter(hasMoved)) {
+    const old = groups.getResumeOffset(identify(), logId);
+    wasBehind ||= old !== undefined && old.offset < offset;
+    if (old === undefined && isClosed) failure ??= lacksLevelError();
+  }
+  return {
+    isUsed: groups.isUsed(groupId),
+    wasBehind,
+    error: isProglogError(failure) ? failure.message : failure ?? "",
+    isMoved: checked.map((offset) => offset !== undefined && hasMoved(offset)),
+  };
+}
+
+function lacksLevelError(): ProglogError {
+  const { level, version } = FEATURES.importsByOffset;
+  return new ProglogError(
+    "conflict",
+    `Cannot add offsets to a group that is in use: that needs feature level ${level}. Upgrade all agents to ${version}, or set the offsets with \`proglog groups reset\``,
+  );
 }

@@ -32,6 +32,7 @@ class ClusterClient implements KafkaClient {
   /** The brokers whose last request failed, and which may have moved. */
   readonly #failedIds = new Set<number>();
   #brokers: ReadonlyMap<number, Endpoint> = new Map();
+  #topics: ClusterMetadata["topics"] = new Map();
   #clusterId: string | undefined;
   /** The address that responded last, if any. */
   #preferred: Endpoint[] = [];
@@ -55,15 +56,11 @@ class ClusterClient implements KafkaClient {
   async fetchMetadata(signal?: AbortSignal): Promise<ClusterMetadata> {
     const topics = new Map<string, TopicMetadata>();
     for (const topic of (await this.#refresh(null, signal)).topics) {
-      const { name, topicId, isInternal, errorCode, partitions } = topic;
-      const leaderIds = partitions.map(() => -1);
-      for (const { partitionIndex, leaderId } of partitions) {
-        if (partitionIndex in leaderIds) leaderIds[partitionIndex] = leaderId;
-      }
-      const id = Buffer.from(topicId).toString("hex").replace(/^0+$/, "");
+      const { name } = topic;
       if (name === null) continue;
-      topics.set(name, { name, id, isInternal, leaderIds, errorCode });
+      topics.set(name, toTopicMetadata(name, topic, this.#topics.get(name)));
     }
+    this.#topics = topics;
     return { clusterId: this.#clusterId!, brokers: this.#brokers, topics };
   }
 
@@ -169,6 +166,31 @@ class ClusterClient implements KafkaClient {
       details: { ...details, kind: "kafka_source" },
     });
   }
+}
+
+/**
+ * Converts the metadata of a topic. A broker that is cut off may report a deposed leader,
+ * so a leader of `previous` with a later epoch is kept.
+ */
+function toTopicMetadata(
+  name: string,
+  { topicId, isInternal, errorCode, partitions }: Metadata["topics"][number],
+  previous: TopicMetadata | undefined,
+): TopicMetadata {
+  const id = Buffer.from(topicId).toString("hex").replace(/^0+$/, "");
+  const known = previous?.id === id ? previous : undefined;
+  const leaderIds = partitions.map(() => -1);
+  const leaderEpochs = partitions.map(() => -1);
+  for (const { partitionIndex: index, leaderId, leaderEpoch } of partitions) {
+    if (!(index in leaderIds)) continue;
+    // Without a topic ID, a recreated topic would seem to have deposed leaders.
+    const epoch = id === "" ? -1 : leaderEpoch;
+    const knownEpoch = known?.leaderEpochs[index] ?? -1;
+    const isStale = epoch >= 0 && epoch < knownEpoch;
+    leaderIds[index] = isStale ? known!.leaderIds[index]! : leaderId;
+    leaderEpochs[index] = isStale ? knownEpoch : epoch;
+  }
+  return { name, id, isInternal, leaderIds, leaderEpochs, errorCode };
 }
 
 /** Tries each address until one succeeds. Otherwise it prefers a permanent error. */

@@ -5,6 +5,8 @@
  *    response proves nothing: a broker also sends one when tiered storage is slow.
  * 2. Each request lists the partitions that were served least recently first. A broker
  *    sends the first batch of a response whatever its size, so no partition starves.
+ * 3. A partition is read from the follower that its leader prefers, until a fetch fails or
+ *    the leader changes. A follower may lag, so its errors and ends prove nothing.
  */
 import { byteWindow } from "../../core/bytes/bytes.ts";
 import {
@@ -18,8 +20,8 @@ import { createScheduler } from "../os/clock.ts";
 import { FETCH } from "../protocol/kafka/messages/records.ts";
 import { crc32c } from "../protocol/kafka/records/crc32c.ts";
 import type { ValueOf } from "../protocol/kafka/schema.ts";
-import { toSourceError } from "./errors.ts";
-import { formatPartition, sendToLeaders } from "./leaders.ts";
+import { toReadError } from "./errors.ts";
+import { formatPartition, getLeaderEpoch, sendToLeaders } from "./leaders.ts";
 import { listEnds, READ_COMMITTED } from "./list_ends.ts";
 import type * as kafka from "./types.ts";
 
@@ -34,6 +36,10 @@ interface State extends Position {
   offset: number;
   /** The leader epoch of the batch that ends at `offset`, or -1. */
   epoch: number;
+  /** The epoch of the current leader, or -1. */
+  leaderEpoch: number;
+  /** The follower that the leader prefers, if any. */
+  replicaId: number | undefined;
   stableOffset: number;
   /** The last round that returned a batch. */
   servedRound: number;
@@ -43,6 +49,8 @@ interface State extends Position {
 
 const NEW_STATE = {
   epoch: -1,
+  leaderEpoch: -1,
+  replicaId: undefined,
   stableOffset: -1,
   servedRound: 0,
   stallCount: 0,
@@ -82,6 +90,9 @@ export class CommittedReader {
       const key = `${topicId}/${formatPartition(state)}`;
       const known = this.#states.getOrInsert(key, state);
       if (known.offset !== offset) Object.assign(known, { offset, epoch: -1 });
+      const leaderEpoch = getLeaderEpoch(metadata, known);
+      if (known.leaderEpoch !== leaderEpoch) known.replicaId = undefined;
+      known.leaderEpoch = leaderEpoch;
       return known;
     });
     // An idle broker must not delay the round while another has records.
@@ -99,10 +110,15 @@ export class CommittedReader {
     const results = states.map((state, n): Result => {
       const row = rows[n]!;
       state.stableOffset = -1;
-      if (isProglogError(row)) return row;
+      if (isProglogError(row)) return returnToLeader(state, row);
       const isStalled = isIdle && state.offset < row.lastStableOffset;
       state.stallCount = isStalled ? state.stallCount + 1 : 0;
-      return selectCommitted(row, state, round);
+      const result = selectCommitted(row, state, round);
+      if (isProglogError(result)) return returnToLeader(state, result);
+      if (row.preferredReadReplica >= 0) {
+        state.replicaId = row.preferredReadReplica;
+      }
+      return result;
     });
     // A lagging follower also responds to Fetch. Only a leader responds to ListOffsets.
     const isOutside = (n: number) =>
@@ -132,6 +148,7 @@ export class CommittedReader {
       topicId: Uint8Array.fromHex(state.topicId),
       partitions: [{
         partitionIndex: state.partition,
+        currentLeaderEpoch: state.leaderEpoch,
         fetchOffset: state.offset,
         lastFetchedEpoch: state.epoch,
         partitionMaxBytes: Math.min(Math.ceil(share), limits.maxBytes),
@@ -145,7 +162,7 @@ export class CommittedReader {
       { brokerId, versionMax, signal },
     );
     if (response.errorCode !== 0) {
-      throw toSourceError(response.errorCode, "fetch");
+      throw toReadError(response.errorCode, "fetch");
     }
     if (response.throttleTimeMs > 0) {
       await sleep(createScheduler(), response.throttleTimeMs, signal);
@@ -157,6 +174,15 @@ export class CommittedReader {
       name: topic.name || (names.get(topic.topicId.toHex()) ?? ""),
     }));
   }
+}
+
+/** Makes the next fetch of a partition go to its leader, and returns the error to report. */
+function returnToLeader(state: State, error: ProglogError): ProglogError {
+  const isFromFollower = state.replicaId !== undefined;
+  state.replicaId = undefined;
+  return isFromFollower && error.code === "offset_out_of_range"
+    ? readError("unavailable", state, "the follower does not have it")
+    : error;
 }
 
 /** Returns the committed batches before the first bad one, and advances `state`. */

@@ -41,3 +41,11 @@ export function toSourceError(errorCode: number, action: string): ProglogError {
     { details: { errorCode, kind: "kafka_source" } },
   );
 }
+
+/** Like `toSourceError` for a read, which Kafka's clients also retry after an unknown error. */
+export function toReadError(errorCode: number, action: string): ProglogError {
+  const error = toSourceError(errorCode, action);
+  return errorCode === KAFKA_ERROR.UNKNOWN_SERVER_ERROR
+    ? new ProglogError("unavailable", error.message, { details: error.details })
+    : error;
+}

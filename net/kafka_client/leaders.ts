@@ -1,7 +1,7 @@
 /** Sends requests about partitions to the brokers that lead them. */
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
 import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
-import { toSourceError } from "./errors.ts";
+import { toReadError } from "./errors.ts";
 import type { ClusterMetadata, TopicPartition } from "./types.ts";
 
 /** Returns the name of a partition in messages, such as `orders/3`. */
@@ -9,12 +9,21 @@ export function formatPartition({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
+/** Returns the epoch with which a deposed leader rejects a request, or -1. */
+export function getLeaderEpoch(
+  { topics }: ClusterMetadata,
+  { topic, partition }: TopicPartition,
+): number {
+  return topics.get(topic)?.leaderEpochs[partition] ?? -1;
+}
+
 /**
  * Calls `send` for each leader, in parallel, and returns the response or the error of
- * each partition, in order. A failed request fails only the partitions in it.
+ * each partition, in order. A failed request fails only the partitions in it. A partition
+ * with a `replicaId` goes to that broker instead.
  */
 export async function sendToLeaders<
-  P extends TopicPartition,
+  P extends TopicPartition & { readonly replicaId?: number | undefined },
   R extends { readonly partitionIndex: number; readonly errorCode: number },
 >(
   { topics }: ClusterMetadata,
@@ -22,7 +31,8 @@ export async function sendToLeaders<
   send: (brokerId: number, led: P[], leaderCount: number) => Topics<R>,
 ): Promise<(R | ProglogError)[]> {
   const results = new Map<string, R | ProglogError>();
-  const getLeader = (p: P) => topics.get(p.topic)?.leaderIds[p.partition] ?? -1;
+  const getLeader = (p: P) =>
+    p.replicaId ?? topics.get(p.topic)?.leaderIds[p.partition] ?? -1;
   const byLeader = Map.groupBy(partitions, getLeader);
   byLeader.delete(-1);
   await Promise.all([...byLeader].map(async ([brokerId, led]) => {
@@ -42,7 +52,7 @@ export async function sendToLeaders<
     if (isProglogError(row) || row?.errorCode === 0) return row;
     const code = row?.errorCode || topics.get(p.topic)?.errorCode ||
       KAFKA_ERROR.LEADER_NOT_AVAILABLE;
-    return toSourceError(code, `read ${formatPartition(p)}`);
+    return toReadError(code, `read ${formatPartition(p)}`);
   });
 }
 

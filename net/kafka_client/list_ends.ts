@@ -1,7 +1,7 @@
 /** Lists the offsets at which the partitions of a Kafka cluster start and end. */
-import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { LIST_OFFSETS } from "../protocol/kafka/messages/records.ts";
-import { sendToLeaders } from "./leaders.ts";
+import { formatPartition, getLeaderEpoch, sendToLeaders } from "./leaders.ts";
 import type * as kafka from "./types.ts";
 
 /** The timestamps with which ListOffsets selects the start and the end. */
@@ -11,6 +11,13 @@ const READ_UNCOMMITTED = 0;
 /** The isolation level that hides open and aborted transactions. */
 export const READ_COMMITTED = 1;
 
+/** A search for the first offset with at least a timestamp. */
+export interface OffsetQuery {
+  readonly timestamp: number;
+  readonly isolationLevel?: number;
+  readonly signal?: AbortSignal;
+}
+
 /** Returns the ends of each partition, or its error, in the order of `partitions`. */
 export async function listEnds(
   client: kafka.KafkaClient,
@@ -18,31 +25,55 @@ export async function listEnds(
   partitions: readonly kafka.TopicPartition[],
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<(kafka.PartitionEnds | ProglogError)[]> {
-  const list = (timestamp: number, isolationLevel: number) =>
-    sendToLeaders(metadata, partitions, async (brokerId, led) => {
-      const byTopic = [...Map.groupBy(led, (p) => p.topic)];
-      const topics = byTopic.map(([name, ps]) => ({
-        name,
-        partitions: ps.map((p) => ({ partitionIndex: p.partition, timestamp })),
-      }));
-      const request = { isolationLevel, timeoutMs: 30_000, topics };
-      const target = { ...options, brokerId, versionMin: 2 };
-      return (await client.send(LIST_OFFSETS, request, target)).topics;
-    });
+  const list = (query: OffsetQuery) =>
+    listOffsets(client, metadata, partitions, { ...options, ...query });
   // Offsets only grow, so this order keeps the three results sorted.
-  const starts = await list(EARLIEST, READ_UNCOMMITTED);
-  const stables = await list(LATEST, READ_COMMITTED);
-  const ends = await list(LATEST, READ_UNCOMMITTED);
-  return ends.map((end, n) => {
-    const start = starts[n]!;
-    const stable = stables[n]!;
-    if (isProglogError(start)) return start;
-    if (isProglogError(stable)) return stable;
-    if (isProglogError(end)) return end;
-    return {
-      startOffset: start.offset,
-      stableOffset: stable.offset,
-      endOffset: end.offset,
-    };
+  const starts = await list({ timestamp: EARLIEST });
+  const stables = await list({
+    timestamp: LATEST,
+    isolationLevel: READ_COMMITTED,
+  });
+  const ends = await list({ timestamp: LATEST });
+  return ends.map((endOffset, n) => {
+    const startOffset = starts[n]!;
+    const stableOffset = stables[n]!;
+    if (isProglogError(startOffset)) return startOffset;
+    if (isProglogError(stableOffset)) return stableOffset;
+    if (isProglogError(endOffset)) return endOffset;
+    return { startOffset, stableOffset, endOffset };
+  });
+}
+
+/** Returns the offset that a query selects in each partition, -1 if none, or an error. */
+export async function listOffsets(
+  client: kafka.KafkaClient,
+  metadata: kafka.ClusterMetadata,
+  partitions: readonly kafka.TopicPartition[],
+  { timestamp, isolationLevel = READ_UNCOMMITTED, signal }: OffsetQuery,
+): Promise<(number | ProglogError)[]> {
+  // Only a leader responds, so a follower that a partition prefers does not apply.
+  const wanted = partitions.map(({ topic, partition }) => (
+    { topic, partition }
+  ));
+  const rows = await sendToLeaders(metadata, wanted, async (brokerId, led) => {
+    const byTopic = [...Map.groupBy(led, ({ topic }) => topic)];
+    const topics = byTopic.map(([name, items]) => ({
+      name,
+      partitions: items.map((item) => ({
+        partitionIndex: item.partition,
+        currentLeaderEpoch: getLeaderEpoch(metadata, item),
+        timestamp,
+      })),
+    }));
+    const request = { isolationLevel, timeoutMs: 30_000, topics };
+    const options = { signal, brokerId, versionMin: 2 };
+    return (await client.send(LIST_OFFSETS, request, options)).topics;
+  });
+  return rows.map((row, n) => {
+    if (isProglogError(row)) return row;
+    if (Number.isSafeInteger(row.offset)) return row.offset;
+    const name = formatPartition(wanted[n]!);
+    const message = `Cannot read ${name}: its offsets exceed 2^53`;
+    return new ProglogError("invalid_argument", message);
   });
 }

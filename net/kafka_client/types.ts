@@ -16,6 +16,8 @@ export interface TopicMetadata {
   readonly isInternal: boolean;
   /** The ID of the broker that leads each partition, or -1 if none does. */
   readonly leaderIds: readonly number[];
+  /** The epoch of each leader, or -1 if the broker is too old to report a reliable one. */
+  readonly leaderEpochs: readonly number[];
   /** Kafka's error code for the topic, or 0. */
   readonly errorCode: number;
 }

@@ -53,6 +53,7 @@ const getEnd = (batch: Uint8Array): number => {
 /** A partition of a `KafkaSource`. */
 export class SourcePartition {
   leaderId = 1;
+  leaderEpoch = 0;
   errorCode = 0;
   startOffset = 0;
   /** The first offset of an open transaction. */
@@ -67,6 +68,21 @@ export class SourcePartition {
   get endOffset(): number {
     const last = this.batches.at(-1);
     return last ? getEnd(last) : this.startOffset;
+  }
+
+  /** Returns the error code for a request. 75 is UNKNOWN_LEADER_EPOCH. */
+  getError({ currentLeaderEpoch }): number {
+    return currentLeaderEpoch > this.leaderEpoch ? 75 : this.errorCode;
+  }
+
+  /** Returns the first offset of the first batch with at least a timestamp, or -1. */
+  findByTime(timeMs: number): number {
+    const batch = this.batches.map((bytes) => Buffer.from(bytes)).find((it) =>
+      getEnd(it) > this.startOffset && it.readBigInt64BE(35) >= timeMs
+    );
+    return batch
+      ? Math.max(this.startOffset, Number(batch.readBigInt64BE(0)))
+      : -1;
   }
 
   get stableOffset(): number {
@@ -93,7 +109,9 @@ export class KafkaSource {
   fetchMetadata() {
     const topics = new Map([...this.topics].map(([name, topic]) => {
       const leaderIds = topic.partitions.map(({ leaderId }) => leaderId);
-      return [name, { name, id: topic.id, leaderIds, errorCode: 0 }];
+      const leaderEpochs = topic.partitions.map((it) => it.leaderEpoch);
+      const { id } = topic;
+      return [name, { name, id, leaderIds, leaderEpochs, errorCode: 0 }];
     }));
     return Promise.resolve({ clusterId: "model", brokers: new Map(), topics });
   }
@@ -109,11 +127,16 @@ export class KafkaSource {
     return {
       topics: topics.map(({ name, partitions }) => ({
         name,
-        partitions: partitions.map(({ partitionIndex, timestamp }) => {
+        partitions: partitions.map((wanted) => {
+          const { partitionIndex, timestamp } = wanted;
           const log = this.topics.get(name).partitions[partitionIndex];
           const end = isolationLevel === 1 ? log.stableOffset : log.endOffset;
-          const offset = timestamp === -2 ? log.startOffset : end;
-          return { partitionIndex, errorCode: log.errorCode, offset };
+          const offset = timestamp >= 0
+            ? log.findByTime(timestamp)
+            : timestamp === -2
+            ? log.startOffset
+            : end;
+          return { partitionIndex, errorCode: log.getError(wanted), offset };
         }),
       })),
     };
@@ -146,7 +169,7 @@ export class KafkaSource {
 /** Reads a partition as Kafka does: only the response's first batch exceeds a limit. */
 function read(log: SourcePartition, wanted, budget) {
   const { fetchOffset, lastFetchedEpoch, partitionMaxBytes } = wanted;
-  if (log.errorCode !== 0) return { errorCode: log.errorCode };
+  if (log.getError(wanted) !== 0) return { errorCode: log.getError(wanted) };
   const epochEnd = log.epochEnds.get(lastFetchedEpoch);
   if (epochEnd < fetchOffset) {
     return { errorCode: 0, divergingEpoch: { endOffset: epochEnd } };

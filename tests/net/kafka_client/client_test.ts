@@ -75,6 +75,21 @@ Deno.test("fetchMetadata() orders the partitions of a large cluster", async () =
   await assertFails(client.fetchMetadata(), "unavailable", /offline/);
 });
 
+Deno.test("fetchMetadata() ignores a deposed leader, unless the topic is new", async () => {
+  await using broker = await startFakeBroker();
+  await using client = await connect(broker.port);
+  const report = async (id, leaderId, leaderEpoch) => {
+    const topicId = new Uint8Array(16).fill(id);
+    const partitions = [{ partitionIndex: 0, leaderId, leaderEpoch }];
+    broker.topics = [{ name: "t", topicId, partitions }];
+    const topic = (await client.fetchMetadata()).topics.get("t");
+    return [topic.leaderIds[0], topic.leaderEpochs[0]];
+  };
+  assert.deepEqual(await report(1, 2, 5), [2, 5]);
+  assert.deepEqual(await report(1, 1, 4), [2, 5]);
+  assert.deepEqual(await report(2, 1, 0), [1, 0]);
+});
+
 Deno.test("a waiting Fetch delays no request, and ends on abort or close", async () => {
   await using broker = await startFakeBroker();
   broker.handlers.Fetch = never;

@@ -193,3 +193,56 @@ Deno.test("listEnds() returns the ends or the error of each partition", async ()
   assert.deepEqual(third, { startOffset: 0, stableOffset: 0, endOffset: 0 });
   assert.deepEqual([second.code, unknown.code], ["unavailable", "unavailable"]);
 });
+
+Deno.test("a deposed leader supplies neither records nor ends", async () => {
+  const { source, partitions: [log], fetch } = setUp([plain(0)]);
+  log.leaderEpoch = 2;
+  const metadata = await source.fetchMetadata();
+  log.leaderEpoch = 1;
+  const [range] = await fetch([0], { metadata });
+  const [ends] = await listEnds(source, metadata, [{
+    topic: "t",
+    partition: 0,
+  }]);
+  assert.deepEqual([range.code, ends.code], ["unavailable", "unavailable"]);
+});
+
+Deno.test("CommittedReader retries UNKNOWN_SERVER_ERROR", async () => {
+  const { partitions: [log], fetch } = setUp([plain(0)]);
+  log.errorCode = -1;
+  assert.equal((await fetch([0]))[0].code, "unavailable");
+});
+
+Deno.test("CommittedReader reads from the preferred follower until it lags", async () => {
+  const { source, fetch } = setUp([plain(0), plain(1)]);
+  const respond = (request, fields) => {
+    const partitions = [{
+      ...{ partitionIndex: 0, errorCode: 0, records: new Uint8Array(0) },
+      ...{
+        highWatermark: 2,
+        lastStableOffset: 2,
+        divergingEpoch: { endOffset: -1 },
+      },
+      ...fields,
+    }];
+    const { topicId } = request.topics[0];
+    return { errorCode: 0, topics: [{ name: "", topicId, partitions }] };
+  };
+  source.onFetch = (request) => respond(request, { preferredReadReplica: 7 });
+  assert.deepEqual((await fetch([0]))[0].batches, []);
+  source.onFetch = () => undefined;
+  assert.deepEqual(listOffsets((await fetch([0]))[0]), [0, 1]);
+  source.onFetch = (request) => respond(request, { errorCode: 1 });
+  assert.equal((await fetch([2]))[0].code, "unavailable");
+  await fetch([2]);
+  assert.deepEqual(source.fetches.map((it) => it.brokerId), [1, 7, 7, 1]);
+});
+
+Deno.test("listEnds() fails only the partition whose offsets exceed 2^53", async () => {
+  const { source, partitions: [huge] } = setUp([], [plain(0)]);
+  huge.startOffset = 2 ** 54;
+  const partitions = [0, 1].map((partition) => ({ topic: "t", partition }));
+  const ends = await listEnds(source, await source.fetchMetadata(), partitions);
+  assert.match(ends[0].message, /exceed 2\^53/);
+  assert.equal(ends[1].endOffset, 1);
+});

@@ -47,7 +47,8 @@ import { Progress } from "../../terminal/progress.ts";
 
 /** The options that apply to only one kind of source. */
 const NATIVE_OPTIONS = ["topic", "offset"];
-const KAFKA_OPTIONS = ["kafka-config", "include", "dry-run"];
+const KAFKA_OPTIONS = ["kafka-config", "include", "exclude", "dry-run"];
+const INCLUDED_KINDS = ["acls", "quotas", "settings", "deletions"];
 
 /** Creates the `proglog copy` command. */
 export function copyCommand(): AnyCommand {
@@ -98,15 +99,21 @@ function declareCopyCommand() {
     )
     .addOption(commandLineOnly(listOption(
       "--include <kind>",
-      "for Kafka: also copy acls, quotas or both",
+      "for Kafka: also copy acls or quotas; after the verdict, still copy settings; or deletions, which also lets retention delete records at once",
       (value): Parsed<string> =>
-        ["acls", "quotas"].includes(value)
-          ? { ok: true, value }
-          : { ok: false, message: "expected acls or quotas" },
+        INCLUDED_KINDS.includes(value) ? { ok: true, value } : {
+          ok: false,
+          message: "expected acls, quotas, settings or deletions",
+        },
+    )))
+    .addOption(commandLineOnly(listOption(
+      "--exclude <topic>",
+      "for Kafka: leave out this topic; * matches any text",
+      (value): Parsed<string> => ({ ok: true, value }),
     )))
     .option(
       "--dry-run",
-      "for Kafka: show the sizes and all that cannot be copied, without changing anything",
+      "for Kafka: show the sizes, the deletions and all that cannot be copied, without changing anything",
       false,
     );
 }

@@ -2,7 +2,10 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { collectInSteps, groupInSteps } from "../../../core/timing/steps.ts";
 import { mapLazily } from "../../protocol/kafka/elements.ts";
-import { DESCRIBE_LOG_DIRS } from "../../protocol/kafka/messages/topics.ts";
+import {
+  DESCRIBE_LOG_DIRS,
+  LOG_DIR,
+} from "../../protocol/kafka/messages/topics.ts";
 import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import { checkDenial, CLUSTER } from "./authorization.ts";
@@ -12,9 +15,6 @@ import {
   type Route,
   route,
 } from "./route.ts";
-
-/** The name of the directory. Clients need not know the node's real path. */
-const LOG_DIR = "/proglog";
 
 /** Returns the route of DescribeLogDirs. */
 export function logDirRoutes(context: KafkaContext): readonly Route[] {

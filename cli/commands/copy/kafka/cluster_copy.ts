@@ -2,6 +2,15 @@
  * Copies the records of a Kafka cluster in rounds: while the ranges of one round are
  * appended, the next round is fetched. A periodic refresh reads the state of both
  * clusters, and derives all other work and all problems from it.
+ *
+ * topic_copy.ts, partition_copy.ts and groups.ts define the phases of each topic,
+ * partition and offset. This file orders their steps:
+ *
+ * 1. The groups are copied before a partition gets its first record.
+ * 2. The target is trimmed only to a start that the source had before all groups were last
+ *    copied, so that no offset that is valid there becomes invalid here.
+ * 3. A compacted partition is verified again from its start if a tombstone may have
+ *    expired before it was copied.
  */
 import type { ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
@@ -11,22 +20,19 @@ import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
 import { type CopiedAccess, copyAccess } from "./access.ts";
-import { type CopiedGroups, copyGroups, type GroupHistory } from "./groups.ts";
+import {
+  type CopiedGroups,
+  copyGroups,
+  createCopiedGroups,
+  type GroupHistory,
+} from "./groups.ts";
+import { readLabels } from "./labels.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { CONCURRENCY, listLogs, readLabels, TopicCopy } from "./topic_copy.ts";
-import { readTopicSettings } from "./topic_settings.ts";
-import type { Clusters, CopiedTopic, Problem } from "./types.ts";
-import { verifyCopy } from "./verify.ts";
-
-/** The options of a copy. In `selection`, a * matches any text of a topic's name. */
-export interface CopyOptions {
-  readonly follow: boolean;
-  readonly dryRun: boolean;
-  readonly json: boolean;
-  readonly selection: string;
-  readonly include?: readonly string[];
-  readonly outageMsMax: number;
-}
+import { readScope, type SourceScope } from "./scope.ts";
+import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
+import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
+import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
+import { type Verdict, verifyCopy } from "./verify.ts";
 
 /** The facts that every report has. */
 export interface Findings {
@@ -40,6 +46,14 @@ const ROUND_LIMITS = { waitMs: 1_000, bytesMax: 4 * 1024 * 1024 };
 const IDLE_MS = 100;
 /** The number of offsets at the end of a target partition that a check compares. */
 const TAIL_OFFSETS = 32;
+/** Kafka's internal topics. It does not mark the last, and a hidden topic has no mark. */
+const INTERNAL_TOPICS = [
+  "__cluster_metadata",
+  "__consumer_offsets",
+  "__share_group_state",
+  "__transaction_state",
+  "__remote_log_metadata",
+];
 const DELETED =
   "The source has deleted or hidden it. Run `proglog topics delete TOPIC` on the target, or keep it with `proglog topics release TOPIC`";
 
@@ -49,20 +63,34 @@ export class ClusterCopy {
   copiedBytes = 0;
   /** The problems of target topics that have lost their source. */
   deletions: Problem[] = [];
-  #groups: CopiedGroups = { groups: [], problems: [] };
+  scope: SourceScope = { sizes: new Map(), problems: [] };
+  /** The result of the last copy of the groups. */
+  groups: CopiedGroups = createCopiedGroups();
   #access: CopiedAccess | undefined;
   readonly #history: GroupHistory = new Map();
+  /** The partitions that were checked when the groups were copied. */
+  readonly #partitionsWithGroups = new WeakSet<PartitionCopy>();
+  /** The end of the last copy of the groups. An older one must not overwrite a newer one. */
+  #groupsCopied: Promise<void> = Promise.resolve();
   readonly #reader: CommittedReader;
-  readonly #pattern: RegExp;
+  readonly #selected: RegExp;
+  readonly #excluded: RegExp;
 
   constructor(
     readonly clusters: Clusters,
     public metadata: ClusterMetadata,
     readonly options: CopyOptions,
   ) {
-    const pattern = options.selection.split("*").map(RegExp.escape).join(".*");
-    this.#pattern = new RegExp(`^(?!__remote_log_metadata$)${pattern}$`);
+    this.#selected = toRegExp([options.selection]);
+    this.#excluded = toRegExp([...INTERNAL_TOPICS, ...options.exclude ?? []]);
     this.#reader = new CommittedReader(clusters.source);
+  }
+
+  /** Whether the copy covers everything that the source has. */
+  get isWhole(): boolean {
+    const { selection, exclude = [] } = this.options;
+    return selection === "*" && exclude.length === 0 &&
+      this.scope.problems.length === 0;
   }
 
   /** The partitions of the topics that are open. */
@@ -87,14 +115,25 @@ export class ClusterCopy {
 
   /** Returns the groups, the changes of access and the problems. */
   listFindings({ omitsOutages = false } = {}): Findings {
-    const accessChanges = this.#access?.changes ?? [];
+    const { groups, problems: groupProblems, outages } = this.groups;
+    const missingGroups = outages.map(({ message }): Problem => (
+      { kind: "source", name: "", message, isBlocking: true }
+    ));
     const problems = [
+      ...this.scope.problems,
       ...this.topics.flatMap((topic) => topic.listProblems({ omitsOutages })),
       ...this.deletions,
-      ...this.#groups.problems,
+      ...groupProblems,
+      ...omitsOutages ? [] : missingGroups,
       ...this.#access?.problems ?? [],
     ];
-    return { groups: this.#groups.groups, accessChanges, problems };
+    return { groups, accessChanges: this.#access?.changes ?? [], problems };
+  }
+
+  /** Finds out what the source stores, and what it hides. */
+  async readScope(): Promise<void> {
+    const isSelected = (name: string): boolean => this.#isSelected(name);
+    this.scope = await readScope(this.clusters, this.metadata, isSelected);
   }
 
   /** Opens the target topics, and checks their partitions. No transfer may be running. */
@@ -104,11 +143,11 @@ export class ClusterCopy {
     const { clusterId, topics } = this.metadata = await source.fetchMetadata();
     const known = new Map(this.topics.map((topic) => [topic.name, topic]));
     const names = [...topics.keys()].sort().filter((name) =>
-      !topics.get(name)!.isInternal && this.#pattern.test(name)
+      !topics.get(name)!.isInternal && this.#isSelected(name)
     );
     const settings = await readTopicSettings(source, names);
     const selected = names.map((name) =>
-      known.get(name) ?? new TopicCopy(name, target)
+      known.get(name) ?? new TopicCopy(name, target, this.options)
     );
     await forEachConcurrently(selected, CONCURRENCY, async (topic) => {
       const { name, fail } = topic;
@@ -117,14 +156,21 @@ export class ClusterCopy {
     });
     this.topics = selected;
     this.deletions = [...logs].flatMap(([name, [log]]) => {
-      const { sourceId, pause } = readLabels(log!);
+      const { sourceId, isSwitched } = readLabels(log!);
       const isOurs = sourceId.startsWith(`${clusterId}/`) &&
-        this.#pattern.test(name);
+        this.#isSelected(name);
       if (!isOurs || topics.has(name)) return [];
-      return { kind: "topic", name, message: DELETED, isBlocking: !!pause };
+      return { kind: "topic", name, message: DELETED, isBlocking: !isSwitched };
     });
     await this.#check();
-    if (mode === "do") await this.forEachTopic((topic) => topic.maintain());
+    await this.forEachTopic((topic) => topic.inspect());
+    if (mode === "dry_run") return;
+    await this.forEachTopic((topic) => topic.maintain());
+    const lacksGroups = this.partitions.some((partition) =>
+      partition.state !== "unchecked" &&
+      !this.#partitionsWithGroups.has(partition)
+    );
+    if (lacksGroups) await this.#copyGroups();
   }
 
   /** Runs a step for each open topic. A failure concerns only that topic. */
@@ -164,12 +210,10 @@ export class ClusterCopy {
     await appending;
   }
 
-  /** Copies the offsets of the groups and, once, the ACLs and quotas. */
+  /** Copies the offsets of the groups, the source's deletions and, once, the ACLs and quotas. */
   async copyExtras(): Promise<void> {
     const { clusters, options: { include = [], dryRun: isDryRun } } = this;
-    const topics = this.#listRanges(({ nextOffset }) => nextOffset);
-    const options = { isDryRun, history: this.#history };
-    this.#groups = await copyGroups(clusters, topics, options);
+    await this.#copyGroups();
     // A copied quota or denial may apply to the copy itself, so the records go first.
     if (!isDryRun && !this.isSettled) return;
     const acls = include.includes("acls");
@@ -182,19 +226,68 @@ export class ClusterCopy {
     const { clusters, partitions } = this;
     const previous = partitions.flatMap(({ verdict }) => verdict ?? []);
     const topics = this.#listRanges(({ nextOffset }) => nextOffset);
-    const rows = await verifyCopy(clusters, topics, { previous, onProgress });
-    for (const [index, row] of rows.entries()) partitions[index]!.verdict = row;
+    const tombstoneMs = new Map(
+      this.topics.map(({ name, settings }) => [name, getTombstoneMs(settings)]),
+    );
+    let rows = await verifyCopy(clusters, topics, { previous, onProgress });
+    const trusted = rows.filter((row, index) =>
+      !mayLackTombstones(partitions[index]!, row, tombstoneMs.get(row.topic)!)
+    );
+    if (trusted.length < rows.length) {
+      rows = await verifyCopy(clusters, topics, { previous: trusted });
+    }
+    for (const [index, row] of rows.entries()) {
+      partitions[index]!.setVerdict(row);
+    }
+  }
+
+  #isSelected(name: string): boolean {
+    return this.#selected.test(name) && !this.#excluded.test(name);
+  }
+
+  /** Copies the groups after the previous call has, and then trims the target. */
+  #copyGroups(): Promise<void> {
+    const run = async (): Promise<void> => {
+      const isDryRun = this.options.dryRun;
+      const checked = this.partitions.filter((it) => it.state !== "unchecked");
+      const starts = new Map(checked.map((partition) => [
+        partition,
+        Math.min(partition.ends.startOffset, partition.nextOffset),
+      ]));
+      const topics = this.#listRanges(({ nextOffset }) => nextOffset);
+      const options = { isDryRun, history: this.#history };
+      this.groups = await copyGroups(this.clusters, topics, options);
+      for (const partition of checked) {
+        this.#partitionsWithGroups.add(partition);
+      }
+      const { outages, problems } = this.groups;
+      const isComplete = outages.length === 0 &&
+        !problems.some(({ isBlocking }) => isBlocking);
+      if (isComplete && !isDryRun) {
+        await this.forEachTopic((topic) => topic.trim(starts));
+      }
+    };
+    return this.#groupsCopied = this.#groupsCopied.then(run, run);
   }
 
   /** Reads the source's ends, and compares the tails of the unchecked partitions. */
   async #check(): Promise<void> {
     const { partitions, clusters } = this;
+    const timeMs = Date.now();
     const ends = await listEnds(clusters.source, this.metadata, partitions);
-    const tails = new Map(partitions.map((p, n) => [p, p.observe(ends[n]!)]));
-    const ranges = this.#listRanges((p) => tails.get(p) ?? 0, TAIL_OFFSETS);
+    const tailEnds = new Map(partitions.map((partition, index) => [
+      partition,
+      partition.observe(ends[index]!, timeMs),
+    ]));
+    const ranges = this.#listRanges(
+      (it) => tailEnds.get(it) ?? 0,
+      TAIL_OFFSETS,
+    );
     const rows = await verifyCopy(clusters, ranges);
     for (const [index, partition] of partitions.entries()) {
-      if (tails.get(partition) !== undefined) partition.confirm(rows[index]!);
+      if (tailEnds.get(partition) !== undefined) {
+        partition.confirm(rows[index]!);
+      }
     }
   }
 
@@ -203,12 +296,41 @@ export class ClusterCopy {
     getEnd: (partition: PartitionCopy) => number,
     countMax = Infinity,
   ): CopiedTopic[] {
-    return this.topics.map(({ name, partitions, error }) => {
+    return this.topics.map(({ name, partitions, settings, error }) => {
       const nextOffsets = error ? [] : partitions.map(getEnd);
       const fromOffsets = nextOffsets.map((end, index) =>
         Math.min(end, Math.max(end - countMax, partitions[index]!.ownStart))
       );
-      return { name, fromOffsets, nextOffsets };
+      const unchecked = new Set(
+        partitions.filter(({ state }) => state === "unchecked")
+          .map(({ partition }) => partition),
+      );
+      const isCompacted = getTombstoneMs(settings) < Infinity;
+      return { name, fromOffsets, nextOffsets, unchecked, isCompacted };
     });
   }
+}
+
+/** Returns the expression that matches the whole of any of some patterns. */
+function toRegExp(patterns: readonly string[]): RegExp {
+  const parts = patterns.map((pattern) =>
+    pattern.split("*").map(RegExp.escape).join(".*")
+  );
+  return new RegExp(`^(?:${parts.join("|")})$`);
+}
+
+/**
+ * Reports whether the source may have removed a tombstone from the offsets that `row` adds
+ * to the partition's previous verdict. Its key may have a value in the earlier offsets.
+ */
+function mayLackTombstones(
+  { verdict: previous, verifiedMs }: PartitionCopy,
+  row: Verdict[number],
+  tombstoneMs: number,
+): boolean {
+  if (previous === undefined || row.error !== undefined) return false;
+  const hasGaps = row.sourceCount - previous.sourceCount <
+    row.nextOffset - previous.nextOffset;
+  // Half of the time allows for the clocks of the producers, by which old brokers count.
+  return hasGaps && Date.now() - verifiedMs > tombstoneMs / 2;
 }

@@ -42,9 +42,7 @@ export async function comparePartition(
   const { startOffset, endOffset } = sides.ends;
   const targetEnd = sides.info.partitions[sides.partition]?.nextOffset ?? 0;
   if (endOffset < end) throw differ(sides, endOffset, "the source ends there");
-  if (targetEnd < Math.max(end, startOffset)) {
-    throw differ(sides, targetEnd, "the target ends there");
-  }
+  if (targetEnd < end) throw differ(sides, targetEnd, "the target ends there");
   totals.nextOffset = Math.max(totals.nextOffset, Math.min(startOffset, end));
   while (totals.nextOffset < end) await compareWindow(sides, totals, end);
 }
@@ -56,7 +54,8 @@ async function compareWindow(
   limit: number,
 ): Promise<void> {
   const { configs, partitions } = sides.info;
-  const isCompacted = configs["cleanup.policy"]?.includes("compact");
+  const isCompacted = sides.isCompacted ||
+    configs["cleanup.policy"]?.includes("compact");
   const { lowestOffset } = partitions[sides.partition]!;
   const expiredMs = getExpiredMs(configs);
   const totals = { ...row };

@@ -19,12 +19,14 @@ import type { ClientOptions } from "../../../options/options.ts";
 import { withClient } from "../../../shared/connection.ts";
 import {
   createOutageReporter,
+  type OutageReporter,
   retryAtStartup,
 } from "../../../shared/outages.ts";
 import { EXIT, ExitError, printNotice } from "../../../terminal/output.ts";
-import { ClusterCopy, type CopyOptions } from "./cluster_copy.ts";
+import { ClusterCopy } from "./cluster_copy.ts";
 import { planCopy } from "./plan.ts";
 import { judge, Reporter } from "./report.ts";
+import type { CopyOptions } from "./types.ts";
 
 /** The interval of the refresh, and the time after which an unchanged source is quiet. */
 const REFRESH_MS = 5_000;
@@ -35,7 +37,7 @@ const COLLECTION_CHECK_MS = 50;
 const GARBAGE_BYTES_MAX = 16 * 1024 * 1024;
 
 /** A part of a copy that is safe to repeat after an outage. */
-type Step = () => Promise<unknown>;
+type Step = () => Promise<void>;
 
 /** Runs the command. Throws `ExitError` unless the producers can switch. */
 export async function copyFromKafka(
@@ -52,7 +54,7 @@ export async function copyFromKafka(
       await source.fetchMetadata(),
       options,
     );
-    return await run(copy);
+    return await runCopy(copy);
   }).finally(() => {
     end.abort();
     clearInterval(timer);
@@ -62,84 +64,147 @@ export async function copyFromKafka(
 }
 
 /** Runs a copy, and returns the exit code. */
-async function run(copy: ClusterCopy): Promise<number> {
+export async function runCopy(
+  copy: ClusterCopy,
+  reporter: Reporter = new Reporter(copy),
+): Promise<number> {
   const { dryRun, follow, outageMsMax } = copy.options;
-  const reporter = new Reporter(copy);
-  const stop = new AbortController();
-  const onWait = createOutageReporter();
-  const ended = AbortSignal.any([stop.signal, copy.clusters.signal]);
-  // Only a step of --follow that Ctrl-C can end waits without a limit.
-  const retry = (step: Step, signal = ended): Promise<unknown> => {
-    const isLimited = outageMsMax === Infinity && !(follow && signal === ended);
-    const reconnectTimeoutMs = isLimited ? OUTAGE_MS_MAX : outageMsMax;
-    return retryDuringOutage(step, { signal, onWait, reconnectTimeoutMs });
-  };
-  const repeat = async (step: Step, delayMs: number): Promise<void> => {
-    while (follow && !ended.aborted) {
-      await retry(step);
-      await sleep(createScheduler(), delayMs, ended);
-    }
-  };
-  const advance = async (): Promise<void> => {
-    await copy.refresh("do");
-    if (follow) reporter.announce();
-    const dueMs = performance.now() + REFRESH_MS;
-    const bytes = copy.copiedBytes;
-    await copy.transfer(() => {
-      reporter.showProgress();
-      return ended.aborted || performance.now() > dueMs;
-    });
-    const { outage } = copy;
-    if (outage === undefined) return;
-    if (ended.aborted || copy.copiedBytes === bytes) throw outage;
-    onWait(outage);
-  };
-
+  const run = new CopyRun(copy, reporter);
   const plan = await retryAtStartup(
     copy.clusters.target,
     () => planCopy(copy),
     {
-      signal: ended,
-      onWait,
+      signal: run.stopped,
+      onWait: run.onWait,
       reconnectTimeoutMs: follow && !dryRun ? outageMsMax : 0,
     },
   );
   assert(plan !== undefined, "a copy was stopped before its plan");
-  if (dryRun) await retry(() => copy.copyExtras(), copy.clusters.signal);
+  if (dryRun) await run.retryToEnd(() => copy.copyExtras());
   if (dryRun || plan.problems.some(({ isBlocking }) => isBlocking)) {
     return reporter.printPlan(plan);
   }
-  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => {
-    if (ended.aborted) exitProcess(EXIT.failed);
-    printNotice("ending with the verdict; press Ctrl-C again to end at once");
-    stop.abort();
-  });
+  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => run.stop());
   copy.clusters.signal.addEventListener("abort", unlisten);
-  const verify = () => copy.verify(reporter.showVerified);
-  try {
-    await retry(() => copy.refresh("do"));
-    await Promise.all([
-      repeat(advance, 0),
-      repeat(() => copy.copyExtras(), REFRESH_MS / 2),
-      repeat(async () => copy.isSettled && await verify(), REFRESH_MS / 2),
-    ]);
-    while (!ended.aborted && !copy.isSettled) await retry(advance);
-  } catch (error) {
-    if (isProglogError(error) && isStoppedDuringOutage(error)) {
-      throw cannotVerify(error.cause as ProglogError);
-    }
-    // The verdict names the partitions that are unavailable.
-    if (follow || !isOutage(error)) throw error;
-  }
-  await retry(async () => {
-    await verify();
-    await copy.copyExtras();
-    // The source may have grown, and the target may have been written to.
-    await copy.refresh("do");
-  }, copy.clusters.signal);
-  const retention = judge(copy).event === "can_switch" ? "release" : "keep";
-  await copy.forEachTopic((topic) => topic.finish(retention));
+  await run.copyRecords();
+  await run.conclude();
   return reporter.printVerdict();
+}
+
+/** The steps of one run, and their retries. */
+class CopyRun {
+  readonly onWait: OutageReporter = createOutageReporter();
+  /** Aborted by Ctrl-C, or when the command ends. */
+  readonly stopped: AbortSignal;
+  readonly #stop = new AbortController();
+  readonly #copy: ClusterCopy;
+  readonly #reporter: Reporter;
+
+  constructor(copy: ClusterCopy, reporter: Reporter) {
+    this.#copy = copy;
+    this.#reporter = reporter;
+    this.stopped = AbortSignal.any([this.#stop.signal, copy.clusters.signal]);
+  }
+
+  /** Ends `copyRecords`. A second call ends the process. */
+  stop(): void {
+    if (this.stopped.aborted) exitProcess(EXIT.failed);
+    printNotice("ending with the verdict; press Ctrl-C again to end at once");
+    this.#stop.abort();
+  }
+
+  /** Copies until all partitions are settled or, with --follow, until it is stopped. */
+  async copyRecords(): Promise<void> {
+    const copy = this.#copy;
+    const advance = (): Promise<void> => this.#advance();
+    const verifyIfSettled = async (): Promise<void> => {
+      if (copy.isSettled) await copy.verify(this.#reporter.showVerified);
+    };
+    try {
+      await this.#retry(() => copy.refresh("do"));
+      await Promise.all([
+        this.#follow(advance, 0),
+        this.#follow(() => copy.copyExtras(), REFRESH_MS / 2),
+        this.#follow(verifyIfSettled, REFRESH_MS / 2),
+      ]);
+      while (!this.stopped.aborted && !copy.isSettled) {
+        await this.#retry(advance);
+      }
+    } catch (error) {
+      if (isProglogError(error) && isStoppedDuringOutage(error)) {
+        throw cannotVerify(error.cause as ProglogError);
+      }
+      // The verdict names the partitions that are unavailable.
+      if (copy.options.follow || !isOutage(error)) throw error;
+    }
+  }
+
+  /** Compares the clusters as they are now, and stores the result on the target. */
+  async conclude(): Promise<void> {
+    const copy = this.#copy;
+    await this.retryToEnd(async () => {
+      await copy.verify(this.#reporter.showVerified);
+      await copy.copyExtras();
+      await copy.readScope();
+      // The source may have grown, and the target may have been written to.
+      await copy.refresh("do");
+      const [outage] = copy.groups.outages;
+      if (outage !== undefined) throw outage;
+    }).catch((error) => {
+      // The verdict names the groups that are missing.
+      if (!copy.groups.outages.includes(error)) throw error;
+    });
+    const retention = judge(copy).event === "can_switch" ? "release" : "keep";
+    await copy.forEachTopic((topic) => topic.finish(retention));
+  }
+
+  /** Retries a step that Ctrl-C does not end, so its wait has a limit. */
+  retryToEnd(step: Step): Promise<void> {
+    const { clusters: { signal }, options: { outageMsMax } } = this.#copy;
+    const reconnectTimeoutMs = outageMsMax < Infinity
+      ? outageMsMax
+      : OUTAGE_MS_MAX;
+    const { onWait } = this;
+    return retryDuringOutage(step, { signal, onWait, reconnectTimeoutMs });
+  }
+
+  /** Retries a step until Ctrl-C. Only with --follow, the default wait has no limit. */
+  #retry(step: Step): Promise<void> {
+    const { follow, outageMsMax } = this.#copy.options;
+    const isLimited = outageMsMax === Infinity && !follow;
+    return retryDuringOutage(step, {
+      signal: this.stopped,
+      onWait: this.onWait,
+      reconnectTimeoutMs: isLimited ? OUTAGE_MS_MAX : outageMsMax,
+    });
+  }
+
+  /** With --follow, repeats a step until Ctrl-C. */
+  async #follow(step: Step, delayMs: number): Promise<void> {
+    while (this.#copy.options.follow && !this.stopped.aborted) {
+      await this.#retry(step);
+      await sleep(createScheduler(), delayMs, this.stopped);
+    }
+  }
+
+  /** Refreshes the state, and copies records until the next refresh is due. */
+  async #advance(): Promise<void> {
+    const [copy, reporter] = [this.#copy, this.#reporter];
+    await copy.refresh("do");
+    if (copy.options.follow) await reporter.announce();
+    const dueMs = performance.now() + REFRESH_MS;
+    const bytes = copy.copiedBytes;
+    await copy.transfer(() => {
+      reporter.showProgress();
+      return this.stopped.aborted || performance.now() > dueMs;
+    });
+    const { outage } = copy;
+    if (outage === undefined) {
+      return copy.groups.outages.forEach((error) => this.onWait(error));
+    }
+    if (this.stopped.aborted || copy.copiedBytes === bytes) throw outage;
+    this.onWait(outage);
+  }
 }
 
 /** Returns the error of a copy that was stopped during an outage, which would delay its verdict. */

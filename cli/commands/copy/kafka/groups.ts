@@ -1,164 +1,275 @@
-/** Copies the offsets of consumer groups. The target protects those that have moved. */
-import { isProglogError } from "../../../../core/errors.ts";
-import { toSourceError } from "../../../../net/kafka_client/errors.ts";
+/**
+ * Copies the offsets of consumer groups. Each offset of a group has its own phase:
+ *
+ *   behind    Its records are not copied yet, or an open transaction may replace it.
+ *   current   The target has it. It follows the source, also backward.
+ *   moved     Something else has committed or reset it on the target, which protects it.
+ *
+ * 1. The target never has a higher offset than the source until it has moved. One that is
+ *    behind is stored as the end of the copied records, so that a consumer that starts too
+ *    early repeats records, and skips none.
+ * 2. The result is complete only if the target has an offset wherever the source has one.
+ */
+import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
-import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
-import { LIST_GROUPS } from "../../../../net/protocol/kafka/messages/groups.ts";
-import { OFFSET_FETCH } from "../../../../net/protocol/kafka/messages/offsets.ts";
+import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import {
+  readGroups,
+  type SourceGroup,
+  type SourceOffset,
+  toKey,
+} from "./source_groups.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
 /** A consumer group that has offsets in the copied topics. */
 export interface CopiedGroup {
   readonly name: string;
-  /** "behind" if an offset waits, and "moved" if the group is in use on the target. */
+  /** "behind" if one of its offsets is, or else "moved" if one of them has. */
   readonly state: "current" | "behind" | "moved";
   /** Whether it has members on the source, which must stop before it moves. */
   readonly hasMembers: boolean;
+  /** Whether the source shows that its consumers have stopped. It cannot for `assign`. */
+  readonly isStopped: boolean;
 }
 
-/** The groups of one call of `copyGroups`, and their problems. */
+/** The result of one call of `copyGroups`. */
 export interface CopiedGroups {
   readonly groups: CopiedGroup[];
   readonly problems: Problem[];
+  /** The topics in which an offset is behind. */
+  readonly waitingTopics: Set<string>;
+  /** The reasons why some groups could not be read. They are expected to pass. */
+  readonly outages: ProglogError[];
 }
 
-/** The offsets that each group had on the source at the previous call of `copyGroups`. */
-export type GroupHistory = Map<string, readonly Offset[]>;
+/** What the previous calls of `copyGroups` have seen of each group on the source. */
+export type GroupHistory = Map<string, Sighting>;
 
-/** An offset on the source. It is -1 while an open transaction may replace it. */
-type Offset = TopicPartition & { offset: number; metadata: string };
+interface Sighting {
+  readonly offsets: ReadonlyMap<string, number>;
+  readonly isEmpty: boolean;
+  /** Whether its offsets have changed while it had no members. */
+  readonly commitsAlone: boolean;
+}
 
-const GROUPS_PER_REQUEST = 50;
+/** An offset of the source, and the one that the target is to store for it. */
+interface PlannedOffset extends SourceOffset {
+  /** The offset for the target, or undefined if none is known to be safe. */
+  readonly stored: number | undefined;
+}
+
+/** A group of the source, with its offsets in the copied topics. */
+interface PlannedGroup extends SourceGroup {
+  readonly planned: readonly PlannedOffset[];
+}
+
+/** The target's response for one group. */
+interface Outcome {
+  readonly moved: ReadonlySet<PlannedOffset>;
+  readonly wasBehind: boolean;
+  readonly error: string;
+}
+
 /** The notices for the groups of a protocol type. */
 const NOTICES = new Map([
   ["share", "The progress of a share group cannot be copied"],
   ["streams", "On the target, the application needs group.protocol=classic"],
 ]);
+const EMPTY_STATES = ["Empty", "Dead"];
 const DIVERGED =
   "It has moved, but is still used on the source; stop its consumers there";
+const OLD_AGENT =
+  "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
+
+/** Returns the result of a copy that has found no groups. */
+export function createCopiedGroups(): CopiedGroups {
+  return { groups: [], problems: [], waitingTopics: new Set(), outages: [] };
+}
 
 /** Copies the offsets that all groups have in `topics`. */
 export async function copyGroups(
   clusters: Clusters,
   topics: readonly CopiedTopic[],
-  options: { readonly isDryRun: boolean; readonly history?: GroupHistory },
+  { isDryRun, history = new Map() }: {
+    readonly isDryRun: boolean;
+    readonly history?: GroupHistory;
+  },
 ): Promise<CopiedGroups> {
-  const { source, signal } = clusters;
-  const dryRun = options.isDryRun;
-  const history: GroupHistory = options.history ?? new Map();
-  const cluster = await source.fetchMetadata(signal);
-  const copied = new Map(topics.map((item) => [item.name, item.nextOffsets]));
-  const isCopied = ({ topic, partition, offset }: Offset) =>
-    offset >= 0 && offset <= (copied.get(topic)?.[partition] ?? -1);
-  const groups: CopiedGroup[] = [];
-  const problems: Problem[] = [];
-  const report = (name: string, message = "", isBlocking = false): void => {
-    if (message) problems.push({ kind: "group", name, message, isBlocking });
-  };
-  for await (const page of readGroups(clusters, cluster.brokers.keys())) {
-    const batch = page.flatMap(({ offsets, ...group }) => {
-      report(group.name, group.error, true);
-      report(group.name, NOTICES.get(group.type));
-      const latest = offsets.filter(({ topic }) => copied.has(topic));
-      return latest.length === 0 ? [] : { ...group, latest };
-    });
-    const all = batch.flatMap(({ latest }) => latest);
-    const ahead = keepLast(all.filter((offset) => !isCopied(offset)));
-    const ends = await listEnds(source, cluster, ahead);
-    const endOffsets = new Map(ends.map((end, index) => [
-      toKey(ahead[index]!),
-      "endOffset" in end ? end.endOffset : Infinity,
-    ]));
-    // An offset beyond the source's end has no records to wait for.
-    const isReady = (item: Offset) =>
-      isCopied(item) || item.offset > endOffsets.get(toKey(item))!;
-    // The latest offsets of a busy group are always ahead, but its previous ones are not.
-    const requests = batch.map(({ name, latest }) => {
-      const previous = history.get(name)?.filter(isCopied) ?? [];
-      const offsets = keepLast([...previous, ...latest.filter(isReady)])
-        .map((item) => ({ ...item, offset: BigInt(item.offset) }));
-      return { name, offsets };
-    });
-    const results = await importGroups(clusters, requests, { dryRun });
-    for (const [index, { name, hasMembers, latest }] of batch.entries()) {
-      const { isUsed, wasBehind, error } = results[index]!;
-      const hasChanged =
-        JSON.stringify(history.get(name) ?? latest) !== JSON.stringify(latest);
-      history.set(name, latest);
-      report(name, error, true);
-      if (isUsed && (hasMembers || wasBehind || hasChanged)) {
-        report(name, DIVERGED);
-      }
-      const isCurrent = error === "" && latest.every(isReady);
-      const progress = isCurrent ? "current" : "behind";
-      groups.push({ name, state: isUsed ? "moved" : progress, hasMembers });
+  const metadata = await clusters.source.fetchMetadata(clusters.signal);
+  const copied = new Map(topics.map((topic) => [topic.name, topic]));
+  const result = createCopiedGroups();
+  for await (const page of readGroups(clusters, metadata)) {
+    if (isProglogError(page)) {
+      result.outages.push(page);
+      continue;
+    }
+    for (const { name, error, type } of page) {
+      addProblem(result, { name, message: error, isBlocking: true });
+      addProblem(result, { name, message: NOTICES.get(type) });
+    }
+    const groups = await planOffsets(clusters, { metadata, copied }, page);
+    const outcomes = await importGroups(clusters, groups, { isDryRun });
+    for (const [index, group] of groups.entries()) {
+      addGroup(result, { group, outcome: outcomes[index]!, history });
     }
   }
-  return { groups: groups.sort((a, b) => a.name < b.name ? -1 : 1), problems };
+  result.groups.sort((a, b) => a.name < b.name ? -1 : 1);
+  return result;
 }
 
-/** Yields the groups of each coordinator in batches, with their stable offsets. */
-async function* readGroups(
+/** Returns the groups that have offsets in the copied topics (invariant 1). */
+async function planOffsets(
   { source, signal }: Clusters,
-  brokerIds: Iterable<number>,
-) {
-  for (const brokerId of brokerIds) {
-    const options = { brokerId, signal, versionMin: 2, versionMax: 9 };
-    const { errorCode, groups } = await source.send(LIST_GROUPS, {}, options);
-    if (errorCode !== 0) throw toSourceError(errorCode, "list the groups");
-    for (let start = 0; start < groups.length; start += GROUPS_PER_REQUEST) {
-      const batch = groups.slice(start, start + GROUPS_PER_REQUEST);
-      const request = { groups: batch, requireStable: true };
-      const fetchOffsets = (groupId: string) =>
-        source.send(OFFSET_FETCH, { ...request, groupId }, options);
-      const all = (await fetchOffsets(batch[0]!.groupId)).groups;
-      const page = [];
-      for (const { groupId: name, groupState, protocolType: type } of batch) {
-        // Before version 8, a request has one group.
-        const found = all.find(({ groupId }) => groupId === name);
-        const { errorCode, topics } = found ?? await fetchOffsets(name);
-        const error = errorCode && errorCode !== KAFKA_ERROR.GROUP_ID_NOT_FOUND
-          ? toSourceError(errorCode, "read the group's offsets")
-          : undefined;
-        if (error?.code === "unavailable") throw error;
-        const offsets = topics.flatMap(({ name: topic, partitions }) =>
-          partitions.flatMap((item) => {
-            const { partitionIndex: partition, committedOffset: offset } = item;
-            if (offset < 0 && item.errorCode === 0) return [];
-            return { topic, partition, offset, metadata: item.metadata ?? "" };
-          })
-        );
-        const hasMembers = !["", "Empty", "Dead"].includes(groupState);
-        page.push({ name, type, hasMembers, offsets, error: error?.message });
-      }
-      yield page;
-    }
-  }
+  { metadata, copied }: {
+    readonly metadata: ClusterMetadata;
+    readonly copied: ReadonlyMap<string, CopiedTopic>;
+  },
+  groups: readonly SourceGroup[],
+): Promise<PlannedGroup[]> {
+  const isSelected = ({ topic }: SourceOffset): boolean => copied.has(topic);
+  const getCopiedEnd = ({ topic, partition }: SourceOffset): number =>
+    copied.get(topic)!.nextOffsets[partition] ?? -1;
+  const ahead = groups.flatMap(({ offsets }) => offsets.filter(isSelected))
+    .filter((item) => item.offset > getCopiedEnd(item));
+  const partitions = [...new Map(ahead.map((it) => [toKey(it), it])).values()];
+  const ends = await listEnds(source, metadata, partitions, { signal });
+  const sourceEnds = new Map(ends.map((end, index) => [
+    toKey(partitions[index]!),
+    isProglogError(end) ? Infinity : end.endOffset,
+  ]));
+  const findStored = (item: SourceOffset): number | undefined => {
+    const { topic, partition, offset } = item;
+    const copiedEnd = getCopiedEnd(item);
+    if (offset < 0 || copiedEnd < 0) return undefined;
+    if (offset <= copiedEnd) return offset;
+    // An offset beyond the source's end has no records to wait for.
+    if (offset > sourceEnds.get(toKey(item))!) return offset;
+    // The end of an unchecked partition may be lower than its start.
+    return copied.get(topic)!.unchecked?.has(partition) ? undefined : copiedEnd;
+  };
+  return groups.map((group) => {
+    const planned = group.offsets.filter(isSelected)
+      .map((item) => ({ ...item, stored: findStored(item) }));
+    return { ...group, planned };
+  }).filter(({ planned }) => planned.length > 0);
 }
 
 /** Imports groups. A denial rejects a whole request, so it then tries each group alone. */
 async function importGroups(
   clusters: Clusters,
-  groups: { name: string }[],
-  { dryRun }: { readonly dryRun: boolean },
-): Promise<{ isUsed?: boolean; wasBehind?: boolean; error: string }[]> {
+  groups: readonly PlannedGroup[],
+  { isDryRun }: { readonly isDryRun: boolean },
+): Promise<Outcome[]> {
+  if (groups.length === 0) return [];
+  const sent = groups.map(({ planned }) =>
+    planned.filter(({ stored }) => stored !== undefined)
+  );
+  const requests = groups.map(({ name }, index) => ({
+    name,
+    offsets: sent[index]!.map(({ topic, partition, stored, ...source }) => ({
+      topic,
+      partition,
+      offset: BigInt(stored!),
+      metadata: stored === source.offset ? source.metadata : "",
+    })),
+  }));
   try {
-    return (await clusters.target.groups.importOffsets({ groups, dryRun }))
-      .results;
+    const { results } = await clusters.target.groups
+      .importOffsets({ groups: requests, dryRun: isDryRun });
+    return await Promise.all(results.map((result, index) => {
+      const [{ name }, offsets] = [groups[index]!, sent[index]!];
+      const { isUsed, isMoved, wasBehind, error } = result;
+      if (isUsed && isMoved.length < offsets.length) {
+        return checkUsedGroup(clusters, { name, offsets, wasBehind });
+      }
+      const moved = new Set(offsets.filter((_, n) => isMoved[n]));
+      return { moved, wasBehind, error };
+    }));
   } catch (error) {
     if (!isProglogError(error, "permission_denied")) throw error;
-    if (groups.length <= 1) return [{ error: error.message }];
-    const each = groups.map((one) => importGroups(clusters, [one], { dryRun }));
+    if (groups.length === 1) {
+      return [{ moved: new Set(), wasBehind: false, error: error.message }];
+    }
+    const each = groups.map((it) => importGroups(clusters, [it], { isDryRun }));
     return (await Promise.all(each)).flat();
   }
 }
 
-/** Returns the last offset of each partition. */
-function keepLast(offsets: readonly Offset[]): Offset[] {
-  return [...new Map(offsets.map((item) => [toKey(item), item])).values()];
+/** Returns the outcome for an agent before 0.9.0, which leaves all of a used group alone. */
+async function checkUsedGroup(
+  { target }: Clusters,
+  { name, offsets, wasBehind }: {
+    readonly name: string;
+    readonly offsets: readonly PlannedOffset[];
+    readonly wasBehind: boolean;
+  },
+): Promise<Outcome> {
+  const { topics } = await target.groups.describe(name);
+  const isMissing = offsets.some(({ topic, partition }) =>
+    topics.find((it) => it.topic === topic)?.partitions[partition]
+      ?.committedOffset === undefined
+  );
+  const error = isMissing ? OLD_AGENT : "";
+  return { moved: new Set(offsets), wasBehind, error };
 }
 
-function toKey({ topic, partition }: TopicPartition): string {
-  return `${topic}/${partition}`;
+/** Adds the state and the problems of a group to a result. */
+function addGroup(
+  result: CopiedGroups,
+  { group, outcome: { moved, wasBehind, error }, history }: {
+    readonly group: PlannedGroup;
+    readonly outcome: Outcome;
+    readonly history: GroupHistory;
+  },
+): void {
+  const { name, type, state: sourceState, planned } = group;
+  const { changed, sighting } = recordSighting(history, group);
+  const hasMembers = sourceState !== "" && !sighting.isEmpty;
+  // Consumers that use `assign` never join, so only their commits show them.
+  const isStopped = sighting.isEmpty && type !== "" && !sighting.commitsAlone;
+  const waiting = planned.filter((item) =>
+    !moved.has(item) && (item.stored !== item.offset || !item.isStable)
+  );
+  for (const { topic } of waiting) result.waitingTopics.add(topic);
+  addProblem(result, { name, message: error, isBlocking: true });
+  // Its members on the source may read topics that have yet to move.
+  const movedTopics = new Set([...moved].map(({ topic }) => topic));
+  const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
+  const hasDiverged = wasBehind || (hasMembers && isWhollyMoved) ||
+    changed.some((item) => moved.has(item));
+  if (hasDiverged) addProblem(result, { name, message: DIVERGED });
+  let state: CopiedGroup["state"] = moved.size > 0 ? "moved" : "current";
+  if (error !== "" || waiting.length > 0) state = "behind";
+  result.groups.push({ name, state, hasMembers, isStopped });
+}
+
+/** Adds a group to the history, and returns the offsets that have changed since the last call. */
+function recordSighting(
+  history: GroupHistory,
+  { name, state, planned }: PlannedGroup,
+): { changed: PlannedOffset[]; sighting: Sighting } {
+  const previous = history.get(name);
+  const changed = planned.filter((item) =>
+    (previous?.offsets.get(toKey(item)) ?? item.offset) !== item.offset
+  );
+  const isEmpty = EMPTY_STATES.includes(state);
+  const wasAlone = isEmpty && previous?.isEmpty === true;
+  const sighting = {
+    offsets: new Map(planned.map((item) => [toKey(item), item.offset])),
+    isEmpty,
+    commitsAlone: wasAlone && (previous.commitsAlone || changed.length > 0),
+  };
+  history.set(name, sighting);
+  return { changed, sighting };
+}
+
+function addProblem(
+  { problems }: CopiedGroups,
+  { name, message, isBlocking = false }: {
+    readonly name: string;
+    readonly message: string | undefined;
+    readonly isBlocking?: boolean;
+  },
+): void {
+  if (message) problems.push({ kind: "group", name, message, isBlocking });
 }

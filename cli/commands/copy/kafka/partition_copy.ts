@@ -10,107 +10,141 @@
  * 1. Only the state "copying" changes records, so nothing follows a foreign record.
  * 2. An append starts at `nextOffset`, and is conditional on the log's ID and end. It
  *    is therefore safe to repeat, and to run beside another copy.
- * 3. Only an empty target skips offsets that the source has deleted.
+ * 3. The offsets that the source has deleted before they were copied become a gap, but
+ *    only through `skipDeleted`, after its caller has checked the target's readers.
  */
 import { assert } from "../../../../core/assert.ts";
-import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
-import type { CommittedRange } from "../../../../net/kafka_client/types.ts";
+import type {
+  CommittedRange,
+  PartitionEnds,
+} from "../../../../net/kafka_client/types.ts";
+import { type CopyLabels, isSealed, readLabels } from "./labels.ts";
 import type { Verdict } from "./verify.ts";
 
 type Range = Omit<CommittedRange, "ends">;
+
+/** The stable offset of the source at a time. */
+interface Sample {
+  readonly offset: number;
+  readonly timeMs: number;
+}
 
 /** The copy of one partition. */
 export class PartitionCopy {
   state: "unchecked" | "copying" | "moved" = "unchecked";
   /** The reason why the copy does not advance. */
   error: ProglogError | undefined;
-  ends = { startOffset: 0, stableOffset: 0, endOffset: 0 };
+  ends: PartitionEnds = { startOffset: 0, stableOffset: 0, endOffset: 0 };
   /** The first stable offset that was seen. The copy has caught up when it is there. */
   goalOffset: number | undefined;
+  /** The end of the offsets that are known to be from the source. */
+  nextOffset: number;
   /** The offset of the next fetch, which may be one range ahead of `nextOffset`. */
   offset = 0;
   verdict: Verdict[number] | undefined;
-  #leaderId: number | undefined;
+  /** Whether the target has records that the source can no longer vouch for. */
+  hasUnknownRecords = false;
+  /** A time at which the source had no record that is not verified now. */
+  verifiedMs = -Infinity;
+  #sample: Sample | undefined;
+  /** The ID and the epoch of the source's leader. */
+  #leader = "";
 
-  /** `nextOffset` is the end of the offsets that are known to be from the source. */
   constructor(
     readonly topic: string,
     readonly partition: number,
     public log: LogInfo,
-    public nextOffset: number,
-  ) {}
+  ) {
+    this.nextOffset = this.labels.offset;
+  }
 
-  /** Takes the state of the target's log, and the source's leader. */
-  update(log: LogInfo, leaderId: number): this {
-    if (leaderId !== this.#leaderId) this.#fail(this.error);
-    this.log = log;
-    this.#leaderId = leaderId;
-    return this;
+  /** The state that the target's log stores. */
+  get labels(): CopyLabels {
+    return readLabels(this.log);
   }
 
   /** The start of a target whose own clients may have deleted records, or else 0. */
   get ownStart(): number {
-    const { labels, nextOffset, lowestOffset = 0 } = this.log;
-    const isHeld = labels[PAUSE_LABEL] && nextOffset <= this.ends.stableOffset;
-    return isHeld ? 0 : lowestOffset;
+    const { nextOffset, lowestOffset = 0 } = this.log;
+    const isMirror = !this.labels.isSwitched &&
+      nextOffset <= this.ends.stableOffset;
+    return isMirror ? 0 : lowestOffset;
+  }
+
+  /** Whether the source has deleted offsets that are not copied. */
+  get isOvertaken(): boolean {
+    return this.nextOffset < this.ends.startOffset;
+  }
+
+  /** Takes the state of the target's log, and the source's leader. */
+  update(log: LogInfo, leader: string): this {
+    if (leader !== this.#leader) this.fail(this.error);
+    this.log = log;
+    this.#leader = leader;
+    return this;
   }
 
   /**
-   * Takes the source's ends, which must be newer than `log`, while no append is in
-   * flight. Returns the offset up to which the tail must be compared, if it must.
+   * Takes the source's ends, which must be newer than `log` and `timeMs`, while no append
+   * is in flight. Returns the offset up to which the tail must be compared, if it must.
    */
-  observe(ends: CommittedRange["ends"] | ProglogError): number | void {
-    if (isProglogError(ends)) return this.#fail(ends);
-    const { startOffset: start, stableOffset, endOffset } = this.ends = ends;
+  observe(ends: PartitionEnds | ProglogError, timeMs: number): number | void {
+    if (isProglogError(ends)) return this.fail(ends);
+    this.ends = ends;
+    this.goalOffset ??= ends.stableOffset;
+    this.#sample ??= { offset: ends.stableOffset, timeMs };
+    if (this.state === "moved") return this.#checkMoved();
     const { nextOffset: copied, log: { nextOffset: end } } = this;
-    this.goalOffset ??= stableOffset;
-    if (this.state === "moved") {
-      this.error = undefined;
-      if (endOffset <= copied) return;
-      this.#diverge(`both clusters have new records from offset ${copied}`);
-    } else if (endOffset < copied) {
-      this.#diverge(`the source was truncated from ${copied} to ${endOffset}`);
-    } else if (end > 0 && end < start) {
-      const range = `offsets ${end} to ${start - 1}`;
-      this.#diverge(`the source deleted ${range} before they were copied`);
-    } else if (this.state === "unchecked" || end !== copied) {
-      this.state = "unchecked";
-      return Math.min(end, stableOffset);
+    if (ends.endOffset < copied) {
+      const range = `from ${copied} to ${ends.endOffset}`;
+      return this.#diverge(`the source was truncated ${range}`, ends.endOffset);
     }
+    if (this.state === "copying" && end === copied) return;
+    this.state = "unchecked";
+    const tailEnd = Math.min(end, ends.stableOffset);
+    if (tailEnd > ends.startOffset) return tailEnd;
+    // The source has deleted the tail. Only the labels tell who has written it.
+    if (tailEnd > copied && isSealed(this.labels)) return this.#reportWriters();
+    const { lowestOffset = 0 } = this.log;
+    this.hasUnknownRecords ||= tailEnd > Math.max(copied, lowestOffset);
+    this.#resumeAt(tailEnd);
   }
 
   /** Takes the result of comparing the tails. */
   confirm({ nextOffset, error }: Verdict[number]): void {
-    if (error?.code === "conflict") {
-      const cause = "the target was written to, or the source was truncated";
-      return this.#diverge(`${cause}. ${error.message}`);
-    }
-    if (error !== undefined) return this.#fail(error);
-    this.offset = this.nextOffset = nextOffset;
-    this.state = this.log.nextOffset > nextOffset ? "moved" : "copying";
-    // With more to copy, the error may recur. Only the next append clears it.
-    if (nextOffset >= this.ends.stableOffset) this.error = undefined;
-    this.observe(this.ends);
+    if (error === undefined) return this.#resumeAt(nextOffset);
+    if (error.code !== "conflict") return this.fail(error);
+    const cause = "the target was written to, or the source was truncated";
+    this.#diverge(
+      `${cause}. ${error.message}`,
+      Number(error.details["offset"]),
+    );
   }
 
-  /** Gives the target the start offset of the source. */
-  async followStart(target: ProglogClient): Promise<void> {
-    const { ends: { startOffset: before }, log: { name, lowestOffset } } = this;
-    if (before <= lowestOffset) return;
-    if (this.nextOffset === 0) {
-      const nextOffset = this.offset = before;
-      await this.append(target, { fromOffset: 0, nextOffset, batches: [] });
-    }
-    if (this.state === "copying") await target.trim({ log: name, before });
+  /** Takes the result of a verification. */
+  setVerdict(verdict: Verdict[number]): void {
+    this.verdict = verdict;
+    const sample = this.#sample;
+    if (sample === undefined || verdict.nextOffset < sample.offset) return;
+    this.verifiedMs = sample.timeMs;
+    this.#sample = undefined;
+  }
+
+  /** Appends a gap up to the source's start. */
+  async skipDeleted(target: ProglogClient): Promise<void> {
+    const nextOffset = this.offset = this.ends.startOffset;
+    const gap = { fromOffset: this.nextOffset, nextOffset, batches: [] };
+    await this.append(target, gap);
   }
 
   /** Takes the result of a fetch, and reports whether it must be appended. */
   receive(result: CommittedRange | ProglogError): result is CommittedRange {
     if (this.state !== "copying") return false;
     if (isProglogError(result)) {
-      this.#fail(result);
+      // The next check decides about offsets that the source has deleted.
+      this.fail(result.code === "offset_out_of_range" ? undefined : result);
       return false;
     }
     this.ends = result.ends;
@@ -131,17 +165,41 @@ export class PartitionCopy {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // The other writer may be a copy, or an earlier attempt of this append.
-      this.#fail(error.code === "conflict" ? undefined : error);
+      this.fail(error.code === "conflict" ? undefined : error);
     }
   }
 
-  #fail(error: ProglogError | undefined): void {
+  /** Stops the partition until its next check. */
+  fail(error: ProglogError | undefined): void {
     this.error = error;
     if (this.state !== "moved") this.state = "unchecked";
   }
 
-  #diverge(reason: string): void {
+  /** Continues at an offset up to which the target has the records of the source. */
+  #resumeAt(offset: number): void {
+    this.offset = this.nextOffset = offset;
+    this.state = this.log.nextOffset > offset ? "moved" : "copying";
+    if (this.state === "moved") return this.#checkMoved();
+    // With more to copy, the error may recur. Only the next append clears it.
+    if (offset >= this.ends.stableOffset) this.error = undefined;
+  }
+
+  #checkMoved(): void {
+    this.error = undefined;
+    if (this.ends.endOffset > this.nextOffset) this.#reportWriters();
+  }
+
+  #reportWriters(): void {
+    const offset = this.nextOffset;
+    this.#diverge(
+      `both clusters have new records from offset ${offset}`,
+      offset,
+    );
+  }
+
+  /** Fails with a conflict. The clusters differ from `offset` on. */
+  #diverge(reason: string, offset: number): void {
     const message = `In partition ${this.partition}, ${reason}`;
-    this.#fail(new ProglogError("conflict", message));
+    this.fail(new ProglogError("conflict", message, { details: { offset } }));
   }
 }

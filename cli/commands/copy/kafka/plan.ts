@@ -2,8 +2,8 @@
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
-import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topics.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
+import { forecast } from "./forecast.ts";
 import type { Problem } from "./types.ts";
 
 /** The work that remains. A size is null if its cluster does not report it. */
@@ -42,10 +42,12 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   const { selection, follow } = copy.options;
   const mayAppear = selection === "*" || (follow && selection.includes("*"));
   if (copy.topics.length + copy.deletions.length === 0 && !mayAppear) {
-    throw cannotCopy(`the source shows no topic "${selection}"`);
+    const suffix = copy.options.exclude ? " that is not excluded" : "";
+    throw cannotCopy(`the source shows no topic "${selection}"${suffix}`);
   }
-  const sizes = await readSizes(copy);
-  const problems: Problem[] = [];
+  await copy.readScope();
+  const { sizes } = copy.scope;
+  const problems = copy.options.dryRun ? await forecast(copy) : [];
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
   let neededBytes = 0;
   const topics = copy.topics.map(({ name, partitions, settings }) => {
@@ -81,26 +83,6 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   } else if (lacksSpace && !status?.storage?.archive) block(NO_SPACE);
   const needed = sizes.size > 0 ? neededBytes : null;
   return { topics, neededBytes: needed, freeBytes, problems };
-}
-
-/** Returns the size of the largest replica of each partition, where it is permitted. */
-async function readSizes(copy: ClusterCopy): Promise<Map<string, number>> {
-  const sizes = new Map<string, number>();
-  for (const brokerId of copy.metadata.brokers.keys()) {
-    const { results } = await copy.clusters.source
-      .send(DESCRIBE_LOG_DIRS, { topics: null }, { brokerId })
-      .catch((error) => {
-        if (!isProglogError(error)) throw error;
-        return { results: [] };
-      });
-    for (const { name, partitions } of results.flatMap((dir) => dir.topics)) {
-      for (const { partitionIndex, sizeBytes } of partitions) {
-        const key = `${name}/${partitionIndex}`;
-        sizes.set(key, Math.max(sizes.get(key) ?? 0, sizeBytes));
-      }
-    }
-  }
-  return sizes;
 }
 
 function cannotCopy(reason: string): ProglogError {

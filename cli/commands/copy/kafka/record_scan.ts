@@ -20,6 +20,8 @@ export interface Sides extends Clusters, kafka.TopicPartition {
   readonly metadata: kafka.ClusterMetadata;
   readonly ends: kafka.PartitionEnds;
   readonly info: TopicInfo;
+  /** Whether the source is compacted. */
+  readonly isCompacted?: boolean | undefined;
 }
 
 type Batch = Omit<ConsumeBatch, "nextOffset">;

@@ -10,21 +10,18 @@ import { StatusLine } from "../../../terminal/status_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import { formatTable } from "../../../text/table.ts";
 import type { ClusterCopy, Findings } from "./cluster_copy.ts";
+import type { CopiedGroup } from "./groups.ts";
 import type { Plan } from "./plan.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
 
 const ITEMS_MAX = 10;
-const CONCLUSIONS = {
-  can_switch: "Producers can switch: the target has all records of the source",
-  caught_up:
-    "The copy is correct so far. Producers cannot switch until they stop and end their transactions in",
-  blocked: "Producers cannot switch until the problems are solved",
-};
+const BLOCKED = "Producers cannot switch until the problems are solved";
+const CORRECT = "The copy is correct so far";
 
 /** The decision whether the producers can switch, and the topics that they wait for. */
 export interface Conclusion {
-  readonly event: keyof typeof CONCLUSIONS;
+  readonly event: "can_switch" | "caught_up" | "blocked";
   readonly text: string;
   readonly pendingTopics: string[];
 }
@@ -38,19 +35,47 @@ export function judge(
   const pending = copy.partitions.filter(({ state, verdict, ends }) =>
     state === "unchecked" || verdict?.nextOffset !== ends.endOffset
   ).map(({ topic }) => topic);
-  const pendingTopics = [...new Set([...busyTopics, ...pending])];
-  let event: Conclusion["event"] = "can_switch";
-  if (problems.some(({ isBlocking }) => isBlocking)) event = "blocked";
-  else if (pendingTopics.length > 0) event = "caught_up";
-  const open = copy.partitions
-    .filter(({ ends }) => ends.stableOffset < ends.endOffset)
-    .map(({ topic }) => topic);
-  const labels = pendingTopics.map((name) =>
-    open.includes(name) ? `${name} (open transaction)` : name
+  const written = [...new Set([...busyTopics, ...pending])];
+  const { waitingTopics, outages } = copy.groups;
+  const pendingTopics = [...new Set([...written, ...waitingTopics])];
+  if (problems.some(({ isBlocking }) => isBlocking)) {
+    return { event: "blocked", text: BLOCKED, pendingTopics };
+  }
+  if (written.length > 0) {
+    const names = formatWritten(copy, written);
+    const text =
+      `${CORRECT}. Producers cannot switch until they stop and end their transactions in ${names}`;
+    return { event: "caught_up", text, pendingTopics };
+  }
+  if (waitingTopics.size > 0 || outages.length > 0) {
+    const text =
+      `${CORRECT}. Producers cannot switch until all groups have their offsets`;
+    return { event: "caught_up", text, pendingTopics };
+  }
+  const names = copy.topics.map(({ name }) => name);
+  const scope = copy.isWhole ? "the source" : formatTopics(names);
+  const text = `Producers can switch: the target has all records of ${scope}`;
+  return { event: "can_switch", text, pendingTopics };
+}
+
+/** Formats the names of topics, and marks those with an open transaction. */
+function formatWritten(copy: ClusterCopy, names: readonly string[]): string {
+  const open = new Set(
+    copy.partitions.filter(({ ends }) => ends.stableOffset < ends.endOffset)
+      .map(({ topic }) => topic),
   );
-  const names = formatNames(labels, labels.length);
-  const text = CONCLUSIONS[event] + (event === "caught_up" ? ` ${names}` : "");
-  return { event, text, pendingTopics };
+  const labels = names.map((name) =>
+    open.has(name) ? `${name} (open transaction)` : name
+  );
+  return formatNames(labels, labels.length);
+}
+
+function formatTopics(names: readonly string[]): string {
+  if (names.length === 0) {
+    return "no topic, because none is selected and visible";
+  }
+  const noun = names.length === 1 ? "topic" : "topics";
+  return `the ${noun} ${formatNames(names, names.length)}`;
 }
 
 /** The output of one run. */
@@ -59,7 +84,11 @@ export class Reporter {
   /** The last announcement about each subject. */
   readonly #announced = new Map<string, string>();
 
-  constructor(readonly copy: ClusterCopy) {}
+  /** Creates the output of a copy. `output` replaces the terminal. */
+  constructor(
+    readonly copy: ClusterCopy,
+    readonly output?: (facts: object) => void,
+  ) {}
 
   /** Shows how far the copy is from catching up. */
   showProgress(): void {
@@ -76,8 +105,8 @@ export class Reporter {
     this.#status.show(`verified ${count} of ${total} partitions`);
   };
 
-  /** Prints what has changed since the last refresh. */
-  announce(): void {
+  /** Prints what has changed since the last refresh. A verdict is stored first. */
+  async announce(): Promise<void> {
     const isNew = (subject: string, value = ""): boolean => {
       const previous = this.#announced.get(subject);
       this.#announced.set(subject, value);
@@ -90,8 +119,9 @@ export class Reporter {
     const { event, text, pendingTopics } = judge(this.copy, all, busyTopics);
     const findings = {
       // A busy group alternates between "behind" and "current".
-      groups: all.groups.filter(({ name, state, hasMembers }) =>
-        state !== "behind" && isNew(`group ${name}`, `${state} ${hasMembers}`)
+      groups: all.groups.filter((group) =>
+        group.state !== "behind" &&
+        isNew(`group ${group.name}`, describeGroup(group))
       ),
       accessChanges: all.accessChanges.filter((line) => isNew(line)),
       problems: all.problems.filter(({ name, message }) =>
@@ -104,7 +134,12 @@ export class Reporter {
     if (Object.values(findings).flat().length > 0) {
       this.#print({ event: "update", ...findings }, formatFindings(findings));
     }
-    if (isEarly || !isNew("event", event)) return;
+    if (isEarly) return;
+    if (event === "can_switch") {
+      await this.copy.forEachTopic((topic) => topic.markSwitched());
+      if (this.copy.topics.some(({ error }) => error !== undefined)) return;
+    }
+    if (!isNew("event", event)) return;
     const line = event === "blocked" ? text : `Caught up. ${text}`;
     this.#print({ event, pendingTopics }, [line]);
   }
@@ -150,6 +185,7 @@ export class Reporter {
   }
 
   #print(facts: object, lines: readonly string[]): void {
+    if (this.output !== undefined) return this.output(facts);
     this.#status.clear();
     if (this.copy.options.json) printJson(toPlainJson(facts));
     else lines.forEach(printEscaped);
@@ -159,11 +195,7 @@ export class Reporter {
 /** Formats one line for each state of a group, and for each distinct problem. */
 function formatFindings(findings: Findings): string[] {
   const { groups, accessChanges, problems } = findings;
-  const byState = Map.groupBy(groups, ({ state, hasMembers }) => {
-    if (state === "moved") return "have moved";
-    if (hasMembers) return "can move after their consumers stop on the source";
-    return state === "behind" ? "wait for their records" : "can move now";
-  });
+  const byState = Map.groupBy(groups, describeGroup);
   const groupLines = [...byState].map(([state, list]) =>
     `Groups that ${state}: ${shorten(list.map(({ name }) => name)).join(", ")}`
   );
@@ -171,6 +203,16 @@ function formatFindings(findings: Findings): string[] {
   const byMessage = [...Map.groupBy(sorted, ({ message }) => message).values()];
   const problemLines = byMessage.map(formatProblem);
   return [...groupLines, ...shorten(accessChanges), ...shorten(problemLines)];
+}
+
+/** Returns the phrase that follows "Groups that" for a group. */
+function describeGroup({ state, hasMembers, isStopped }: CopiedGroup): string {
+  if (state === "moved") return "have moved";
+  if (hasMembers) return "can move after their consumers stop on the source";
+  if (state === "behind") return "wait for their records";
+  return isStopped
+    ? "can move now"
+    : "can move if their consumers have stopped, which the source cannot show";
 }
 
 function formatProblem(equals: readonly Problem[]): string {

@@ -1,8 +1,20 @@
 /**
- * Manages one target topic of a copy from Kafka. Each of its logs gets a label that
- * names the source before it gets a record, so an unlabeled log is adopted only if it
- * is empty. Its retention is paused until the producers can switch.
+ * Manages one target topic of a copy from Kafka. Its phase only advances:
+ *
+ *   mirroring   The target follows the source: its records, settings and start offsets.
+ *   switched    A verdict has let the producers switch, or the target has records that
+ *               may be another writer's. The copy only adds, unless the operator
+ *               includes settings or deletions.
+ *   moved       Producers have written to the target. Nothing but new records follows.
+ *
+ * 1. A log gets its labels before it gets a record, so an unlabeled log is adopted only if
+ *    it is empty. The phase "switched" is stored before its verdict is printed.
+ * 2. Retention is paused before records or settings are copied. Without consent, the pause
+ *    ends only if that deletes nothing.
+ * 3. The copy never deletes a record that a reader on the target has yet to read. Without
+ *    consent, it does not make such a reader skip offsets either.
  */
+import { assert } from "../../../../core/assert.ts";
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
@@ -10,23 +22,29 @@ import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
+import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
-import type { TopicSettings } from "./topic_settings.ts";
-import type { Problem } from "./types.ts";
+import { formatPositions, listReaders, type Reader } from "./readers.ts";
+import { listChanges, type TopicSettings } from "./topic_settings.ts";
+import type { CopyOptions, Problem } from "./types.ts";
 
-/** The label `CLUSTER_ID/TOPIC_ID OFFSET`, with the position after the last run. */
-const SOURCE_LABEL = "copy.kafka";
 /** Maximum number of topics, and of partitions of each, with a request in flight. */
 export const CONCURRENCY = 16;
 /** The log of a partition that a dry run has not created. */
 const MISSING_LOG = { id: -1, nextOffset: 0, labels: {} } as LogInfo;
-const REMEDY =
+const EXCLUDE =
+  ". To keep the target as it is, leave it out with `--exclude TOPIC`";
+const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
 const BOTH_WRITTEN =
   "Producers write to both clusters; stop those of one, and copy again";
+const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
-  "Its retention stays paused: it would delete records at once, and retention.bytes counts them before compression. Raise the limit if necessary, and run `proglog topics release TOPIC`";
+  "Its retention stays paused, because it would delete records at once: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+const KEEPS_RECORDS =
+  "The target keeps records that the source has deleted; `--include deletions` deletes them too";
 
 /** Returns the logs of the target's topics, in the order of their partitions. */
 export async function listLogs(
@@ -38,32 +56,58 @@ export async function listLogs(
   return Map.groupBy(logs, (log) => log.topic ?? log.name);
 }
 
-/** Returns the source and the position in a log's label, and its pause. */
-export function readLabels(
-  { labels }: LogInfo,
-): { sourceId: string; offset: number; pause: string } {
-  const [sourceId = "", offset] = (labels[SOURCE_LABEL] ?? "").split(" ");
-  const pause = labels[pauses.PAUSE_LABEL] ?? "";
-  return { sourceId, offset: Number(offset) || 0, pause };
-}
-
 /** The copy of one topic. */
 export class TopicCopy {
   partitions: PartitionCopy[] = [];
   settings: TopicSettings = { configs: {}, problems: [] };
   /** The reason why none of the partitions is copied. */
   error: ProglogError | undefined;
+  /** The settings of the target, as `inspect` has last read or `maintain` has set them. */
+  targetConfigs: Readonly<Record<string, string>> = {};
   #sourceId = "";
-  #appliedConfigs = "";
+  /** The source's settings when `targetConfigs` were read. */
+  #comparedConfigs = "";
   /** The total of the source's ends when the topic was found to have moved. */
   #movedTotal = Infinity;
-  #notice = "";
+  /** The readers whose positions a new copy must restore, while there is a conflict. */
+  #positions: Reader[] = [];
 
-  constructor(readonly name: string, readonly target: ProglogClient) {}
+  constructor(
+    readonly name: string,
+    readonly target: ProglogClient,
+    readonly options: Pick<CopyOptions, "follow" | "include">,
+  ) {}
+
+  /** The phase of the topic, as far as its checked partitions show. */
+  get phase(): "mirroring" | "switched" | "moved" {
+    const { partitions } = this;
+    if (partitions.some(({ state }) => state === "moved")) return "moved";
+    const isSwitched = partitions.some(({ labels, hasUnknownRecords }) =>
+      labels.isSwitched || hasUnknownRecords
+    );
+    return isSwitched ? "switched" : "mirroring";
+  }
 
   /** The total of the source's end offsets. */
   get endTotal(): number {
     return this.partitions.reduce((sum, { ends }) => sum + ends.endOffset, 0);
+  }
+
+  /** The changes that would give the target the settings of the source. */
+  get settingChanges(): string[] {
+    return listChanges(this.targetConfigs, this.settings.configs);
+  }
+
+  /** Reports whether the operator has agreed to changes of a kind. */
+  includes(kind: "settings" | "deletions"): boolean {
+    return this.options.include?.includes(kind) ?? false;
+  }
+
+  /** Reports whether the target follows the source in changes of a kind. */
+  follows(kind: "settings" | "deletions"): boolean {
+    const { phase } = this;
+    return phase === "mirroring" ||
+      (phase === "switched" && this.includes(kind));
   }
 
   /** Returns the notices of the topic, and its first failure. */
@@ -71,10 +115,12 @@ export class TopicCopy {
     const { name, settings } = this;
     const notices = settings.problems.filter(({ isBlocking }) => !isBlocking);
     const failure = this.#findFailure({ omitsOutages });
-    const message = failure || this.#notice;
-    if (message === "") return notices;
-    const isBlocking = failure !== "";
-    return [...notices, { kind: "topic", name, message, isBlocking }];
+    const isBlocking = failure !== undefined;
+    const messages = isBlocking ? [failure] : this.#listNotices();
+    const toProblem = (message: string): Problem => (
+      { kind: "topic", name, message, isBlocking }
+    );
+    return [...notices, ...messages.map(toProblem)];
   }
 
   /** Records the failure of a step. */
@@ -90,21 +136,13 @@ export class TopicCopy {
     mode: "do" | "dry_run",
   ): Promise<void> {
     const { name, target, settings: { configs, problems } } = this;
-    const { id: topicId, errorCode, leaderIds } = source.topics.get(name)!;
-    const id = `${source.clusterId}/${topicId}`;
+    const { id, errorCode, leaderIds, leaderEpochs } = source.topics.get(name)!;
+    const sourceId = `${source.clusterId}/${id}`;
     const partitionCount = leaderIds.length;
     if (errorCode !== 0) throw toSourceError(errorCode, "describe the topic");
     const problem = problems.find(({ isBlocking }) => isBlocking);
     if (problem) throw new ProglogError("invalid_argument", problem.message);
-    for (const log of logs.slice(0, partitionCount)) {
-      const { sourceId } = readLabels(log);
-      const isEmpty = log.nextOffset === 0 && logs.length <= partitionCount;
-      if (sourceId ? sourceId === id : isEmpty) continue;
-      const reason = sourceId
-        ? "The target is a copy of another cluster's topic, or the source has recreated it"
-        : "The target has a topic or log of this name with other records or more partitions";
-      throw new ProglogError("conflict", reason);
-    }
+    checkOwner(logs, { sourceId, partitionCount });
     if (logs.length < partitionCount) {
       const settings = { partitionCount, configs };
       const topic = await target.topics.ensure(name, settings, mode);
@@ -116,84 +154,254 @@ export class TopicCopy {
         return await this.open(source, created, "dry_run");
       }
     }
-    this.#sourceId = id;
+    this.#sourceId = sourceId;
     this.error = undefined;
     this.partitions = leaderIds.map((leaderId, index) => {
       const log = logs[index] ?? MISSING_LOG;
+      const leader = `${leaderId} ${leaderEpochs[index]}`;
       const known = this.partitions[index];
-      if (known?.log.id === log.id) return known.update(log, leaderId);
-      this.#appliedConfigs = this.#notice = "";
+      if (known?.log.id === log.id) return known.update(log, leader);
+      this.#comparedConfigs = "";
       this.#movedTotal = Infinity;
-      const { offset } = readLabels(log);
-      return new PartitionCopy(name, index, log, offset).update(log, leaderId);
+      return new PartitionCopy(name, index, log).update(log, leader);
     });
   }
 
-  /** Follows the source's settings and start offsets, until the topic has moved. */
+  /** Reads what the target has to lose: its settings, and the positions of its readers. */
+  async inspect(): Promise<void> {
+    const { name, target, partitions, settings: { configs } } = this;
+    const exists = partitions.some(({ log }) => log !== MISSING_LOG);
+    if (JSON.stringify(configs) !== this.#comparedConfigs) {
+      this.targetConfigs = exists
+        ? (await target.topics.describe(name)).configs
+        : configs;
+      this.#comparedConfigs = JSON.stringify(configs);
+    }
+    await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
+    await this.#findPositions();
+  }
+
+  /** Reads the positions that the remedy of a conflict must name. */
+  async #findPositions(): Promise<void> {
+    const positions: Reader[] = [];
+    const hasConflict = this.partitions.some(findConflict);
+    for (const partition of hasConflict ? this.partitions : []) {
+      if (partition.log === MISSING_LOG) continue;
+      // In a new copy, the offsets from the first difference on have other records.
+      const { nextOffset, ends: { startOffset } } = partition;
+      const difference = findConflict(partition)?.details["offset"];
+      const end = Math.min(nextOffset, Number(difference ?? Infinity));
+      for (const reader of await listReaders(this.target, partition)) {
+        const offset = Math.max(startOffset, Math.min(reader.offset, end));
+        positions.push({ ...reader, offset });
+      }
+    }
+    this.#positions = positions;
+  }
+
+  /** Prepares the checked partitions for appends, and follows the source's settings. */
   async maintain(): Promise<void> {
     const { name, target, partitions, settings: { configs } } = this;
-    const hasMoved = partitions.some(({ state }) => state === "moved");
-    const checked = partitions.filter(({ state }) => state === "copying");
-    await forEachConcurrently(checked, CONCURRENCY, async (partition) => {
-      const { sourceId, pause } = readLabels(partition.log);
-      if (sourceId && (pause || hasMoved)) return;
-      await this.#label(partition, pauses.UNCHECKED);
-    });
-    if (hasMoved) {
-      this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
-      this.#notice ||= "It has moved: producers write to the target";
-      return await this.finish("release");
-    }
     // An unchecked partition may have moved.
-    const text = JSON.stringify(configs);
-    if (checked.length === partitions.length && text !== this.#appliedConfigs) {
-      const current = (await target.topics.describe(name)).configs;
-      const unset = Object.keys(current).filter((key) => !(key in configs));
+    const changesSettings = this.follows("settings") &&
+      partitions.every(({ state }) => state === "copying") &&
+      this.settingChanges.length > 0;
+    await this.#forEach(() => true, async (partition) => {
+      const { sourceId, pause } = partition.labels;
+      const needsPause = sourceId === "" || changesSettings ||
+        partition.nextOffset < partition.ends.stableOffset ||
+        (this.options.follow && this.phase !== "moved");
+      await this.#label(partition, needsPause ? pauses.UNCHECKED : pause, {
+        keepsOffset: true,
+      });
+    });
+    if (changesSettings) {
+      const unset = Object.keys(this.targetConfigs)
+        .filter((key) => !(key in configs));
       await target.topics.set(name, { configs, unset });
-      this.#appliedConfigs = text;
+      this.targetConfigs = configs;
     }
-    await forEachConcurrently(checked, CONCURRENCY, async (partition) => {
-      await partition.followStart(target);
+    await this.#forEach(
+      ({ isOvertaken }) => isOvertaken,
+      (partition) => partition.skipDeleted(target),
+    );
+    if (this.phase !== "moved") return;
+    this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
+    await this.finish("release");
+  }
+
+  /** Deletes the records before the start that each partition has in `starts`, if it may. */
+  async trim(starts: ReadonlyMap<PartitionCopy, number>): Promise<void> {
+    const isChecked = this.partitions.every(({ state }) => state === "copying");
+    if (!isChecked || !this.follows("deletions")) return;
+    const isDue = (partition: PartitionCopy): boolean =>
+      (starts.get(partition) ?? 0) > partition.log.lowestOffset;
+    await this.#forEach(isDue, async (partition) => {
+      const before = await this.limitTrim(partition, starts.get(partition)!);
+      if (before <= partition.log.lowestOffset) return;
+      await this.target.trim({ log: partition.log.name, before });
+      partition.log = { ...partition.log, lowestOffset: before };
     });
   }
 
-  /** Stores the positions, from which a later run detects a truncated source. */
+  /** Returns the offset up to which a trim to `start` deletes nothing that is unread. */
+  async limitTrim(partition: PartitionCopy, start: number): Promise<number> {
+    const readers = await listReaders(this.target, partition);
+    return readers.reduce((min, { offset }) => Math.min(min, offset), start);
+  }
+
+  /** Stores the phase "switched". */
+  async markSwitched(): Promise<void> {
+    await forEachConcurrently(
+      this.partitions,
+      CONCURRENCY,
+      (partition) =>
+        this.#label(partition, partition.labels.pause, {
+          isSwitched: true,
+          keepsOffset: true,
+        }),
+    );
+  }
+
+  /**
+   * Stores the positions, from which a later run detects a truncated source. With "release",
+   * the topic has switched, and the retention of its complete partitions resumes.
+   */
   async finish(retention: "release" | "keep"): Promise<void> {
-    const { partitions } = this;
-    await forEachConcurrently(partitions, CONCURRENCY, async (partition) => {
-      const { pause, offset } = readLabels(partition.log);
-      if (pause === pauses.UNCHECKED && retention === "release") {
-        return await this.#release(partition);
-      }
-      if (partition.nextOffset !== offset) await this.#label(partition, pause);
-    });
+    const isSwitched = retention === "release";
+    await forEachConcurrently(
+      this.partitions,
+      CONCURRENCY,
+      async (partition) => {
+        if (partition.labels.sourceId === "") return;
+        const isComplete = partition.nextOffset >= partition.ends.stableOffset;
+        const pause = isSwitched && isComplete
+          ? await this.#decidePause(partition)
+          : partition.labels.pause;
+        await this.#label(partition, pause, { isSwitched });
+      },
+    );
   }
 
-  /** Returns the message of the topic's first failure, or "" if it has none. */
-  #findFailure({ omitsOutages }: { omitsOutages: boolean }): string {
+  /** Returns the number of records that the end of a partition's pause deletes now. */
+  async countExpired({ log, labels }: PartitionCopy): Promise<number> {
+    if (labels.pause === "") return 0;
+    const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
+    return (await this.target.logs.alter(log.name, change, "dry_run"))
+      .plan.records;
+  }
+
+  /** Returns the pause that a partition has after the switch (invariant 2). */
+  async #decidePause(partition: PartitionCopy): Promise<string> {
+    const { pause } = partition.labels;
+    if (this.includes("deletions")) return "";
+    if (pause !== pauses.UNCHECKED) return pause;
+    return await this.countExpired(partition) > 0 ? pauses.CONFIRMED : "";
+  }
+
+  /** Stops a partition whose gap a reader on the target would skip (invariant 3). */
+  readonly #checkGap = async (partition: PartitionCopy): Promise<void> => {
+    // A reader that came before the copy was promised none of the source's records.
+    if (partition.labels.sourceId === "" || this.includes("deletions")) return;
+    const readers = await listReaders(this.target, partition);
+    if (readers.length === 0) return;
+    const names = formatNames(readers.map(({ name }) => name), readers.length);
+    const { nextOffset, ends: { startOffset } } = partition;
+    const message =
+      `In partition ${partition.partition}, the source deleted offsets ${nextOffset} to ${
+        startOffset - 1
+      } before they were copied, so these readers on the target will never get them: ${names}. To accept that and continue, add \`--include deletions\``;
+    partition.fail(new ProglogError("offset_out_of_range", message));
+  };
+
+  /** Runs a step for each partition that is copying and selected. */
+  #forEach(
+    selects: (partition: PartitionCopy) => boolean,
+    step: (partition: PartitionCopy) => Promise<void>,
+  ): Promise<void> {
+    const selected = this.partitions.filter((partition) =>
+      partition.state === "copying" && selects(partition)
+    );
+    return forEachConcurrently(selected, CONCURRENCY, step);
+  }
+
+  /** Stores the labels of a partition, unless they are current. */
+  async #label(
+    partition: PartitionCopy,
+    pause: string,
+    { isSwitched = false, keepsOffset = false },
+  ): Promise<void> {
+    const { labels: stored, log } = partition;
+    assert(log !== MISSING_LOG, "a dry run changes a label");
+    const labels = formatLabels({
+      sourceId: this.#sourceId,
+      offset: keepsOffset ? stored.offset : partition.nextOffset,
+      isSwitched: isSwitched || this.phase !== "mirroring",
+      pause,
+    });
+    const isCurrent = Object.entries(labels)
+      .every(([key, value]) => (log.labels[key] ?? "") === value);
+    if (isCurrent) return;
+    await this.target.logs.alter(log.name, { labels });
+    partition.log = { ...partition.log, labels };
+  }
+
+  /** Returns the message of the topic's first failure, if it has one. */
+  #findFailure(
+    { omitsOutages }: { omitsOutages: boolean },
+  ): string | undefined {
     const errors = this.partitions.flatMap((p) => [p.error, p.verdict?.error]);
     for (const error of [this.error, ...errors]) {
       if (error === undefined || (omitsOutages && isOutage(error))) continue;
-      return error.code === "conflict" ? error.message + REMEDY : error.message;
+      if (error.code !== "conflict") return error.message;
+      const positions = error === this.error ? [] : this.#positions;
+      return error.message + EXCLUDE + START_AGAIN + formatPositions(positions);
     }
-    return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : "";
+    return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : undefined;
   }
 
-  /** Ends the pause of a partition's retention, unless that deletes records at once. */
-  async #release(partition: PartitionCopy): Promise<void> {
-    const hasSizeLimit = Number(this.settings.configs["retention.bytes"]) >= 0;
-    const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
-    const preview = hasSizeLimit &&
-      await this.target.logs.alter(partition.log.name, change, "dry_run");
-    const isAtRisk = preview && preview.plan.records > 0;
-    await this.#label(partition, isAtRisk ? pauses.CONFIRMED : "");
-    if (isAtRisk) this.#notice = STAYS_PAUSED;
+  /** Returns the ways in which the target no longer follows the source. */
+  #listNotices(): string[] {
+    const { partitions, phase, settingChanges } = this;
+    const notices = phase === "moved" ? [HAS_MOVED] : [];
+    const staysPaused = !this.includes("deletions") &&
+      partitions.some(({ labels }) => labels.pause === pauses.CONFIRMED);
+    if (staysPaused) notices.push(STAYS_PAUSED);
+    if (phase !== "switched") return notices;
+    const keepsRecords = partitions.some(({ log, ends }) =>
+      log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)
+    );
+    if (keepsRecords && !this.follows("deletions")) notices.push(KEEPS_RECORDS);
+    if (settingChanges.length > 0 && !this.follows("settings")) {
+      const changes = settingChanges.join(", ");
+      notices.push(
+        `The target keeps its settings; \`--include settings\` changes ${changes}`,
+      );
+    }
+    return notices;
   }
+}
 
-  async #label(partition: PartitionCopy, pause: string): Promise<void> {
-    const source = `${this.#sourceId} ${partition.nextOffset}`;
-    const labels = { [SOURCE_LABEL]: source, [pauses.PAUSE_LABEL]: pause };
-    await this.target.logs.alter(partition.log.name, { labels });
-    partition.log = { ...partition.log, labels };
+/** Throws `conflict` unless each log is a copy of the source, or is empty. */
+function checkOwner(
+  logs: readonly LogInfo[],
+  source: { readonly sourceId: string; readonly partitionCount: number },
+): void {
+  const fits = logs.length <= source.partitionCount;
+  for (const log of logs.slice(0, source.partitionCount)) {
+    const { sourceId } = readLabels(log);
+    if (sourceId === source.sourceId) continue;
+    if (sourceId === "" && log.nextOffset === 0 && fits) continue;
+    const reason = sourceId === ""
+      ? "The target has a topic or log of this name with other records or more partitions"
+      : "The target is a copy of another cluster's topic, or the source has recreated it";
+    throw new ProglogError("conflict", reason);
   }
+}
+
+/** Returns the error of a partition whose clusters differ, if they do. */
+function findConflict(
+  { error, verdict }: PartitionCopy,
+): ProglogError | undefined {
+  return [error, verdict?.error].find((it) => it?.code === "conflict");
 }

@@ -38,6 +38,24 @@ export async function readTopicSettings(
   return settings;
 }
 
+/** Returns the differences between two sets of settings, as in "retention.ms from 5 to 7". */
+export function listChanges(
+  from: Readonly<Record<string, string>>,
+  to: Readonly<Record<string, string>>,
+): string[] {
+  const format = (value: string | undefined): string => value ?? "the default";
+  return Object.keys({ ...from, ...to }).sort()
+    .filter((key) => from[key] !== to[key])
+    .map((key) => `${key} from ${format(from[key])} to ${format(to[key])}`);
+}
+
+/** Returns the time for which a topic keeps its tombstones, or Infinity unless it is compacted. */
+export function getTombstoneMs({ configs }: TopicSettings): number {
+  if (!configs["cleanup.policy"]?.includes("compact")) return Infinity;
+  const key = "delete.retention.ms";
+  return Number(configs[key] ?? CONFIG_KEYS.get(key)!.defaultValue);
+}
+
 function select(description: Description): TopicSettings {
   const { resourceName: name, errorCode, configs: items } = description;
   const { configs, problems }: TopicSettings = { configs: {}, problems: [] };

@@ -9,9 +9,28 @@ export interface Clusters {
   readonly signal: AbortSignal;
 }
 
+/** The options of a copy. In `selection` and `exclude`, a * matches any text of a name. */
+export interface CopyOptions {
+  readonly follow: boolean;
+  readonly dryRun: boolean;
+  readonly json: boolean;
+  readonly selection: string;
+  readonly exclude?: readonly string[];
+  /** The optional parts: "acls", "quotas", "settings" and "deletions". */
+  readonly include?: readonly string[];
+  readonly outageMsMax: number;
+}
+
 /** Something of the source that the copy cannot carry over, or has failed to. */
 export interface Problem {
-  readonly kind: "target" | "topic" | "setting" | "group" | "acl" | "quota";
+  readonly kind:
+    | "source"
+    | "target"
+    | "topic"
+    | "setting"
+    | "group"
+    | "acl"
+    | "quota";
   /** The name of the topic or group, or a description of the ACL or quota. */
   readonly name: string;
   /** The cause and, if there is one, the remedy. */
@@ -27,4 +46,8 @@ export interface CopiedTopic {
   readonly nextOffsets: readonly number[];
   /** The offset from which each partition is verified. The default is its start. */
   readonly fromOffsets?: readonly number[];
+  /** The partitions whose ends on the target have not been checked. */
+  readonly unchecked?: ReadonlySet<number>;
+  /** Whether the source is compacted. After the switch, the target may differ. */
+  readonly isCompacted?: boolean;
 }

@@ -10,6 +10,7 @@ import { createScheduler } from "../../../../net/os/clock.ts";
 import { toPlainJson } from "../../../terminal/output.ts";
 import { formatRecordCount } from "../../../text/units.ts";
 import { comparePartition, NO_TOTALS } from "./compare_partition.ts";
+import { toKey } from "./source_groups.ts";
 import type { Clusters, CopiedTopic } from "./types.ts";
 
 /** The result for a partition. The error is `conflict` if its sides differ. */
@@ -17,7 +18,10 @@ type Row = TopicPartition & typeof NO_TOTALS & { error?: ProglogError };
 /** The result of `verifyCopy`. A partition without an error is equal. */
 export type Verdict = readonly Row[];
 /** A partition to compare up to the offset `end`. */
-type Task = TopicPartition & { readonly end: number; readonly row: Row };
+interface Task extends TopicPartition, Pick<CopiedTopic, "isCompacted"> {
+  readonly end: number;
+  readonly row: Row;
+}
 
 /** Maximum number of partitions that are compared at a time. */
 const CONCURRENCY = 4;
@@ -41,13 +45,14 @@ export async function verifyCopy(
     readonly onProgress?: (doneCount: number, totalCount: number) => void;
   } = {},
 ): Promise<Verdict> {
-  const known = Map.groupBy(previous, ({ topic }) => topic);
-  const tasks = topics.flatMap(({ name: topic, fromOffsets, nextOffsets }) =>
-    nextOffsets.map((end, partition) => {
-      const nextOffset = fromOffsets?.[partition] ?? 0;
+  const known = new Map(previous.map((row) => [toKey(row), row]));
+  const tasks = topics.flatMap(({ name: topic, nextOffsets, ...copied }) =>
+    nextOffsets.map((end, partition): Task => {
+      const nextOffset = copied.fromOffsets?.[partition] ?? 0;
       const row: Row = { topic, partition, ...NO_TOTALS, nextOffset };
-      Object.assign(row, known.get(topic)?.[partition]);
-      return { topic, partition, end, row };
+      Object.assign(row, known.get(toKey(row)));
+      const isCompacted = copied.isCompacted ?? false;
+      return { topic, partition, end, row, isCompacted };
     })
   );
   let pending = tasks.filter(({ row, end }) =>
@@ -85,12 +90,12 @@ async function compareAll(
   const describe = (topic: string): Promise<TopicInfo> =>
     target.topics.describe(topic, { partitions: true });
   await forEachConcurrently(tasks.keys(), CONCURRENCY, async (index) => {
-    const { topic, partition, end, row } = tasks[index]!;
+    const { end, row, ...task } = tasks[index]!;
     const ends = allEnds[index]!;
     try {
       if (isProglogError(ends)) throw ends;
-      const info = await infos.getOrInsertComputed(topic, describe);
-      const sides = { ...clusters, topic, partition, metadata, ends, info };
+      const info = await infos.getOrInsertComputed(task.topic, describe);
+      const sides = { ...clusters, ...task, metadata, ends, info };
       await comparePartition(sides, row, end);
       delete row.error;
       onEqual();

@@ -2,37 +2,19 @@
 import assert from "node:assert/strict";
 import { ClusterCopy } from "../../../../../cli/commands/copy/kafka/cluster_copy.ts";
 import { planCopy } from "../../../../../cli/commands/copy/kafka/plan.ts";
-import { judge } from "../../../../../cli/commands/copy/kafka/report.ts";
+import {
+  judge,
+  Reporter,
+} from "../../../../../cli/commands/copy/kafka/report.ts";
 import { PAUSE_LABEL } from "../../../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../../../core/errors.ts";
 import {
-  KafkaSource,
   marker,
   record,
   storedBatch,
 } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
-
-const DEFAULTS = { "cleanup.policy": "delete", "retention.ms": "-1" };
-
-/** A source that also describes the settings of its topics. */
-class Source extends KafkaSource {
-  readonly configs = new Map();
-
-  override send(api, request, options) {
-    if (api.name !== "DescribeConfigs") {
-      return super.send(api, request, options);
-    }
-    const results = request.resources.map(({ resourceName }) => {
-      const values = { ...DEFAULTS, ...this.configs.get(resourceName) };
-      const configs = Object.entries(values).map(([name, value]) => (
-        { name, value, configSource: 1 }
-      ));
-      return { resourceName, errorCode: 0, configs };
-    });
-    return Promise.resolve({ results });
-  }
-}
+import { ModelSource } from "./model_source.ts";
 
 /** Returns one batch for each offset from `from` up to `end`. */
 function batches(from: number, end: number, value = "v") {
@@ -45,15 +27,15 @@ function batches(from: number, end: number, value = "v") {
 Deno.test("ClusterCopy", async (t) => {
   await using cluster = await TestCluster.start();
   const { client } = cluster;
-  const source = new Source();
+  const source = new ModelSource();
   const { signal } = new AbortController();
   /** Starts a run, in whose client of the target `overrides` replace methods. */
-  const start = async (selection: string, overrides = {}) => {
+  const start = async (selection: string, { include, ...overrides } = {}) => {
     const target = new Proxy(client, {
       get: (_, key) =>
         overrides[key] ?? client[key]?.bind?.(client) ?? client[key],
     });
-    const options = { selection, follow: true };
+    const options = { selection, include, follow: true };
     const metadata = await source.fetchMetadata();
     return new ClusterCopy({ source, target, signal }, metadata, options);
   };
@@ -66,14 +48,15 @@ Deno.test("ClusterCopy", async (t) => {
       )
     );
     await copy.verify(() => undefined);
+    await copy.copyExtras();
     await copy.refresh("do");
     const { problems } = copy.listFindings();
     const lines = problems.map(({ name, message }) => `${name}: ${message}`);
     return [judge(copy).event, ...lines].join("\n");
   };
   /** Like `advance`, for a new run that then ends. */
-  const run = async (selection: string, retention = "keep") => {
-    const copy = await start(selection);
+  const run = async (selection: string, retention = "keep", include = []) => {
+    const copy = await start(selection, { include });
     const result = await advance(copy);
     await copy.forEachTopic((topic) => topic.finish(retention));
     return result;
@@ -213,13 +196,6 @@ Deno.test("ClusterCopy", async (t) => {
       inject: (name) => source.add(name, batches(0, 8)),
       message: /the source has recreated it/,
     },
-    "retention that overtakes the copy": {
-      inject(_, partition) {
-        partition.batches.push(...batches(5, 9));
-        partition.startOffset = 7;
-      },
-      message: /deleted offsets 5 to 6 before they were copied/,
-    },
   };
   for (const [n, [title, fault]] of Object.entries(faults).entries()) {
     await t.step(`reports ${title}, also after a restart`, async () => {
@@ -238,6 +214,116 @@ Deno.test("ClusterCopy", async (t) => {
       assert.equal(await advance(copy), "can_switch");
     });
   }
+
+  await t.step(
+    "skips what the source deleted, unless a reader loses",
+    async () => {
+      const partitions = ["idle", "read"].map((name) =>
+        source.add(`gap-${name}`, batches(0, 5))[0]
+      );
+      await run("gap-*");
+      await client.cursors.put({ log: "gap-read", cursor: "audit" });
+      for (const partition of partitions) {
+        partition.batches.push(...batches(5, 9));
+        partition.startOffset = 7;
+      }
+      assert.match(
+        await run("gap-*"),
+        /^blocked\ngap-read: .*deleted offsets 5 to 6 .*: audit.*--include deletions`$/,
+      );
+      assert.equal(await ends("gap-idle"), "7-9");
+      assert.equal(await run("gap-*", "keep", ["deletions"]), "can_switch");
+      assert.equal(await ends("gap-read"), "0-9");
+    },
+  );
+
+  await t.step("only adds once --follow has given its verdict", async () => {
+    const [partition] = source.add("quiet", batches(0, 5));
+    const copy = await start("quiet");
+    const events = [];
+    const reporter = new Reporter(copy, ({ event }) => events.push(event));
+    for (let round = 0; round < 2; round++) {
+      await advance(copy);
+      await reporter.announce();
+    }
+    assert.deepEqual(events, ["caught_up", "can_switch"]);
+    partition.startOffset = 5;
+    source.configs.set("quiet", { "retention.ms": "1" });
+    assert.match(
+      await run("quiet"),
+      /^can_switch\n.*keeps records.*\n.*retention.ms from -1 to 1$/,
+    );
+    assert.equal(await ends("quiet"), "0-5");
+    await run("quiet", "keep", ["deletions"]);
+    assert.equal(await ends("quiet"), "5-5");
+  });
+
+  for (
+    const [retentionMs, result] of [[0, /^blocked\n.*differs at offset 0/], [
+      1e9,
+      /^can_switch$/,
+    ]]
+  ) {
+    await t.step(
+      `reads verified offsets again only if tombstones may expire: ${retentionMs} ms`,
+      async () => {
+        const name = `users${retentionMs}`;
+        const [partition] = source.add(name, batches(0, 3));
+        source.configs.set(name, {
+          "cleanup.policy": "compact",
+          "delete.retention.ms": `${retentionMs}`,
+        });
+        const copy = await start(name);
+        assert.equal(await advance(copy), "can_switch");
+        // Compaction has removed the first key, and its tombstone at offset 3.
+        partition.batches = [...batches(1, 3), ...batches(4, 5)];
+        assert.match(await advance(copy), result);
+      },
+    );
+  }
+
+  await t.step("names what the source hides", async () => {
+    for (const name of ["h-shown", "h-hidden"]) source.add(name, batches(0, 1));
+    source.hidden.add("h-hidden");
+    const copy = await start("h-*");
+    await copy.readScope();
+    assert.match(
+      await advance(copy),
+      /^can_switch\nh-hidden: The source hides/,
+    );
+    assert.match(judge(copy).text, /all records of the topic h-shown$/);
+    source.describesBrokers = false;
+    await copy.readScope();
+    source.describesBrokers = true;
+    assert.match(await advance(copy), /^can_switch\n: .*may hide topics/);
+  });
+
+  await t.step("blocks while a coordinator is missing", async () => {
+    const [partition] = source.add("lost-groups", batches(0, 4));
+    const copy = await start("lost-groups");
+    await advance(copy);
+    const [coordinator] = source.add("__consumer_offsets", []);
+    coordinator.leaderId = -1;
+    partition.startOffset = 2;
+    assert.match(
+      await advance(copy),
+      /^blocked\n.*__consumer_offsets\/0 are not/,
+    );
+    assert.equal(await ends("lost-groups"), "0-4");
+    coordinator.leaderId = 1;
+    assert.equal(await advance(copy), "can_switch");
+    assert.equal(await ends("lost-groups"), "2-4");
+  });
+
+  await t.step("planCopy() foresees an old message format", async () => {
+    const [partition] = source.add("magic", batches(0, 2));
+    partition.batches[0][16] = 1;
+    const copy = await start("magic");
+    copy.options.dryRun = true;
+    const { problems: [{ message, isBlocking }] } = await planCopy(copy);
+    assert.match(message, /message formats 0 and 1/);
+    assert.ok(isBlocking);
+  });
 
   await t.step("reports a deleted source until it is released", async () => {
     source.add("gone", batches(0, 2));
@@ -291,24 +377,13 @@ Deno.test("ClusterCopy", async (t) => {
   await t.step("planCopy() checks the limits of the target", async () => {
     source.add("plan", batches(0, 4), []);
     source.configs.set("plan", { "max.message.bytes": "99000000" });
-    const { send } = source;
-    const partitions = [{ partitionIndex: 0, sizeBytes: 4_000 }];
-    const results = [{ topics: [{ name: "plan", partitions }] }];
-    source.send = (api, ...rest) =>
-      api.name === "DescribeLogDirs"
-        ? Promise.resolve({ results })
-        : send.call(source, api, ...rest);
-    const { fetchMetadata } = source;
-    const brokers = new Map([[1, {}], [2, {}]]);
-    source.fetchMetadata = async () => (
-      { ...await fetchMetadata.call(source), brokers }
-    );
+    source.partitionBytes = 2_000;
     const plan = async (changes) => {
       const status = async () => ({ ...await client.status(), ...changes });
       return await planCopy(await start("plan", { status }));
     };
-    const { neededBytes, problems } = await plan({ diskFreeBytes: 3_999n });
-    assert.equal(neededBytes, 4_000);
+    const { neededBytes, problems } = await plan({ diskFreeBytes: 1_999n });
+    assert.equal(neededBytes, 2_000);
     assert.match(problems[0].message, /--message-bytes-max/);
     assert.match(problems[1].message, /lacks the space/);
     const full = await plan({ tables: [{ name: "logs", used: 9, limit: 10 }] });

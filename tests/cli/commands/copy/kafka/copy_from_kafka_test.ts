@@ -24,7 +24,10 @@ Deno.test("copy from Kafka", async (t) => {
     target.run(["copy", "--from", url + path, ...args]);
   await source.create("orders", "a", "b", "c");
   await using kafka = await KafkaClient.connect(source.kafkaPort);
-  await new GroupClient(kafka, "billing").commit("orders", 2);
+  const billing = new GroupClient(kafka, "billing");
+  const member = await billing.join("orders");
+  await billing.commit("orders", 2, member);
+  await billing.leave(member);
 
   await t.step("rejects options and addresses that do not apply", async () => {
     const native = ["--from", "a", "--to", "b"];
@@ -36,7 +39,8 @@ Deno.test("copy from Kafka", async (t) => {
         [[...native, "--kafka-config", "x"], /--kafka-config needs/],
         [["--from", url, "--offset", "latest"], /--offset cannot be used/],
         [["--topic", url], /--topic cannot be used/],
-        [["--from", url, "--include", "users"], /expected acls or quotas/],
+        [["--from", url, "--include", "users"], /expected acls, quotas/],
+        [[...native, "--exclude", "a"], /--exclude needs --from kafka:/],
         [["--from", url, "--to", "orders"], /not a context or HOST:PORT/],
         [["--from", "kafka://host"], /host:port/i],
       ]
@@ -59,20 +63,22 @@ Deno.test("copy from Kafka", async (t) => {
     const { code, out } = await copy("/orders", "--dry-run");
     assert.match(
       out,
-      /^TOPIC .*\norders +1 +3 .*B\nSpace on each node: .*B needed, .*B free\nGroups .*: billing\nNothing was changed\n$/,
+      /^TOPIC .*\norders +1 +3 .*B\nSpace on each node: .*B needed, .*B free\nGroups .*: billing\nNote: source: It is proglog.*\nNothing was changed\n$/,
     );
     assert.equal(code, 0);
     await assert.rejects(target.client.topics.describe("orders"));
   });
 
   await t.step("copies all topics, and ends with the verdict", async () => {
-    assert.deepEqual(await copy(""), {
-      code: 0,
-      out: "Verified 3 records: 2 of 2 partitions are equal\n" +
-        "Groups that can move now: billing\n" +
-        "Producers can switch: the target has all records of the source\n",
-      err: "",
-    });
+    const { code, out, err } = await copy("", "--exclude", "x,def*");
+    assert.deepEqual([code, err], [0, ""]);
+    assert.deepEqual(out.replace(/(It is proglog).*/, "$1").split("\n"), [
+      "Verified 3 records: 1 of 1 partitions are equal",
+      "Groups that can move now: billing",
+      "Note: source: It is proglog",
+      "Producers can switch: the target has all records of the topic orders",
+      "",
+    ]);
     assert.deepEqual(await target.values("orders"), ["a", "b", "c"]);
     const { labels } = await target.client.logs.describe("orders");
     assert.deepEqual(Object.keys(labels), ["copy.kafka"]);
@@ -110,9 +116,11 @@ Deno.test("copy from Kafka", async (t) => {
       const line = `copy --from ${url}/orders --token-file ${directory}/token`;
       for (const action of ["create", "admin", "produce", "consume"]) {
         const remedy = `access grant mover ${action}:orders`;
-        const { code, out } = await run(line);
-        assert.ok(out.includes(remedy), out);
-        assert.equal(code, 1);
+        for (const flag of [" --dry-run", ""]) {
+          const { code, out, err } = await run(line + flag);
+          assert.ok(out.includes(remedy), out + err);
+          assert.equal(code, 1);
+        }
         await run(remedy);
       }
       const { code, out } = await run(line);
@@ -131,8 +139,8 @@ Deno.test("copy from Kafka", async (t) => {
     await producing;
     const { can_switch, pending_topics, problems } = JSON.parse(out);
     assert.deepEqual(
-      [code, can_switch, pending_topics, problems],
-      [3, false, ["busy"], []],
+      [code, can_switch, pending_topics, problems.map(({ kind }) => kind)],
+      [3, false, ["busy"], ["source"]],
     );
   });
 
@@ -144,7 +152,7 @@ Deno.test("copy from Kafka", async (t) => {
     const { code, out } = await copy("/t*");
     assert.match(
       out,
-      /^Verified 1 record.*\nProblem: topic t11, t12, t13 and 11 more: .*\nProducers cannot switch.*\n$/,
+      /^Verified 1 record.*\nProblem: topic t11, t12, t13 and 11 more: .*\nNote: .*\nProducers cannot switch.*\n$/,
     );
     assert.equal(code, 1);
     assert.deepEqual(await target.values("t10"), ["theirs"]);

@@ -44,10 +44,11 @@ testGroups(
     await there.commit("orders", 5);
     assert.deepEqual(await copy(10, { isDryRun: true }), ["g current"]);
     assert.deepEqual(await copy(4), ["g behind"]);
-    assert.equal(await here.fetch("orders"), -1);
+    // A consumer that starts too early must not skip to the end.
+    assert.equal(await here.fetch("orders"), 4);
     await there.commit("orders", 9);
     assert.deepEqual(await copy(7), ["g behind"]);
-    assert.equal(await here.fetch("orders"), 5);
+    assert.equal(await here.fetch("orders"), 7);
     // The last offset is beyond the source's end, so no records will come for it.
     for (const offset of [9, 2, 99]) {
       await there.commit("orders", offset);
@@ -60,14 +61,12 @@ testGroups(
 for (
   const [event, move] of Object.entries({
     "a commit of the same offset": ({ here }) => here.commit("orders", 5),
-    "a member that has left": async ({ here }) =>
-      here.leave(await here.join("orders")),
     "a native reset": ({ target }) =>
       target.client.cursors.shift({ log: "orders", cursor: "kafka/g", by: 0 }),
   })
 ) {
   testGroups(
-    `copyGroups() leaves a group alone after ${event}`,
+    `copyGroups() leaves an offset alone after ${event}`,
     async (context) => {
       const { copy, there, here, target } = context;
       await target.client.produce(Array(10).fill("x"), { log: "orders" });
@@ -84,6 +83,61 @@ for (
     },
   );
 }
+
+testGroups(
+  "copyGroups() copies the offsets that a used group has not moved",
+  async ({ there, here, source, target, clusters }) => {
+    for (const { client } of [source, target]) {
+      await client.topics.create("payments", { partitionCount: 1 });
+    }
+    const topics = ["orders", "payments"]
+      .map((name) => ({ name, nextOffsets: [10] }));
+    await there.commit("orders", 5);
+    await here.commit("orders", 6);
+    await here.join("orders");
+    for (const offset of [4, 7]) {
+      await there.commit("payments", offset);
+      const { groups, problems } = await copyGroups(clusters, topics, {});
+      assert.deepEqual([groups[0].state, problems], ["moved", []]);
+      assert.equal(await here.fetch("payments"), offset);
+      assert.equal(await here.fetch("orders"), 6);
+    }
+  },
+);
+
+testGroups(
+  "copyGroups() reports an offset that a used group cannot get below level 15",
+  async ({ copy, there, here, target }) => {
+    await target.client.topics.create("other", { partitionCount: 1 });
+    await here.commit("other", 0);
+    await there.commit("orders", 5);
+    const [state, problem] = await copy();
+    assert.equal(state, "g behind");
+    assert.match(problem, /needs feature level 15/);
+    assert.equal(await here.fetch("orders"), -1);
+  },
+  { featureLevelPin: 14 },
+);
+
+testGroups(
+  "copyGroups() says that a group has stopped only if the source shows it",
+  async ({ there, clusters }) => {
+    const history = new Map();
+    const topics = [{ name: "orders", nextOffsets: [10] }];
+    const isStopped = async () =>
+      (await copyGroups(clusters, topics, { history })).groups[0].isStopped;
+    await there.commit("orders", 1);
+    assert.equal(await isStopped(), false, "it has never joined");
+    const member = await there.join("orders");
+    assert.equal(await isStopped(), false, "it has a member");
+    await there.commit("orders", 2, member);
+    await there.leave(member);
+    assert.equal(await isStopped(), true);
+    await there.commit("orders", 3);
+    assert.equal(await isStopped(), false, "it commits without members");
+    assert.equal(await isStopped(), false);
+  },
+);
 
 testGroups(
   "copyGroups() copies many groups with any name",
@@ -143,7 +197,7 @@ Deno.test("copyGroups() reports a denied group, and copies the others without an
   ));
 
 testGroups(
-  "copyGroups() reads a broker whose OffsetFetch has one group",
+  "copyGroups() reads a broker with the protocol of Kafka 1.0",
   async ({ copy, source, target, clusters }) => {
     const client = clusters.source;
     clusters.source = {
@@ -151,12 +205,17 @@ testGroups(
       send: (api, request, options) =>
         client.send(api, request, {
           ...options,
-          ...api.name === "OffsetFetch" && { versionMax: 5 },
+          ...api.name === "OffsetFetch" && { versionMax: 3 },
+          ...api.name === "ListGroups" && { versionMax: 1 },
         }),
     };
     await new GroupClient(source.kafka, "a").commit("orders", 1);
     await new GroupClient(source.kafka, "b").commit("orders", 2);
+    await new GroupClient(source.kafka, "b").join("orders");
     assert.deepEqual(await copy(), ["a current", "b current"]);
+    const topics = [{ name: "orders", nextOffsets: [10] }];
+    const { groups } = await copyGroups(clusters, topics, {});
+    assert.deepEqual(groups.map((it) => it.hasMembers), [false, true]);
     assert.equal(await new GroupClient(target.kafka, "b").fetch("orders"), 2);
   },
 );

@@ -1,5 +1,6 @@
 /** Tests the conclusion of a copy from Kafka. */
 import assert from "node:assert/strict";
+import { createCopiedGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import { judge } from "../../../../../cli/commands/copy/kafka/report.ts";
 
 Deno.test("judge() names the topics that are written or have an open transaction", () => {
@@ -10,7 +11,9 @@ Deno.test("judge() names the topics that are written or have an open transaction
       verdict: { nextOffset: 5 },
     }),
   );
-  const { event, text } = judge({ partitions }, { problems: [] });
+  const { event, text } = judge({ partitions, groups: createCopiedGroups() }, {
+    problems: [],
+  });
   assert.equal(event, "caught_up");
   assert.match(
     text,

@@ -172,7 +172,7 @@ const CASES = {
     sourceStart: 7,
     target: numbered(),
     end: 5,
-    differs: [5, /target ends/],
+    equal: [0, 0],
   },
   "retention on the target": {
     source: young,

@@ -1,0 +1,153 @@
+/** Foresees, for --dry-run, what a copy from Kafka will delete or change, and what will stop it. */
+import { isProglogError } from "../../../../core/errors.ts";
+import { isOutage } from "../../../../core/outcomes.ts";
+import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
+import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
+import { listOffsets } from "../../../../net/kafka_client/list_ends.ts";
+import { quoteForShell } from "../../../text/command_line.ts";
+import { formatRecordCount } from "../../../text/units.ts";
+import type { ClusterCopy } from "./cluster_copy.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+import { toKey } from "./source_groups.ts";
+import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
+import type { Problem } from "./types.ts";
+
+/** The actions that a copy needs on an existing topic of the target. */
+const ACTIONS = ["admin", "produce", "consume"] as const;
+
+/** Returns the problems and notices of all open topics. It changes nothing. */
+export async function forecast(copy: ClusterCopy): Promise<Problem[]> {
+  const problems: Problem[] = [];
+  await copy.forEachTopic(async (topic) => {
+    const add = (messages: readonly string[], isBlocking: boolean): void => {
+      for (const message of messages) {
+        problems.push({ kind: "topic", name: topic.name, message, isBlocking });
+      }
+    };
+    const obstacles = [
+      ...await findMissingGrants(topic),
+      ...await findUnreadable(copy, topic),
+    ];
+    add(obstacles, true);
+    if (obstacles.length === 0) add(await listChanges(copy, topic), false);
+  });
+  return problems.sort((a, b) => a.name.localeCompare(b.name));
+}
+
+async function findMissingGrants(
+  { name, target }: TopicCopy,
+): Promise<string[]> {
+  const resource = { kind: "log", name } as const;
+  const messages: string[] = [];
+  for (const action of ACTIONS) {
+    const { subject, isAllowed } = await target.access
+      .explain({ resource, action });
+    if (isAllowed) continue;
+    const grant = `${quoteForShell(subject)} ${action}:TOPIC`;
+    messages.push(
+      `The copy lacks a permission on the target; run \`proglog access grant ${grant}\``,
+    );
+  }
+  return messages;
+}
+
+/** Reads the next batch of each partition, which is the oldest and so has the oldest format. */
+async function findUnreadable(
+  { clusters: { source, signal }, metadata }: ClusterCopy,
+  { partitions }: TopicCopy,
+): Promise<string[]> {
+  const reader = new CommittedReader(source);
+  const messages: string[] = [];
+  await forEachConcurrently(partitions, CONCURRENCY, async (partition) => {
+    const { topic, state, nextOffset, ends } = partition;
+    if (state !== "copying") return;
+    const offset = Math.max(nextOffset, ends.startOffset);
+    const position = { topic, partition: partition.partition, offset };
+    const options = { waitMs: 0, bytesMax: 1, signal };
+    const [result] = await reader.fetch(metadata, [position], options);
+    if (!isProglogError(result) || isOutage(result)) return;
+    if (result.code !== "offset_out_of_range") messages.push(result.message);
+  });
+  return messages.sort().slice(0, 1);
+}
+
+/** Returns a sentence for each way in which the copy deletes records or changes settings. */
+async function listChanges(
+  copy: ClusterCopy,
+  topic: TopicCopy,
+): Promise<string[]> {
+  const changes: string[] = [];
+  const { settingChanges } = topic;
+  if (topic.follows("settings") && settingChanges.length > 0) {
+    changes.push(`The copy will change ${settingChanges.join(", ")}`);
+  }
+  const trimmedCount = await sum(topic, (it) => countTrimmed(topic, it));
+  if (trimmedCount > 0) {
+    const count = formatRecordCount(trimmedCount);
+    changes.push(`The copy will delete up to ${count}, as the source has`);
+  }
+  const expiredCount = await sum(topic, (it) => countExpired(copy, topic, it));
+  if (expiredCount > 0) {
+    const records = `about ${formatRecordCount(expiredCount)}`;
+    changes.push(
+      topic.includes("deletions")
+        ? `After the verdict, retention will delete ${records} at once`
+        : `Its retention will stay paused, because it would delete ${records} at once; \`--include deletions\` allows that`,
+    );
+  }
+  return changes;
+}
+
+async function sum(
+  { partitions }: TopicCopy,
+  count: (partition: PartitionCopy) => Promise<number>,
+): Promise<number> {
+  let total = 0;
+  await forEachConcurrently(partitions, CONCURRENCY, async (partition) => {
+    const value = await count(partition);
+    total += value;
+  });
+  return total;
+}
+
+/** Returns the number of the target's offsets that the copy deletes with the source's. */
+async function countTrimmed(
+  topic: TopicCopy,
+  partition: PartitionCopy,
+): Promise<number> {
+  const { log: { lowestOffset = 0, nextOffset }, ends } = partition;
+  const start = Math.min(ends.startOffset, nextOffset);
+  if (!topic.follows("deletions") || start <= lowestOffset) return 0;
+  return Math.max(0, await topic.limitTrim(partition, start) - lowestOffset);
+}
+
+/** Estimates the number of records that retention deletes when its pause ends. */
+async function countExpired(
+  { clusters: { source, signal }, metadata, scope }: ClusterCopy,
+  topic: TopicCopy,
+  partition: PartitionCopy,
+): Promise<number> {
+  const { startOffset, stableOffset } = partition.ends;
+  const storedCount = await topic.countExpired(partition);
+  const isComplete = partition.nextOffset >= stableOffset;
+  const changesSettings = topic.follows("settings") &&
+    topic.settingChanges.length > 0;
+  if (isComplete && !changesSettings) return storedCount;
+  const configs = changesSettings
+    ? topic.settings.configs
+    : topic.targetConfigs;
+  const count = stableOffset - startOffset;
+  const sizeBytes = scope.sizes.get(toKey(partition)) ?? 0;
+  const bytesMax = Number(configs["retention.bytes"] ?? -1);
+  const excessCount = bytesMax >= 0 && sizeBytes > bytesMax
+    ? Math.ceil(count * (1 - bytesMax / sizeBytes))
+    : 0;
+  const timestamp = Date.now() - Number(configs["retention.ms"] ?? -1);
+  const expires = timestamp > 0 && Number(configs["retention.ms"]) >= 0;
+  const [kept] = expires
+    ? await listOffsets(source, metadata, [partition], { timestamp, signal })
+    : [startOffset];
+  if (isProglogError(kept)) throw kept;
+  const agedCount = kept! < 0 ? count : kept! - startOffset;
+  return Math.max(storedCount, excessCount, agedCount);
+}

@@ -1,0 +1,54 @@
+/** Finds the readers that use a partition on the target, whose positions the copy protects. */
+import type { ProglogClient } from "../../../../net/client/mod.ts";
+import { parseCursorName } from "../../../../net/group_cursor_names.ts";
+import { quoteForShell } from "../../../text/command_line.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+
+/** A group, cursor or queue, and its position in one partition. */
+export interface Reader {
+  readonly name: string;
+  readonly isGroup: boolean;
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** Maximum number of positions that a remedy lists. */
+const POSITIONS_MAX = 8;
+
+/** Returns the readers of a partition, except the idle groups that only the copy has moved. */
+export async function listReaders(
+  target: ProglogClient,
+  { topic, partition, log }: PartitionCopy,
+): Promise<Reader[]> {
+  const cursors = await Array.fromAsync(target.cursors.list({ log: log.name }));
+  if (cursors.length === 0) return [];
+  const groups = await Array.fromAsync(target.groups.list({ topic }));
+  const running = new Set(
+    groups.filter(({ memberCount }) => memberCount > 0).map(({ name }) => name),
+  );
+  return cursors.flatMap(({ cursor, nextOffset, committedMs, epoch }) => {
+    const group = parseCursorName(cursor);
+    const isImported = group !== undefined && committedMs === undefined &&
+      epoch === 0;
+    if (isImported && !running.has(group)) return [];
+    const [name, isGroup] = [group ?? cursor, group !== undefined];
+    return { name, isGroup, topic, partition, offset: nextOffset };
+  });
+}
+
+/** Returns the sentences that tell how to keep the positions of readers across a new copy. */
+export function formatPositions(readers: readonly Reader[]): string {
+  if (readers.length === 0) return "";
+  const advice =
+    ". That also deletes the positions of its readers here, so stop them first";
+  if (readers.length > POSITIONS_MAX || readers.some((it) => !it.isGroup)) {
+    return `${advice}, and save the output of \`proglog groups describe NAME\` for each. After the copy, restore them with \`proglog groups reset\`, but not beyond the offset above`;
+  }
+  const commands = readers.map(({ name, topic, partition, offset }) =>
+    `\`proglog groups reset ${
+      quoteForShell(name)
+    } --topic ${topic} --partition ${partition} --to ${offset}\``
+  );
+  return `${advice}. After the copy, run ${commands.join(" and ")}`;
+}

@@ -1,0 +1,428 @@
+/**
+ * Generates the actions of an operator who moves from Kafka, in any order, and checks them
+ * as the applications would: after exit code 0 no group skips a record, and no run lets a
+ * record or a setting of the target vanish without consent.
+ *
+ * `MIGRATION_SEEDS` sets the number of seeds, which start at `TEST_SEED`.
+ */
+import assert from "node:assert/strict";
+import { ClusterCopy } from "../../../../../cli/commands/copy/kafka/cluster_copy.ts";
+import { runCopy } from "../../../../../cli/commands/copy/kafka/copy_from_kafka.ts";
+import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
+import { forEachConcurrently } from "../../../../../core/timing/concurrency.ts";
+import { DAY_MS } from "../../../../../core/timing/time.ts";
+import { SeededRandom } from "../../../../sim/world/random.ts";
+import {
+  KAFKA_LOOPBACK,
+  KafkaClient,
+} from "../../../../support/kafka_client.ts";
+import { scale } from "../../../../support/scale.ts";
+import { SEED } from "../../../../support/seed.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { Partition, SHORT_RETENTION } from "./migration_world.ts";
+import { ModelSource } from "./model_source.ts";
+
+const SEED_COUNT = Number(
+  Deno.env.get("MIGRATION_SEEDS") ?? scale({ small: 8, full: 500 }),
+);
+const ACTION_COUNT = 30;
+const LONG_RETENTIONS = ["-1", `${30 * DAY_MS}`];
+
+/** A migration of two topics and two groups. */
+class Migration {
+  readonly source = new ModelSource();
+  readonly trace: string[] = [];
+  readonly partitions: Partition[] = [];
+  readonly topics: string[];
+  readonly groups: string[];
+  /** The topics whose producers may switch, as the last verdict about them has said. */
+  readonly switched = new Set<string>();
+  /** The topics whose producers write to the target. */
+  readonly moved = new Set<string>();
+  /** The topics whose consumers run on the target, as "GROUP TOPIC". */
+  readonly movedReaders = new Set<string>();
+  /** The blocking problems of the last complete run. */
+  problems = [];
+
+  constructor(
+    readonly client,
+    readonly kafka,
+    readonly random,
+    readonly prefix,
+    readonly counts,
+  ) {
+    this.topics = ["a", "b"].map((name) => `${prefix}${name}`);
+    this.groups = ["g", "h"].map((name) => `${prefix}${name}`);
+    for (const group of this.groups) this.source.groups.set(group, new Map());
+    for (const topic of this.topics) {
+      const logs = this.source.add(
+        topic,
+        ...random.chance(0.3) ? [[], []] : [[]],
+      );
+      for (const [index, log] of logs.entries()) {
+        this.#addPartition(new Partition(this, topic, index, log));
+      }
+      this.#configureSource(topic);
+    }
+  }
+
+  #addPartition(partition: Partition): void {
+    const { random } = this;
+    partition.writeToSource(random.below(4), { isOld: true });
+    partition.writeToSource(random.below(6));
+    this.partitions.push(partition);
+    for (const group of this.groups) {
+      this.source.groups.get(group).set(partition.key, 0);
+      partition.consumeSource(group, random.below(6));
+    }
+  }
+
+  #pick(items) {
+    return items[this.random.below(items.length)];
+  }
+
+  #listPartitions(topic: string): Partition[] {
+    return this.partitions.filter((partition) => partition.topic === topic);
+  }
+
+  /** Takes one random action. */
+  async step(): Promise<void> {
+    const { random } = this;
+    const partition = this.#pick(this.partitions);
+    const { topic } = partition;
+    const group = this.#pick(this.groups);
+    // Some counts exceed the tail that the copy compares.
+    const count = random.chance(0.1) ? 40 : 1 + random.below(5);
+    const actions = {
+      copy: [5, () => this.copy({ selection: this.#pick([topic, undefined]) })],
+      kill: [2, () => this.copy({ callsMax: random.below(40) })],
+      consent: [
+        1,
+        () =>
+          this.copy({
+            include: this.#pick([["deletions"], ["settings"], [
+              "deletions",
+              "settings",
+            ]]),
+          }),
+      ],
+      produce: [
+        4,
+        () =>
+          this.moved.has(topic)
+            ? partition.writeToTarget(count)
+            : partition.writeToSource(count),
+      ],
+      consume: [
+        4,
+        () =>
+          this.movedReaders.has(`${group} ${topic}`)
+            ? this.#consumeTarget(partition, group, count)
+            : partition.consumeSource(group, count),
+      ],
+      "move a group": [2, () => this.movedReaders.add(`${group} ${topic}`)],
+      "move a topic": [
+        1,
+        () => this.switched.has(topic) && this.moved.add(topic),
+      ],
+      "try a consumer": [1, () => this.#consumeTarget(partition, group, count)],
+      "try a producer": [0.5, () => partition.writeToTarget(count)],
+      "write late": [0.5, () => partition.writeToSource(count)],
+      "purge the source": [
+        2,
+        () => partition.purgeSource(random.below(partition.values.length + 1)),
+      ],
+      "purge the target": [0.5, () => this.#purgeTarget(partition)],
+      "configure the source": [1, () => this.#configureSource(topic)],
+      "configure the target": [1, () => this.#configureTarget(topic)],
+      "follow a remedy": [3, () => this.followRemedy()],
+    };
+    const names = Object.entries(actions)
+      .flatMap(([name, [weight]]) => Array(2 * weight).fill(name));
+    const name = this.#pick(names);
+    this.trace.push(`${name}: ${partition.key} ${group} ${count}`);
+    await actions[name][1]();
+  }
+
+  async #consumeTarget(partition: Partition, group: string, count: number) {
+    const position = this.source.groups.get(group).get(partition.key);
+    const isLost = !partition.readers.has(group) &&
+      position < partition.log.startOffset;
+    // A group whose records Kafka has deleted would skip to the end there too.
+    if (isLost) partition.consumeSource(group, 0);
+    await partition.consumeTarget(group, count);
+  }
+
+  #configureSource(topic: string): void {
+    const value = this.#pick([SHORT_RETENTION, ...LONG_RETENTIONS]);
+    this.source.configs.set(topic, { "retention.ms": value });
+  }
+
+  async #configureTarget(topic: string): Promise<void> {
+    if (await this.#readRetention(topic) === undefined) return;
+    const configs = { "retention.ms": this.#pick(LONG_RETENTIONS) };
+    await this.client.topics.set(topic, { configs });
+  }
+
+  async #readRetention(topic: string): Promise<string | undefined> {
+    const info = await this.client.topics.describe(topic).catch((error) => {
+      if (error.code !== "not_found") throw error;
+    });
+    return info?.configs["retention.ms"];
+  }
+
+  async #purgeTarget(partition: Partition): Promise<void> {
+    const target = await partition.readTarget();
+    if (target === undefined) return;
+    await this.#trim(partition, this.random.below(target.end + 1));
+  }
+
+  /** Trims the target with consent. A group that it overtakes may then skip to the end. */
+  async #trim(partition: Partition, before: number): Promise<void> {
+    await this.client.trim({ log: partition.logName, before });
+    partition.purgedOffset = Math.max(partition.purgedOffset, before);
+  }
+
+  /** Does what the first problem of the last run advises. */
+  async followRemedy(): Promise<void> {
+    if (this.problems.length === 0) return;
+    // The operator stops the readers, and reads the advice again.
+    await this.copy();
+    const [{ name, message } = { message: "" }] = this.problems;
+    this.trace.push(`  remedy: ${message}`);
+    if (message.includes("`--include deletions`")) {
+      return await this.copy({ include: ["deletions"] });
+    }
+    if (!message.includes("`proglog topics delete TOPIC`")) return;
+    this.counts.remedies++;
+    await this.client.topics.delete(name);
+    for (const state of [this.switched, this.moved]) state.delete(name);
+    const readers = [];
+    for (const partition of this.#listPartitions(name)) {
+      readers.push(
+        ...[...partition.readers].map((it) => `${it} ${partition.index}`),
+      );
+      this.#acceptSourceLoss(partition);
+      partition.readers.clear();
+      partition.purgedOffset = 0;
+    }
+    const resets = [
+      ...message.matchAll(
+        /reset (\S+) --topic \S+ --partition (\d+) --to (\d+)/g,
+      ),
+    ];
+    if (resets.length > 0 || !/positions of its readers/.test(message)) {
+      const named = resets.map(([, group, index]) => `${group} ${index}`);
+      const isForeign = /with other records/.test(message);
+      if (!isForeign) assert.deepEqual(named.sort(), readers.sort(), message);
+    }
+    await this.copy({ selection: name });
+    for (const [, group, index, offset] of resets) {
+      await this.#listPartitions(name)[index].commit(group, Number(offset));
+    }
+  }
+
+  /** Records that the operator has given up the records that the source has deleted. */
+  #acceptSourceLoss(partition: Partition): void {
+    const lost = partition.values.slice(0, partition.log.startOffset);
+    for (const group of this.groups) partition.markSeen(group, lost);
+  }
+
+  /** Runs a dry run and then the copy, and checks both. */
+  async copy(
+    { selection = `${this.prefix}*`, include = [], callsMax = Infinity } = {},
+  ) {
+    const before = await this.#readTarget();
+    const plan = await this.#run({ selection, include, dryRun: true });
+    assert.deepEqual(
+      await this.#readTarget(),
+      before,
+      "a dry run has changed the target",
+    );
+    const report = await this.#run({ selection, include, callsMax });
+    const selected = this.topics.filter((name) =>
+      selection.endsWith("*") || name === selection
+    );
+    this.trace.push(`  ${selection} ${include} exits with ${report?.exitCode}`);
+    await this.#assertNothingVanished(before, { include, plan });
+    if (include.includes("deletions")) {
+      for (const partition of this.partitions) {
+        this.#acceptSourceLoss(partition);
+      }
+    }
+    if (report === undefined) return;
+    this.problems = report.problems.filter(({ isBlocking }) => isBlocking);
+    this.counts[report.exitCode === 0 ? "verdicts" : "refusals"]++;
+    if (report.exitCode !== 0) return;
+    for (const topic of selected) this.switched.add(topic);
+    for (
+      const partition of selected.flatMap((it) => this.#listPartitions(it))
+    ) {
+      for (const group of this.groups) {
+        assert.ok(
+          await partition.fetchOffset(group) >= 0,
+          `${group} has no offset`,
+        );
+        if (partition.purgedOffset === 0) await partition.assertNoSkip(group);
+      }
+    }
+  }
+
+  /** Runs the command. Returns its last report, or undefined if it was killed. */
+  async #run({ callsMax = Infinity, ...options }) {
+    const end = new AbortController();
+    const pending = new Set();
+    // As after `kill -9`, the calls in flight complete, and no other call starts.
+    const killed = Promise.withResolvers();
+    const limit = (object) =>
+      new Proxy(object, {
+        get(_, key) {
+          const value = object[key];
+          if (["logs", "topics", "groups"].includes(key)) return limit(value);
+          if (typeof value !== "function") return value;
+          return (...args) => {
+            if (callsMax-- <= 0) {
+              killed.resolve();
+              return new Promise(() => {});
+            }
+            const result = value.apply(object, args);
+            pending.add(result);
+            return result;
+          };
+        },
+      });
+    const clusters = {
+      source: this.source,
+      target: limit(this.client),
+      signal: end.signal,
+    };
+    const metadata = await this.source.fetchMetadata();
+    const copy = new ClusterCopy(clusters, metadata, {
+      ...options,
+      outageMsMax: 10_000,
+    });
+    let report;
+    const running = runCopy(
+      copy,
+      new Reporter(copy, (facts) => report = facts),
+    );
+    const exitCode = await Promise.race([running, killed.promise]).finally(
+      async () => {
+        await Promise.allSettled(pending);
+        end.abort();
+      },
+    );
+    if (exitCode === undefined) this.counts.kills++;
+    return exitCode === undefined ? undefined : { ...report, exitCode };
+  }
+
+  async #readTarget() {
+    return {
+      logs: await Promise.all(this.partitions.map((it) => it.readTarget())),
+      retentions: await Promise.all(
+        this.topics.map((it) => this.#readRetention(it)),
+      ),
+    };
+  }
+
+  async #assertNothingVanished(before, { include, plan }): Promise<void> {
+    const after = await this.#readTarget();
+    const assertForeseen = (topic, pattern) =>
+      assert.ok(
+        plan.problems.some(({ name, message }) =>
+          name === topic && pattern.test(message)
+        ),
+        `the dry run lacks ${pattern} for ${topic}: ${
+          JSON.stringify(plan.problems)
+        }`,
+      );
+    for (const [index, topic] of this.topics.entries()) {
+      const retention = before.retentions[index];
+      if (retention === undefined || retention === after.retentions[index]) {
+        continue;
+      }
+      assert.ok(
+        !this.switched.has(topic) || include.includes("settings"),
+        "a setting was overwritten",
+      );
+      assertForeseen(topic, /will change retention.ms/);
+    }
+    for (const [index, partition] of this.partitions.entries()) {
+      const { topic, key, log: { startOffset }, oldCount } = partition;
+      const now = after.logs[index];
+      const retention = after.retentions[this.topics.indexOf(topic)];
+      const expires = retention === SHORT_RETENTION && now?.isPaused === false;
+      for (const [offset, value] of before.logs[index]?.values ?? []) {
+        if (
+          now.values.get(offset) === value || (expires && offset < oldCount)
+        ) continue;
+        assert.ok(
+          offset < startOffset && value.startsWith("source"),
+          `${key} lost ${value}`,
+        );
+        assert.ok(
+          !this.switched.has(topic) || include.includes("deletions"),
+          `${key} lost ${value} after the verdict`,
+        );
+        for (const group of partition.readers) {
+          assert.ok(
+            offset < await partition.fetchOffset(group),
+            `${key} lost ${value} before ${group} read it`,
+          );
+        }
+        assertForeseen(topic, /will delete/);
+      }
+      const hadOld = now &&
+        Math.max(before.logs[index]?.start ?? 0, startOffset) < oldCount &&
+        oldCount <= now.end;
+      const hasOld = [...now?.values ?? []].some(([offset, value]) =>
+        offset < oldCount && value.startsWith("source")
+      );
+      if (!expires || !(hadOld || hasOld)) continue;
+      if (hasOld) {
+        assert.ok(
+          include.includes("deletions"),
+          `${key} expires without consent`,
+        );
+        assertForeseen(topic, /will delete/);
+      }
+      // The agent's retention would do the same at a time that no seed determines.
+      await this.#trim(partition, Math.min(oldCount, now.end));
+    }
+  }
+}
+
+Deno.test("a copy from Kafka keeps records and positions, whatever its operator does", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const { client } = cluster;
+  const counts = { verdicts: 0, refusals: 0, kills: 0, remedies: 0 };
+  const failures = [];
+  const seeds = Array.from({ length: SEED_COUNT }, (_, n) => SEED + n);
+  await forEachConcurrently(seeds, 4, async (seed) => {
+    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+    const random = new SeededRandom(seed);
+    const migration = new Migration(client, kafka, random, `s${seed}-`, counts);
+    try {
+      for (let step = 0; step < ACTION_COUNT; step++) await migration.step();
+      await migration.copy();
+    } catch (error) {
+      const replay = `TEST_SEED=${seed} MIGRATION_SEEDS=1`;
+      failures.push([replay, ...migration.trace, error.stack].join("\n"));
+    }
+    for await (
+      const { name } of client.topics.list({ prefix: migration.prefix })
+    ) {
+      await client.topics.delete(name);
+    }
+    await client.groups.delete({ prefix: migration.prefix });
+  });
+  assert.equal(
+    failures.length,
+    0,
+    `${failures.length} seeds failed:\n${failures.slice(0, 3).join("\n\n")}`,
+  );
+  assert.ok(counts.verdicts > 0, JSON.stringify(counts));
+  console.log(counts);
+});

@@ -1,0 +1,73 @@
+/** A model of a Kafka broker for a copy. It also has settings, groups and hidden topics. */
+import { KafkaSource } from "../../../../support/kafka_source.ts";
+
+const DEFAULTS = { "cleanup.policy": "delete", "retention.ms": "-1" };
+
+/** A `KafkaClient` that serves all requests of a copy. */
+export class ModelSource extends KafkaSource {
+  /** The settings of each topic that differ from the defaults. */
+  readonly configs = new Map();
+  /** The offsets of each group, by "TOPIC/PARTITION". */
+  readonly groups = new Map<string, Map<string, number>>();
+  /** The topics that the client may not describe. */
+  readonly hidden = new Set<string>();
+  describesBrokers = true;
+  partitionBytes = 0;
+
+  override async fetchMetadata() {
+    const metadata = await super.fetchMetadata();
+    for (const name of this.hidden) metadata.topics.delete(name);
+    return { ...metadata, brokers: new Map([[1, {}]]) };
+  }
+
+  override async send(api, request, options) {
+    switch (api.name) {
+      case "DescribeConfigs":
+        return { results: request.resources.map((it) => this.#describe(it)) };
+      case "DescribeLogDirs":
+        return { results: this.describesBrokers ? [this.#listFiles()] : [] };
+      case "ListGroups": {
+        const groups = [...this.groups.keys()].map((groupId) => (
+          { groupId, protocolType: "consumer", groupState: "Empty" }
+        ));
+        return { errorCode: 0, groups };
+      }
+      case "OffsetFetch":
+        return { groups: request.groups.map((it) => this.#listOffsets(it)) };
+      default:
+        return await super.send(api, request, options);
+    }
+  }
+
+  #describe({ resourceName }) {
+    const values = { ...DEFAULTS, ...this.configs.get(resourceName) };
+    const configs = Object.entries(values).map(([name, value]) => (
+      { name, value, configSource: 1 }
+    ));
+    return { resourceName, errorCode: 0, configs };
+  }
+
+  #listFiles() {
+    const topics = [...this.topics].map(([name, { partitions }]) => ({
+      name,
+      partitions: partitions.map((_, partitionIndex) => (
+        { partitionIndex, sizeBytes: this.partitionBytes }
+      )),
+    }));
+    return { logDir: "/var/lib/kafka", topics };
+  }
+
+  #listOffsets({ groupId }) {
+    const topics = [...this.groups.get(groupId)].map(
+      ([key, committedOffset]) => {
+        const [name, partition] = key.split("/");
+        const partitionIndex = Number(partition);
+        return {
+          name,
+          partitions: [{ partitionIndex, committedOffset, errorCode: 0 }],
+        };
+      },
+    );
+    return { groupId, errorCode: 0, topics };
+  }
+}

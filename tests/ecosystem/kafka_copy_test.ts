@@ -236,6 +236,7 @@ async function checkGroups(kafka, source, target): Promise<void> {
         name,
         state: name === "open" ? "behind" : "current",
         hasMembers: name === "modern",
+        isStopped: false,
       }
     )),
   );

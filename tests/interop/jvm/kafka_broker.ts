@@ -82,29 +82,38 @@ export async function startKafkaBroker(
   assert.ok(formatted.success, new TextDecoder().decode(formatted.stderr));
 
   const log = join(directory, "broker.log");
-  const child = new Deno.Command("java", {
-    args: [
-      `-Dorg.slf4j.simpleLogger.logFile=${log}`,
-      ...options.java ?? java,
-      "kafka.Kafka",
-      properties,
-    ],
-    stdout: "null",
-  }).spawn();
-  let hasExited = false;
-  const exited = child.status.then(() => void (hasExited = true));
-  stack.defer(() => {
-    if (!hasExited) child.kill("SIGKILL");
-    return exited;
-  });
-  await until("Kafka listens", () => {
-    if (hasExited) assert.fail(`Kafka exited: ${Deno.readTextFileSync(log)}`);
-    return isListening(port);
-  }, START_TIMEOUT_MS);
+  const args = [...options.java ?? java, "kafka.Kafka", properties];
+  const { pid } = stack.use(await startJavaServer({ args, port, log }));
   const resources = stack.move();
   return {
     port,
     address,
+    pid,
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
+}
+
+/** Starts a JVM that writes to `log`, and waits until it listens. Disposal kills it. */
+export async function startJavaServer(
+  { args, port, log }: { args: string[]; port: number; log: string },
+): Promise<AsyncDisposable & { readonly pid: number }> {
+  const child = new Deno.Command("java", {
+    args: [`-Dorg.slf4j.simpleLogger.logFile=${log}`, ...args],
+    stdout: "null",
+  }).spawn();
+  let hasExited = false;
+  const exited = child.status.then(() => void (hasExited = true));
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => {
+    if (!hasExited) child.kill("SIGKILL");
+    return exited;
+  });
+  await until("the server listens", () => {
+    if (hasExited) assert.fail(`Java exited: ${Deno.readTextFileSync(log)}`);
+    return isListening(port);
+  }, START_TIMEOUT_MS);
+  const resources = stack.move();
+  return {
     pid: child.pid,
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
   };

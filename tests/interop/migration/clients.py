@@ -151,8 +151,9 @@ class Broker:
             **(settings or {}),
         })
 
-    def create(self, topic, partitions=1, configs=None):
-        wait_for_all(self.admin.create_topics([NewTopic(topic, partitions, config=configs or {})]))
+    def create(self, topic, partitions=1, configs=None, replicas=-1):
+        new = NewTopic(topic, partitions, replicas, config=configs or {})
+        wait_for_all(self.admin.create_topics([new]))
         self._until_served(topic, partitions)
 
     def grow(self, topic, partitions):
@@ -166,9 +167,9 @@ class Broker:
     def trim(self, topic, partition, offset):
         wait_for_all(self.admin.delete_records([TopicPartition(topic, partition, offset)]))
 
-    def write(self, topic, values, partition=0, outcome=None, repeat=1):
+    def write(self, topic, values, partition=0, outcome=None, repeat=1, settings=None):
         """Writes each value, repeated `repeat` times. With an outcome, uses a transaction."""
-        writer = self.writer(outcome and {"transactional.id": f"write-{topic}"})
+        writer = self.writer({"transactional.id": f"write-{topic}"} if outcome else settings)
         if outcome:
             writer.begin()
         for value in values:

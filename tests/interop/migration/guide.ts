@@ -11,7 +11,8 @@ export async function followGuide({ source, sourceAddress }: Migration) {
       await source.call("write", { topic, partition, values });
     }
   }
-  await source.call("commit", { group: "billing", topic: "orders", offset: 7 });
+  const group = { group: "billing", topic: "orders", reset: "earliest" };
+  await source.call("consume", { ...group, count: 7 });
   await runPage("docs/kafka.md", {
     before: [
       "proglog certs init",

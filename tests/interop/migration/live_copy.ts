@@ -232,8 +232,9 @@ export async function reportConflicts(migration: Migration): Promise<void> {
   await source.call("delete", { topics: ["late"] });
   await source.call("create", { topic: "late", partitions: 2 });
   await source.call("write", { topic: "late", partition: 1, values });
-  // Records are deleted before they are copied.
+  // Records are deleted before they are copied, while a group on the target waits for them.
   const { "old/0": end } = await source.offsets(["old"]);
+  await target.call("commit", { group: "waiting", topic: "old", offset: end });
   await source.call("write", { topic: "old", values });
   await source.call("trim", { topic: "old", partition: 0, offset: end + 1 });
   // A producer has stayed on the source, while another writes to the target.

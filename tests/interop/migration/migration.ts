@@ -19,8 +19,8 @@ export class Migration {
   }
 
   /** Starts `proglog copy --follow` for all topics. */
-  follow(): RunningCopy {
-    return new RunningCopy(this.#spawnCopy(["--follow"]));
+  follow(flags: readonly string[] = []): RunningCopy {
+    return new RunningCopy(this.#spawnCopy(["--follow", ...flags]));
   }
 
   #spawnCopy(flags: readonly string[], pattern?: string): Deno.ChildProcess {

@@ -23,7 +23,7 @@ import { Partition, SHORT_RETENTION } from "./migration_world.ts";
 import { ModelSource } from "./model_source.ts";
 
 const SEED_COUNT = Number(
-  Deno.env.get("MIGRATION_SEEDS") ?? scale({ small: 8, full: 500 }),
+  Deno.env.get("MIGRATION_SEEDS") ?? scale({ small: 12, full: 500 }),
 );
 const ACTION_COUNT = 30;
 const LONG_RETENTIONS = ["-1", `${30 * DAY_MS}`];
@@ -126,7 +126,7 @@ class Migration {
         () => this.switched.has(topic) && this.moved.add(topic),
       ],
       "try a consumer": [1, () => this.#consumeTarget(partition, group, count)],
-      "try a producer": [0.5, () => partition.writeToTarget(count)],
+      "try a producer": [1, () => partition.writeToTarget(count)],
       "write late": [0.5, () => partition.writeToSource(count)],
       "purge the source": [
         2,
@@ -183,10 +183,8 @@ class Migration {
     partition.purgedOffset = Math.max(partition.purgedOffset, before);
   }
 
-  /** Does what the first problem of the last run advises. */
+  /** Does what the first problem of a run advises. */
   async followRemedy(): Promise<void> {
-    if (this.problems.length === 0) return;
-    // The operator stops the readers, and reads the advice again.
     await this.copy();
     const [{ name, message } = { message: "" }] = this.problems;
     this.trace.push(`  remedy: ${message}`);

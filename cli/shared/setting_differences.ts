@@ -14,7 +14,11 @@ const SETTINGS = {
     remedy: "Copy the file to all nodes, and start each with --tokens-file",
   },
   limits: { noun: "limits", remedy: "Give all nodes the same --limit options" },
-  ca: { noun: "CA certificates", remedy: "Copy ca.pem to all nodes" },
+  ca: {
+    noun: "CA certificates",
+    remedy:
+      "Copy ca.pem to all nodes, with certificates that one of its CAs has issued",
+  },
 } as const;
 
 /** The part of a node's status that is compared. Versions before 0.7.0 have no digests. */

@@ -6,7 +6,13 @@ import type {
 } from "../cluster/replica_status.ts";
 import type { Clock } from "../env.ts";
 import type { ProglogError } from "../errors.ts";
-import { DEFAULT_LOG_ID, type LogIndex, logIndex, NO_LOG } from "../ids.ts";
+import {
+  DEFAULT_LOG_ID,
+  type LogIndex,
+  logIndex,
+  NO_LOG,
+  type Term,
+} from "../ids.ts";
 import { describeDamage } from "../log/damage.ts";
 import type { Entry } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
@@ -49,7 +55,10 @@ export function getReplicaStatus(
       ...peer,
       silentMs: peer.silentMs + idleMs,
       ...estimateLag({ log, pendingEntries }, {
-        matchIndex: peer.matchIndex,
+        // The log of a silent peer is unknown, except that it lacks this term.
+        matchIndex: peer.isHeard
+          ? peer.matchIndex
+          : findTermStart(log, raft.term),
         nowMs,
       }),
       blockedBy: missing.mayExist && peer.state === "snapshot"
@@ -59,6 +68,17 @@ export function getReplicaStatus(
     lastSyncMs: worker.syncer.lastSyncMs,
     possibleLoss: findPossibleLoss(sections.logs, loop.raft.forcedElections),
   };
+}
+
+/** Returns the index that precedes the entries of the latest term. */
+function findTermStart(log: Log, term: Term): LogIndex {
+  let [low, high] = [log.firstIndex - 1, log.lastIndex as number];
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2);
+    if (log.termAt(logIndex(middle)) === term) high = middle - 1;
+    else low = middle;
+  }
+  return logIndex(low);
 }
 
 /**

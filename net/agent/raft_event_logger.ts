@@ -33,6 +33,8 @@ export class RaftEventLogger {
   /** The leader that a joining node logs as soon as it knows its name. */
   #unnamedLeaderId: NodeId | undefined;
   #isCampaigning = false;
+  /** Whether this node is the last leader that it has known. */
+  #hasLed = false;
   /** The last explanation of a blocked election since a leader was known. */
   #blockedReason: string | undefined;
   /** The number of ignored messages, keyed by reason and sender. */
@@ -52,6 +54,7 @@ export class RaftEventLogger {
       case "leader_changed":
         return this.#logLeaderChange(event.leaderId);
       case "stepped_down":
+        this.#hasLed = true;
         return logger.warn(LOG_MESSAGES.steppedDown, {
           reason: getStepDownReason(event),
           term: this.#getView()?.term,
@@ -111,6 +114,9 @@ export class RaftEventLogger {
   /** Returns the reason for a campaign. Only a transfer skips the pre-vote. */
   #describeCampaign(firstRole: "pre_candidate" | "candidate"): string {
     if (this.#lastLeaderId === undefined) return "no leader";
+    if (this.#hasLed && firstRole === "pre_candidate") {
+      return "no leader since this node stepped down";
+    }
     const leader = this.#getMemberName(this.#lastLeaderId);
     return firstRole === "candidate"
       ? `${leader} is transferring leadership`
@@ -124,6 +130,7 @@ export class RaftEventLogger {
     if (leaderId === undefined) {
       return this.#logger.debug("no leader is known", { term: view?.term });
     }
+    this.#hasLed = false;
     this.#lastLeaderId = leaderId;
     this.#blockedReason = undefined;
     this.#isCampaigning = false;

@@ -196,7 +196,14 @@ function checkNode(
     )];
   }
   const findings = toFindings(name, status, checkNodeStatus(status, nowMs));
-  if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
+  if (progress !== undefined && Number(progress.silentMs) > LAG_MS_MAX) {
+    findings.push(createWarning(
+      `is running, but has not responded to the leader for ${
+        formatDuration(Number(progress.silentMs))
+      }`,
+      "Check the network between the nodes, and that each trusts the other's certificates: the logs of both name the cause",
+    ));
+  } else if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
     findings.push(createWarning(
       `is ${progress.lagRecords} records (${
         formatDuration(Number(progress.lagMs))

@@ -120,6 +120,21 @@ Deno.test("status() on the leader reports each follower's lag and contact", asyn
   await world.stopAll();
 });
 
+Deno.test("status() counts the lag of a silent peer from the start of the term", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
+  const former = await world.leader();
+  await world.produce(former, ["old"]);
+  await world.time.run(60_000);
+  world.crash(former.id);
+  const leader = await world.leader();
+  await world.produce(leader, ["x", "y"]);
+  const { lagRecords, lagMs } = leader.replica.status().followers
+    .find(({ id }) => id === former.id);
+  assert.equal(lagRecords, 2);
+  assert(lagMs < 60_000, `${lagMs}`);
+  await world.stopAll();
+});
+
 Deno.test("status() succeeds if an entry that a follower lacks is damaged", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"], {
     segmentBytesMax: 364,

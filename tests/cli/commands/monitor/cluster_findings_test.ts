@@ -82,3 +82,16 @@ Deno.test("countToleratedFailures() omits a voter whose certificate has expired"
   assert.equal(count(undefined), 1);
   assert.equal(count({ kind: "server_certificate" }), 0);
 });
+
+Deno.test("findProblems() does not say that a node catches up if the leader cannot reach it", () => {
+  const status = create(GetStatusResponseSchema, {
+    diskFreeBytes: 10n ** 12n,
+    logs: [{}],
+  });
+  const progress = { lagRecords: 5n, lagMs: 300_000n, silentMs: 300_000n };
+  const nodes = [{ name: "n1", role: "voter", status, progress }];
+  const [finding] = findProblems({ nodes, leader: "n2" } as never, 0)
+    .filter(({ node }) => node === "n1");
+  assert.match(finding.problem, /has not responded to the leader for 5 min/);
+  assert.match(finding.remedy, /certificates/);
+});

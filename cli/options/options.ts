@@ -202,6 +202,8 @@ export interface ClientOptions {
   readonly isConfirmed?: boolean;
   /** Whether to suppress the warnings about slow or unreachable agents. */
   readonly isQuiet?: boolean;
+  /** Whether reads go to `addrs` first, as local reads do. */
+  readonly readsFromAddrs?: boolean;
   /**
    * The span of the running command, if tracing is enabled (see
    * command_trace.ts).

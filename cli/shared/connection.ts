@@ -41,6 +41,7 @@ export async function withClient<T>(
     timeoutMs,
     clusterId,
     trace,
+    readsFromAddrs: options.readsFromAddrs,
     ...createLevelRaiseHooks(options),
     ...(!isQuiet &&
       { onUnreachable: delayReports(reportOutage, WARNING_DELAY_MS) }),

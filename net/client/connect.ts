@@ -6,6 +6,7 @@ import { requireEndpoint } from "../../core/address.ts";
 import {
   callback,
   type Checks,
+  flag,
   invalidArgumentError,
   limit,
   listOf,
@@ -121,6 +122,11 @@ export interface ClientOptions {
    */
   readonly onDial?: () => void;
   /**
+   * Whether reads go to `addrs` first, instead of to the followers.
+   * @internal
+   */
+  readonly readsFromAddrs?: boolean | undefined;
+  /**
    * The parent span of all calls that the client makes.
    * @internal
    */
@@ -144,6 +150,7 @@ const CLIENT_OPTION_CHECKS = {
   ),
   traceparent: optional(callback<() => string | undefined>()),
   onDial: optional(callback<() => void>()),
+  readsFromAddrs: optional(flag),
   trace: optional((value) => value as Trace),
 } satisfies Checks<ClientOptions>;
 
@@ -207,6 +214,7 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
     timeoutMs,
     reconnectTimeoutMs: options.timeoutMs ?? Infinity,
     clusterId: options.clusterId,
+    readsFromAddrs: options.readsFromAddrs,
     onFeatureLevelRaise: options.onFeatureLevelRaise ?? warnOfLevelRaise,
     confirmFeatureLevelRaise: options.confirmFeatureLevelRaise,
     clock,

@@ -89,13 +89,20 @@ export type CallKind = "write" | "read" | "node";
  * Orders the servers for each call, and balances reads across the followers.
  */
 export class ServerPicker {
+  readonly #readsFromAddrs: boolean;
   #readCount = 0;
+
+  constructor(options: { readonly readsFromAddrs?: boolean | undefined } = {}) {
+    this.#readsFromAddrs = options.readsFromAddrs ?? false;
+  }
 
   /** Returns all addresses in the order in which to try them. */
   order(kind: CallKind, endpoints: Endpoints): string[] {
     const addresses = allAddresses(endpoints);
     const { followers, seeds } = endpoints;
-    if (kind === "node") return [...new Set([...seeds, ...addresses])];
+    if (kind === "node" || (kind === "read" && this.#readsFromAddrs)) {
+      return [...new Set([...seeds, ...addresses])];
+    }
     if (kind !== "read" || followers.length === 0) return addresses;
     const startIndex = this.#readCount % followers.length;
     this.#readCount += 1;

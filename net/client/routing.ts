@@ -62,6 +62,8 @@ export interface PoolOptions {
    * server list, until a server has responded.
    */
   readonly locate?: Locate | undefined;
+  /** Whether reads go to `addresses` first, instead of to the followers. */
+  readonly readsFromAddrs?: boolean | undefined;
   readonly dial: ClientDial;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -82,7 +84,7 @@ export class ConnectionPool {
   readonly #connections: Connections;
   readonly #discovery: ServerDiscovery;
   readonly #locate: Locate | undefined;
-  readonly #picker = new ServerPicker();
+  readonly #picker: ServerPicker;
   readonly #leaderListeners = new Set<(leader: string) => void>();
   readonly #partitionListeners = new Set<PartitionListener>();
   #endpoints: Endpoints;
@@ -102,6 +104,7 @@ export class ConnectionPool {
   constructor(options: PoolOptions) {
     this.#scheduler = options.scheduler;
     this.#locate = options.locate;
+    this.#picker = new ServerPicker(options);
     this.#connections = new Connections(options);
     const connections = this.#connections;
     this.#discovery = new ServerDiscovery({ ...options, connections });

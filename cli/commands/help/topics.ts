@@ -53,8 +53,8 @@ A record is acknowledged when a majority of the nodes has it on disk. The
   linearizable   every record acknowledged before the read began, from any
                  node, unless an open transaction withholds it (default)
   leader         the same, but from the leader only
-  local          the records on the contacted node: may be stale, but works
-                 without a majority
+  local          the records on the node at --addr, or on another if it fails:
+                 may be stale, but works without a majority
 
 Every read stops at the first record of an open Kafka transaction, and omits the
 later records of all producers. The command then prints a notice.

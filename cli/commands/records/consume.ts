@@ -129,7 +129,7 @@ function declareConsumeCommand() {
     .addOption(
       new Option(
         "--consistency <level>",
-        "local (any server, may lag), linearizable (every acknowledged record, up to an open transaction), or leader (the same, from the leader)",
+        "local (the node at --addr, may lag), linearizable (every acknowledged record, up to an open transaction), or leader (the same, from the leader)",
       ).choices(["local", "leader", "linearizable"]).default("linearizable"),
     )
     .addOption(
@@ -309,7 +309,11 @@ async function consume(command: ConsumeCommand): Promise<void> {
     const translation = translate === undefined
       ? undefined
       : { command: translate, printer, shutdown };
-    await withClient(readClientOptions(command), (client, onWarning) => {
+    const connection = {
+      ...readClientOptions(command),
+      readsFromAddrs: consistency === "local",
+    };
+    await withClient(connection, (client, onWarning) => {
       const task = {
         options,
         range: { ...range, onWarning },

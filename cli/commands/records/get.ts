@@ -34,7 +34,7 @@ export function getCommand(): AnyCommand {
     .addOption(
       new Option(
         "--consistency <level>",
-        "local (any server, may lag), linearizable (every acknowledged record, up to an open transaction), or leader (the same, from the leader)",
+        "local (the node at --addr, may lag), linearizable (every acknowledged record, up to an open transaction), or leader (the same, from the leader)",
       ).choices(["local", "leader", "linearizable"]).default("linearizable"),
     )
     .addOption(
@@ -58,7 +58,7 @@ export function getCommand(): AnyCommand {
       const onWithheld = (count: number): void =>
         printWithheldNotice(topic ?? log, count);
       const record = await withClient(
-        options,
+        { ...options, readsFromAddrs: consistency === "local" },
         (client): Promise<LogRecord> =>
           topic === undefined
             ? client.get(key, { log, consistency, onWithheld })

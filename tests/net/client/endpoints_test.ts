@@ -104,3 +104,10 @@ Deno.test("order() lists every other server once as a fallback", () => {
   const order = new ServerPicker().order("read", endpoints("a", "seed*", "c"));
   assert.deepEqual(order, ["a", "c", "seed"]);
 });
+
+Deno.test("order() sends reads to the given addresses first if asked to", () => {
+  const picker = new ServerPicker({ readsFromAddrs: true });
+  const known = endpoints("a", "b*", "seed");
+  assert.deepEqual(picker.order("read", known), ["seed", "b", "a"]);
+  assert.equal(picker.order("write", known)[0], "b");
+});

@@ -54,6 +54,8 @@ const QUOTAS = {
   access_entry: { cost: 1_000 },
   /** Bytes that are searched for the state of a Durable Stream. */
   stream_search: { cost: 256 * 1024, resumedMax: 16 },
+  /** Blocks of packs that are searched for a key. A block may have thousands of runs. */
+  key_search: { cost: 4, isTimed: true, resumedMax: 16, isEager: true },
   /** Large messages that are encoded as JSON. */
   json: { cost: 1 },
   /** Batches of a replay, a repair or a deletion of files. */

@@ -22,6 +22,11 @@ const KEYS = [...COLLIDING_KEYS, ..."abcdefghijklmnopqrst"];
 
 /** Log 1 of `CompactedLogs`, as a replica reads it. */
 class ModelLog {
+  slicer = {
+    yieldIfDue: () => undefined,
+    deferIfDue: () => undefined,
+    charge: () => undefined,
+  };
   readonly id = 1;
   readonly logs = new CompactedLogs({
     tombstoneAgeMs: Infinity,
@@ -129,7 +134,7 @@ class ModelLog {
       packs,
       unpackedKeys,
       signal,
-      slicer: { yieldIfDue: () => undefined },
+      slicer: this.slicer,
     } as unknown as KeyLookup);
     return batch && toModelRecords(batch, batch.buffer)[0];
   }
@@ -275,6 +280,19 @@ Deno.test("findLatestByKey() finds every key in a table of many pages", async ()
   for (const [n, key] of keys.entries()) {
     assert.equal((await log.find(key))?.offset, n);
   }
+});
+
+Deno.test("findLatestByKey() searches no block while the budget of the turn is spent", async () => {
+  const log = new ModelLog();
+  log.logs.append(1, [["key", "value"]]);
+  await log.logs.pack();
+  const events = [];
+  const nextTurn = () => ({ cold: Promise.resolve() });
+  log.slicer.deferIfDue = () =>
+    events.push("ask") === 1 ? nextTurn() : undefined;
+  log.slicer.charge = () => events.push("search");
+  assert.equal((await log.find("key"))?.offset, 0);
+  assert.deepEqual([events[1], events.at(-1)], ["ask", "search"]);
 });
 
 Deno.test("findLatestByKey() never returns an older value for one that it cannot read", async () => {

@@ -9,6 +9,7 @@ import { ProglogError } from "../../../errors.ts";
 import { type Offset, offset } from "../../../ids.ts";
 import { hasKey } from "../../../log/record/key_filter.ts";
 import { RecordCursor } from "../../../log/record/record_walk.ts";
+import type { BlockRange } from "../../../pack/block_cache.ts";
 import { summarizeProgress } from "../../../pack/compaction/progress.ts";
 import {
   findKeyBlocks,
@@ -43,7 +44,7 @@ export interface KeyLookup {
   readonly signal: AbortSignal;
   /** Waits for a read that may need the archive. Defaults to `waitForRead`. */
   readonly wait?: (read: Cold, signal: AbortSignal) => Promise<void>;
-  readonly slicer: Pick<TimeSlicer, "yieldIfDue">;
+  readonly slicer: Pick<TimeSlicer, "yieldIfDue" | "deferIfDue" | "charge">;
 }
 
 /** The number of tables that a lookup searches before it may yield. */
@@ -202,18 +203,32 @@ class KeySearch {
       findKeyBlocks(packs.cache, blocks, this.#hash)
     );
     for (const first of numbers.reverse()) {
-      const runs = await this.#whenWarm(() =>
-        packs.readBlock(extent, range, { ...blocks, first, last: first })
+      const block = { ...blocks, first, last: first };
+      const found = await this.#whenWarm(() =>
+        this.#findInBlock(extent, range, block)
       );
-      for (const { records, baseOffset } of runs.map(decodeRun).reverse()) {
-        const found = this.#findInRecords(
-          new RecordCursor(records),
-          baseOffset,
-        );
-        if (found !== undefined) return found;
-      }
+      if (found !== undefined) return found;
     }
     await this.#yieldPeriodically();
+    return undefined;
+  }
+
+  /** Searches one block, unless the lookups of this turn have used up their budget. */
+  #findInBlock(
+    extent: Extent,
+    range: OffsetRange,
+    block: BlockRange,
+  ): number | undefined | Cold {
+    const { packs, slicer } = this.#lookup;
+    const runs = slicer.deferIfDue("key_search") ??
+      packs.readBlock(extent, range, block);
+    if (isCold(runs)) return runs;
+    slicer.charge("key_search", 1);
+    for (const run of runs.reverse()) {
+      const { records, baseOffset } = decodeRun(run);
+      const found = this.#findInRecords(new RecordCursor(records), baseOffset);
+      if (found !== undefined) return found;
+    }
     return undefined;
   }
 

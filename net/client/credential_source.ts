@@ -18,7 +18,8 @@ const ROTATION_GRACE_MS = 5_000;
 
 /**
  * The current credentials of a client. While the files are unusable, as they are in
- * the middle of a rotation, the previous credentials remain in use.
+ * the middle of a rotation, the previous credentials remain in use. A usable CA file
+ * always applies.
  */
 export class CredentialSource {
   readonly #options: CredentialOptions;
@@ -132,14 +133,32 @@ export class CredentialSource {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       this.#reloadError = error;
+      this.#reloadCa();
     }
     if (this.#state !== previousState) this.#changedMs = nowMs;
+  }
+
+  /** Reloads the CA file alone, so that an unusable key or token keeps no removed CA. */
+  #reloadCa(): void {
+    const { tls: files } = this.#options;
+    const { tls } = this.#credentials;
+    if (tls === undefined || files === undefined || !("caFile" in files)) {
+      return;
+    }
+    try {
+      const caOnly = { tls: { caFile: files.caFile } };
+      const { ca } = loadCredentials(caOnly, this.#clock.wallMs()).tls!;
+      this.#credentials = { ...this.#credentials, tls: { ...tls, ca } };
+    } catch (error) {
+      // `#reloadError` already has the failure of the files.
+      if (!isProglogError(error)) throw error;
+    }
   }
 
   /** A string that differs whenever the result of reading the TLS files does. */
   get #state(): string {
     const { tls } = this.#credentials;
-    return this.#reloadError?.message ?? `${tls?.cert}${tls?.ca}`;
+    return `${this.#reloadError?.message ?? tls?.cert}${tls?.ca}`;
   }
 
   /** Throws if the certificate has expired, which an agent would not explain. */

@@ -46,7 +46,8 @@ Deno.test("CredentialSource keeps the previous certificate until a rotation is c
     ], ["keyFile", 50]]
   ) {
     files.renew(name, length);
-    assert.deepEqual(await files.connectAfter(1_000), previous);
+    const { cert, key } = await files.connectAfter(1_000);
+    assert.deepEqual([cert, key], [previous.cert, previous.key]);
   }
   files.renew("keyFile");
   const current = await files.connectAfter(20 * DAY_MS);
@@ -117,4 +118,16 @@ Deno.test("CredentialSource names its expired intermediate CA if the server clos
     code: "unauthenticated",
     message: /its CA .*CN=Issuing CA expired on/,
   });
+});
+
+Deno.test("CredentialSource drops a removed CA although the key file is unusable", async () => {
+  using files = setUp();
+  const tls = await files.connectAfter(0);
+  files.renew("keyFile", 50);
+  files.advance(1_000);
+  assert.equal(files.source.isReplaced(tls), false);
+  files.renew("caFile");
+  files.advance(1_000);
+  assert.ok(files.source.isReplaced(tls) && files.source.hasLostCa(tls));
+  assert.notEqual((await files.connectAfter(0)).ca, tls.ca);
 });

@@ -71,11 +71,7 @@ for (const version of ["1.1.1", "2.4.1", "2.8.2"]) {
 
         const configs = { "message.format.version": "0.10.2" };
         await source.call("create", { topic: "old", replicas: 1, configs });
-        await source.call("write", {
-          topic: "old",
-          values: ["a"],
-          settings: { "enable.idempotence": false },
-        });
+        await source.call("write_old", { topic: "old", value: "a" });
         const plan = await migration.copy(1, { flags: ["--dry-run"] });
         assert.match(plan.problems[0].message, /message formats 0 and 1/);
         await migration.copy(0, { flags: ["--exclude", "old"] });

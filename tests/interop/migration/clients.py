@@ -167,9 +167,9 @@ class Broker:
     def trim(self, topic, partition, offset):
         wait_for_all(self.admin.delete_records([TopicPartition(topic, partition, offset)]))
 
-    def write(self, topic, values, partition=0, outcome=None, repeat=1, settings=None):
+    def write(self, topic, values, partition=0, outcome=None, repeat=1):
         """Writes each value, repeated `repeat` times. With an outcome, uses a transaction."""
-        writer = self.writer({"transactional.id": f"write-{topic}"} if outcome else settings)
+        writer = self.writer(outcome and {"transactional.id": f"write-{topic}"})
         if outcome:
             writer.begin()
         for value in values:
@@ -178,6 +178,12 @@ class Broker:
         if outcome:
             writer.end(outcome)
             self.settle([topic])
+
+    def write_old(self, topic, value):
+        """Writes a record that fits message format 1, which has no headers or producer IDs."""
+        writer = self.writer({"enable.idempotence": False})
+        writer.send(topic, value, 0)
+        writer.flush()
 
     def commit(self, group, topic, offset, partition=0, metadata=""):
         consumer = self.consumer(group)

@@ -3,6 +3,7 @@ import { ACCESS_MUTANTS } from "./access_mutants.ts";
 import { ACCESS_STATE_MUTANTS } from "./access_state_mutants.ts";
 import { ARCHIVE_MUTANTS } from "./archive_mutants.ts";
 import { CACHE_MUTANTS } from "./cache_mutants.ts";
+import { MIGRATION_MUTANTS } from "./migration_mutants.ts";
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { CLOCK_MUTANTS } from "./clock_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
@@ -98,6 +99,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACCESS_MUTANTS,
   ...TRANSACTION_COORDINATOR_MUTANTS,
   ...CACHE_MUTANTS,
+  ...MIGRATION_MUTANTS,
   ...CLIENT_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...CONSUMER_COORDINATOR_MUTANTS,

@@ -1,0 +1,34 @@
+/** Mutants with which a copy from Kafka loses records or positions. */
+import { type Mutant, mutant } from "./mutant.ts";
+
+const GENERATED_TEST = "tests/cli/commands/copy/kafka/migration_test.ts";
+const COPY_TEST = "tests/cli/commands/copy/kafka/cluster_copy_test.ts";
+const TOPIC = "cli/commands/copy/kafka/topic_copy.ts";
+
+export const MIGRATION_MUTANTS: readonly Mutant[] = [
+  mutant("import_nothing_into_a_used_group", GENERATED_TEST, {
+    file: "net/service/groups/import_offsets.ts",
+    find: "isClosed || groups.isOffsetUsed(identify(), logId);",
+    replace: "isClosed || groups.isUsed(groupId);",
+  }),
+  mutant("mirror_the_source_after_the_verdict", GENERATED_TEST, {
+    file: TOPIC,
+    find: 'return isSwitched ? "switched" : "mirroring";',
+    replace: 'return "mirroring";',
+  }),
+  mutant("release_retention_that_deletes_at_once", GENERATED_TEST, {
+    file: TOPIC,
+    find: "await this.countExpired(partition) > 0 ?",
+    replace: "await this.countExpired(partition) < 0 ?",
+  }),
+  mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
+    file: TOPIC,
+    find: "Math.min(min, offset), start);",
+    replace: "min, start);",
+  }),
+  mutant("skip_offsets_that_a_moved_group_waits_for", COPY_TEST, {
+    file: TOPIC,
+    find: "if (readers.length === 0) return;",
+    replace: "if (readers.length >= 0) return;",
+  }),
+];

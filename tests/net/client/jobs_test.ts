@@ -103,6 +103,27 @@ Deno.test("retryJobs() keeps the order of a key, whichever of its jobs died firs
     assert.deepEqual(runs, offsets);
   }));
 
+Deno.test("get() reports the new failure of a dead job that was retried", () =>
+  withJobsLog(async ({ client }) => {
+    const queue = client.queue(MAIL.log, { queue: MAIL.queue });
+    const endings = [
+      (job) => job.dead("old"),
+      (job) => job.retry({ reason: "new", afterMs: HOUR_MS }),
+    ];
+    const worker = queue.work((job) => endings.shift()(job));
+    const waitFor = (state) =>
+      until(
+        `the job is ${state}`,
+        async () => (await queue.get("a")).state === state,
+      );
+    await queue.add(1, { id: "a" });
+    await waitFor("dead");
+    await queue.retry("a");
+    await waitFor("retrying");
+    await worker.close();
+    assert.equal((await queue.get("a")).error, "new");
+  }));
+
 Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
   withJobsLog(async ({ client }) => {
     const { worker, running } = await fillQueue(client);

@@ -453,10 +453,11 @@ export class JobInspector {
       : 0;
     const isLastDeath = isDead && death?.isRetried === false &&
       (job.letter ?? death.letter) === death.letter;
-    // A later attempt may have failed without a stack.
+    // A later attempt may have failed without a stack, and a retry restarts the count.
+    const isBeforeRetry = earlierAttempts > 0 && stored?.isDead === true;
     const isLastFailure = isLastDeath || job.attempts === 0
       ? stored?.isDead
-      : stored?.attempts === job.attempts;
+      : stored?.attempts === job.attempts && !isBeforeRetry;
     const failure = isLastFailure ? stored : undefined;
     const attempts = isLastDeath
       ? death.attempts

@@ -8,17 +8,39 @@ FROM debian:12-slim
 # Health checks that were written for Kafka's images call nc or Kafka's scripts.
 RUN apt-get update && apt-get install -y --no-install-recommends netcat-openbsd \
     && rm -rf /var/lib/apt/lists/*
+COPY deploy/docker/proglog-entrypoint /usr/local/bin/proglog-entrypoint
+COPY deploy/docker/kafka-start /usr/local/bin/kafka-start
 COPY deploy/docker/kafka-probe /usr/local/bin/kafka-probe
-RUN for name in kafka-topics kafka-broker-api-versions kafka-cluster; do \
-      ln -s kafka-probe /usr/local/bin/$name && ln -s kafka-probe /usr/local/bin/$name.sh; \
-    done && ln -s kafka-probe /usr/local/bin/cub \
-    && install -d /opt/kafka /opt/bitnami/kafka \
+RUN cd /usr/local/bin \
+    && for name in kafka-topics kafka-broker-api-versions kafka-cluster; do \
+      ln -s kafka-probe $name && ln -s kafka-probe $name.sh; \
+    done \
+    && for name in kafka-server-start kafka-storage zookeeper-server-start; do \
+      ln -s kafka-start $name && ln -s kafka-start $name.sh; \
+    done \
+    && ln -s kafka-probe cub && ln -s kafka-probe rpk \
+    && ln -s kafka-start start-kafka.sh && ln -s kafka-start redpanda \
+    && install -d /opt/kafka /opt/bitnami/kafka /opt/bitnami/scripts/kafka /etc/kafka/docker \
     && ln -s /usr/local/bin /opt/kafka/bin && ln -s /usr/local/bin /opt/bitnami/kafka/bin
+# Services and Testcontainers edit Confluent's scripts, and write files for Kafka.
+RUN install -d -o 65532 -m 775 /etc/confluent/docker /etc/kafka \
+      /opt/kafka/config /opt/bitnami/kafka/config \
+    && for name in bash-config configure ensure; do \
+      install -o 65532 -m 775 /dev/null /etc/confluent/docker/$name; \
+    done
+# The entry points and start scripts of Apache's, Confluent's and Bitnami's images.
+RUN for path in /__cacert_entrypoint.sh /entrypoint.sh /opt/bitnami/scripts/kafka/entrypoint.sh; do \
+      ln -s /usr/local/bin/proglog-entrypoint $path; \
+    done \
+    && for path in /etc/kafka/docker/run /etc/confluent/docker/run /etc/confluent/docker/launch \
+      /run.sh /opt/bitnami/scripts/kafka/run.sh /opt/bitnami/scripts/kafka/setup.sh; do \
+      ln -s /usr/local/bin/kafka-start $path; \
+    done
 COPY --from=build /proglog /usr/local/bin/proglog
 # A new volume gets the mode of its mount point, and any user may run the container.
 RUN install -d -m 1777 /var/lib/proglog /var/lib/kafka /var/lib/kafka/data \
       /bitnami /bitnami/kafka /bitnami/kafka/data /kafka \
-      /tmp/kraft-combined-logs /tmp/kafka-logs \
+      /tmp/kraft-combined-logs /tmp/kafka-logs /var/lib/redpanda/data \
     && install -d /etc/proglog /var/cache/proglog
 # Group 0 may write to the volumes that Kafka's images have created.
 RUN echo proglog:x:65532:65532::/:/usr/sbin/nologin >> /etc/passwd \
@@ -36,5 +58,5 @@ VOLUME /var/lib/proglog
 EXPOSE 8400 8401/tcp 8401/udp 8402 9092
 # Checks only that the agent runs, because a restart cannot restore a lost quorum.
 HEALTHCHECK --start-period=5m CMD ["proglog", "status", "--check", "--live"]
-ENTRYPOINT ["proglog"]
+ENTRYPOINT ["proglog-entrypoint"]
 CMD ["agent", "--kafka-env"]

@@ -102,8 +102,8 @@ export interface AgentOptions {
   readonly kafkaDefaults?: boolean | undefined;
   /** Overrides whether `kafkaDefaults` creates topics on first use. */
   readonly createsTopics?: boolean | undefined;
-  /** Whether to grant topics, groups and transactions to the anonymous subject, once. */
-  readonly grantsAnonymous?: boolean | undefined;
+  /** The work that precedes the Kafka listeners of a node that replaces a Kafka broker. */
+  readonly kafkaSetup?: KafkaSetup | undefined;
   /** The rack whose Kafka consumers this node serves even as a follower. */
   readonly kafkaRack?: string | undefined;
   /** The time after which a SASL client must authenticate again. The default is never. */
@@ -236,4 +236,22 @@ export interface AgentOptions {
   readonly traces: { endpoint: string; ratio: number } | undefined;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
+}
+
+/** The state that a node establishes before it opens its Kafka listeners. */
+export interface KafkaSetup {
+  /** Whether to grant topics, groups and transactions to the anonymous subject, once. */
+  readonly grantsAnonymous: boolean;
+  /** The topics to create if they are missing. */
+  readonly topics: readonly DeclaredTopic[];
+  /** The message to log when all listeners are open. */
+  readonly readyMessage: string;
+}
+
+/** A topic that a node's configuration declares. */
+export interface DeclaredTopic {
+  readonly name: string;
+  readonly partitionCount: number;
+  /** Kafka's topic configuration, such as `cleanup.policy`. */
+  readonly configs: Readonly<Record<string, string>>;
 }

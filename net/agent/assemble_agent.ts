@@ -8,7 +8,7 @@ import type { Steps } from "../../core/timing/steps.ts";
 import { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { RootLogger } from "../telemetry/logger.ts";
 import type { AgentOptions } from "./agent_config.ts";
-import { afterGrants } from "./anonymous_access.ts";
+import { afterSetup } from "./kafka_setup.ts";
 import { ArchiveAccess } from "./archive_access.ts";
 import { type AssembledNode, assembleNode } from "./assemble_node.ts";
 import { UnfitLeaderTransfer } from "./unfit_leader.ts";
@@ -142,7 +142,8 @@ export function assembleAgent(
       certificates: () => security.chainExpiries,
     }),
   });
-  const kafkaPart = options.grantsAnonymous && afterGrants(kafka, node, host);
+  const kafkaPart = options.kafkaSetup &&
+    afterSetup(kafka, options.kafkaSetup, { node, host });
   const parts = [
     ...[http, stalls, memory, rates, security],
     // Like the RPC port, the Kafka port closes after the leadership transfer.

@@ -20,7 +20,7 @@ export function agentCommand(): AnyCommand {
   });
   const kafkaEnv = new Option(
     "--kafka-env",
-    "if KAFKA_LISTENERS or KAFKA_ADVERTISED_LISTENERS is set, replace a Kafka container: apply the KAFKA_* variables, and let anonymous clients use topics, groups and transactions",
+    "if KAFKA_LISTENERS or KAFKA_ADVERTISED_LISTENERS is set, or there are no certificates, replace a Kafka container: apply the KAFKA_* variables, and let anonymous clients use topics, groups and transactions",
   ).helpGroup("Kafka:");
   return addAgentOptions(command).addOption(commandLineOnly(kafkaEnv))
     .action(async (_, cmd) => {

@@ -2,21 +2,34 @@
  * `proglog agent --kafka-env`: configures an agent to take the place of a Kafka
  * container. Flags, PROGLOG_ variables and the config file override all that it sets.
  */
-import { existsSync, readFileSync, renameSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { VALIDITY_DAYS_MAX } from "../../../../certs/validation.ts";
 import { ProglogError } from "../../../../core/errors.ts";
+import type { KafkaSetup } from "../../../../net/agent/agent_config.ts";
 import { configDirectory } from "../../../../net/auth/security_files.ts";
+import { parseProperties } from "../../../../net/kafka_client/properties.ts";
 import { getAllVariables, getEnv } from "../../../../net/os/process.ts";
+import { getSystemCode } from "../../../../net/os/system_error.ts";
 import type { Logger } from "../../../../net/telemetry/logger.ts";
 import { optionSource, setOption } from "../../../options/commander.ts";
 import { applyFallback } from "../../../options/settings.ts";
 import type { AgentCommand } from "../agent_options.ts";
-import { translateKafkaVariables } from "./kafka_variables.ts";
+import {
+  type PropertiesFile,
+  translateKafkaVariables,
+} from "./kafka_variables.ts";
 import { chooseVolume, IMAGE_DATA_DIRECTORY } from "./volumes.ts";
 
 const FLAG = "--kafka-env";
+/** The variable with the path of server.properties. The image's entry point sets it. */
+const PROPERTIES_VARIABLE = "KAFKA_SERVER_PROPERTIES";
+/** The message that follows the listeners. Testcontainers waits for these phrases of Kafka. */
+const READY_MESSAGE =
+  "serving in place of Kafka ([KafkaServer id=1] started; Kafka Server started; Transitioning from RECOVERY to RUNNING)";
+const LOOPBACK_WARNING =
+  "no variable declares a listener, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, without TLS or a login, set KAFKA_LISTENERS=PLAINTEXT://:9092 and KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092";
 
 /**
  * Sets the command's options from the KAFKA_ variables, and creates certificates if there
@@ -27,8 +40,11 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   const isStandalone =
     values.join.length + values.startJoinAddrs.length === 0 &&
     (values.bootstrapExpect ?? 1) === 1;
-  const node = { hostName: hostname(), isStandalone };
-  const translation = translateKafkaVariables(getAllVariables(), node);
+  const isUnconfigured = isStandalone && hasNoConfiguration(command);
+  const node = { hostName: hostname(), isStandalone, isUnconfigured };
+  const { [PROPERTIES_VARIABLE]: path, ...environment } = getAllVariables();
+  const file = path ? readPropertiesFile(path) : undefined;
+  const translation = translateKafkaVariables(environment, node, file);
   if (translation === undefined) return undefined;
   const { settings, ignored, logDirectories, createsTopics } = translation;
   // The advertised addresses belong to the listeners of the same source.
@@ -48,6 +64,7 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
       "this node is a cluster of its own: it joins no ZooKeeper, controller or other broker",
     );
   }
+  if (translation.isLoopbackOnly) logger.warn(LOOPBACK_WARNING);
   if (ignored.length > 0) {
     logger.warn("ignoring Kafka variables", { names: ignored.join(", ") });
   }
@@ -58,10 +75,49 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
     setOption(command, "dataDir", { value: volume.directory, source: "cli" });
   }
   const lacksCa = !values.insecure && !existsSync(values.serverTlsCaFile);
+  const kafkaSetup: KafkaSetup = {
+    grantsAnonymous: !values.insecure,
+    topics: translation.topics,
+    readyMessage: READY_MESSAGE,
+  };
   return {
-    options: { grantsAnonymous: !values.insecure, createsTopics },
+    options: { kafkaSetup, createsTopics },
     ...isStandalone && lacksCa && await useOwnCertificates(command),
   };
+}
+
+/**
+ * Reports whether nothing suggests that the node is meant to run with certificates of its
+ * operator: no option for security or Kafka, no security file, and no data from such a run.
+ */
+function hasNoConfiguration(command: AgentCommand): boolean {
+  const { dataDir } = command.opts();
+  const hasOption = command.options.some((option) =>
+    /^(kafka-addr|insecure|tokens-file)$|tls|acl/.test(option.name()) &&
+    (command.getOptionValueSource(option.attributeName()) ?? "default") !==
+      "default"
+  );
+  return !hasOption && isEmpty(configDirectory(getEnv)) &&
+    (isEmpty(dataDir) || existsSync(join(dataDir, "certs")));
+}
+
+/** Reports whether a directory is empty or missing. An unreadable one is neither. */
+function isEmpty(directory: string): boolean {
+  try {
+    return readdirSync(directory).length === 0;
+  } catch (error) {
+    return getSystemCode(error) === "ENOENT";
+  }
+}
+
+function readPropertiesFile(path: string): PropertiesFile {
+  try {
+    return { path, properties: parseProperties(readFileSync(path)) };
+  } catch (cause) {
+    const message =
+      `Cannot read ${path}: mount a file there that the container's user can read`;
+    throw new ProglogError("invalid_argument", message, { cause });
+  }
 }
 
 /**
@@ -78,7 +134,7 @@ async function useOwnCertificates(command: AgentCommand) {
       renameSync(files.directory, own);
     } catch (cause) {
       const message =
-        `Cannot create ${own}: mount a volume that the container's user can write to, or set that user to the volume's owner`;
+        `Cannot create ${own}: use a named volume, or set \`user:\` to the volume's owner, which is "0" for a directory that Docker has created`;
       throw new ProglogError("disk_failed", message, { cause });
     }
   }

@@ -1,6 +1,11 @@
-/** Translates the variables of Kafka's container images into settings of an agent. */
+/**
+ * Translates the variables of Kafka's container images, and a broker's server.properties,
+ * into settings of an agent.
+ */
 import { ProglogError } from "../../../../core/errors.ts";
 import * as limits from "../../../../core/limits.ts";
+import { quoteName } from "../../../../core/names.ts";
+import type { DeclaredTopic } from "../../../../net/agent/agent_config.ts";
 import { isKubernetesServiceVariable } from "../../../options/environment.ts";
 import type { Fallback } from "../../../options/settings.ts";
 
@@ -12,7 +17,7 @@ type Listeners = Map<string, { host: string; port: string }>;
 const SECURITY_KEY =
   /(^|[_.])(SSL|TLS|SASL|AUTHORIZER|SUPER.USERS|PRINCIPAL.BUILDER|CLIENT_(USERS|PASSWORDS))([_.]|$)/;
 const SECURITY_REASON =
-  "asks for security that would not be enforced: these variables configure only plaintext for anonymous clients. Remove it, or set the command to `agent` and use --kafka-addr with certificates";
+  "asks for security that would not be enforced: this mode offers only plaintext for anonymous clients. Remove it, or set the command to `agent` and use --kafka-addr with certificates";
 const CLUSTER_REASON =
   "indicates several Kafka servers, but this node would be a cluster of its own. For a single broker, remove the variable. For a cluster, start from deploy/compose/three-nodes.yaml";
 /** The numeric keys, each with an option and a unit. The first key of an option prevails. */
@@ -27,15 +32,62 @@ const NUMERIC_KEYS = [
   ["TRANSACTIONAL_ID_EXPIRATION_MS", "transactional-id-expiry", "ms"],
   ["OFFSETS_RETENTION_MINUTES", "group-expiry", "m"],
 ] as const;
+/** The authorizers that Kafka includes. Another class may have rules of its own. */
+const BUILT_IN_AUTHORIZER =
+  /^(org\.apache\.)?kafka\.[\w.]+\.(Standard|Acl|SimpleAcl)Authorizer$/;
+/** An element of KAFKA_CREATE_TOPICS: NAME:PARTITIONS[:REPLICAS[:POLICY]]. */
+const DECLARED_TOPIC =
+  /^([\w.-]+):([1-9]\d*)(?::\d+(?::(compact|delete|compact,delete|delete,compact)?)?)?$/;
+/** Matches whitespace, or a comma that is not part of a cleanup policy. */
+const TOPIC_SEPARATOR = /\s|,(?!(?:compact|delete)(?![\w.:-]))/;
+
+/** The facts about a node on which the translation depends. */
+export interface NodeFacts {
+  readonly hostName: string;
+  /** Whether the node joins no other node. */
+  readonly isStandalone: boolean;
+  /** Whether the node has no certificates, so that it cannot start without a listener. */
+  readonly isUnconfigured: boolean;
+}
+
+/** A broker's server.properties. */
+export interface PropertiesFile {
+  readonly path: string;
+  readonly properties: ReadonlyMap<string, string>;
+}
+
+/** The agent's equivalent of a broker's configuration. */
+export interface Translation {
+  readonly settings: Settings;
+  readonly topics: readonly DeclaredTopic[];
+  readonly createsTopics: boolean;
+  readonly logDirectories: readonly string[];
+  /** Whether nothing declares a listener, so that the node has only one on loopback. */
+  readonly isLoopbackOnly: boolean;
+  /** Whether a server that may also serve other brokers coordinates this one. */
+  readonly hasExternalController: boolean;
+  /** The names of the variables and properties that have no effect. */
+  readonly ignored: readonly string[];
+}
+
+/** A variable or a property. Its origin is its name, and for a property also the file. */
+interface Variable extends Fallback {
+  readonly name: string;
+}
 
 /** The broker's variables by key, which is the name without KAFKA_ or KAFKA_CFG_. */
-class Variables extends Map<string, Fallback> {
+class Variables extends Map<string, Variable> {
   readonly used = new Set<string>();
 
   /** Returns the elements of a variable, which then no longer counts as ignored. */
   use(key: string): string[] {
     this.used.add(key);
     return this.get(key)?.text.split(/\s*,\s*/).filter(Boolean) ?? [];
+  }
+
+  /** Returns the key that declares the listeners. It may be unset. */
+  get listenersKey(): string {
+    return this.has("LISTENERS") ? "LISTENERS" : "ADVERTISED_LISTENERS";
   }
 
   /** Throws an error about a variable. It omits the value, which may be a secret. */
@@ -46,40 +98,120 @@ class Variables extends Map<string, Fallback> {
 }
 
 /**
- * Returns the translation, or undefined if no variable declares a listener. Throws
- * `invalid_argument` if the agent would not do what the variables ask for.
+ * Translates the variables and the properties that they do not override. Returns undefined
+ * if they declare no listener and the node can start without one. Throws
+ * `invalid_argument` if the agent would not do what they ask for.
  */
 export function translateKafkaVariables(
   environment: Readonly<Record<string, string>>,
-  node: { readonly hostName: string; readonly isStandalone: boolean },
-) {
-  const variables = new Variables();
-  for (const [origin, value] of Object.entries(environment)) {
-    const [, cfg, key] = /^KAFKA_(CFG_)?(.+)$/.exec(origin) ?? [];
-    const text = value.trim();
-    if (!key || !text || isKubernetesServiceVariable(origin, text)) continue;
-    if (cfg || !variables.has(key)) variables.set(key, { text, origin });
-  }
+  node: NodeFacts,
+  file?: PropertiesFile,
+): Translation | undefined {
+  const fromFile = file === undefined ? [] : readProperties(file);
+  const fromEnvironment = readEnvironment(environment);
+  const variables = new Variables([...fromFile, ...fromEnvironment]);
   addDefaultListeners(variables);
-  const listeners = translateListeners(variables, node.hostName);
-  if (listeners === undefined) return undefined;
-  for (const [key, { text }] of variables) {
-    // The node has no connections to ZooKeeper or a controller to protect.
-    if (/ZOOKEEPER|CONTROLLER/.test(key) || !SECURITY_KEY.test(key)) continue;
-    if (!isOff(text)) variables.reject(key, SECURITY_REASON);
+  let isLoopbackOnly = false;
+  if (!variables.has(variables.listenersKey)) {
+    if (!node.isUnconfigured) return rejectUnservedTopics(variables);
+    // Plaintext on the network is an explicit choice, and this is Bitnami's word for it.
+    const name = "ALLOW_PLAINTEXT_LISTENER";
+    isLoopbackOnly = !/^(true|yes)$/i.test(environment[name] ?? "");
+    const text = `PLAINTEXT://${isLoopbackOnly ? "localhost" : ""}:9092`;
+    variables.set("LISTENERS", { text, name, origin: "the default listener" });
   }
+  checkSecurity(variables);
+  // In Bitnami's image the file prevails, so a variable must not hide its security.
+  checkSecurity(new Variables([...variables, ...fromFile]));
+  const listeners = translateListeners(variables, node.hostName);
   const clusterKey = node.isStandalone && findClusterKey(variables);
   if (clusterKey) variables.reject(clusterKey, CLUSTER_REASON);
   return {
     settings: { ...listeners, ...translateDefaults(variables) },
+    topics: parseTopics(variables),
     createsTopics: !variables.use("AUTO_CREATE_TOPICS_ENABLE").some(isOff),
     logDirectories: [...variables.use("LOG_DIRS"), ...variables.use("LOG_DIR")],
-    /** Whether a server that may also serve other brokers coordinates this one. */
+    isLoopbackOnly,
     hasExternalController: variables.has("ZOOKEEPER_CONNECT") ||
       variables.get("PROCESS_ROLES")?.text === "broker",
     ignored: [...variables].filter(([key]) => !variables.used.has(key))
-      .map(([, { origin }]) => origin).sort(),
+      .map(([, { name }]) => name).sort(),
   };
+}
+
+function readEnvironment(
+  environment: Readonly<Record<string, string>>,
+): Variables {
+  const variables = new Variables();
+  for (const [name, value] of Object.entries(environment)) {
+    const [, cfg, key] = /^KAFKA_(CFG_)?(.+)$/.exec(name) ?? [];
+    const text = value.trim();
+    if (!key || !text || isKubernetesServiceVariable(name, text)) continue;
+    if (cfg || !variables.has(key)) {
+      variables.set(key, { text, name, origin: name });
+    }
+  }
+  return variables;
+}
+
+function readProperties({ path, properties }: PropertiesFile): Variables {
+  const variables = new Variables();
+  for (const [name, text] of properties) {
+    if (text === "") continue;
+    const key = name.toUpperCase().replaceAll(".", "_");
+    variables.set(key, { text, name, origin: `${name} in ${path}` });
+  }
+  return variables;
+}
+
+/** Throws if topics are declared for a node that has no listener. */
+function rejectUnservedTopics(variables: Variables): undefined {
+  if (!variables.has("CREATE_TOPICS")) return;
+  variables.reject(
+    "CREATE_TOPICS",
+    "needs a listener: set KAFKA_LISTENERS, or remove it and use `proglog topics create`",
+  );
+}
+
+/** Throws if a listener or a variable asks for security. */
+function checkSecurity(variables: Variables): void {
+  const key = variables.listenersKey;
+  for (const name of parseListeners(variables, key).keys()) {
+    checkProtocol(variables, { key, name });
+  }
+  // Anonymous clients may not create ACLs here, so no rule is accepted and then ignored.
+  const allowsEveryone =
+    BUILT_IN_AUTHORIZER.test(variables.use("AUTHORIZER_CLASS_NAME").join()) &&
+    /^true$/i.test(variables.use("ALLOW_EVERYONE_IF_NO_ACL_FOUND").join());
+  if (allowsEveryone) variables.use("SUPER_USERS");
+  for (const [key, { text }] of variables) {
+    // The node has no connections to ZooKeeper or a controller to protect.
+    if (/ZOOKEEPER|CONTROLLER/.test(key) || !SECURITY_KEY.test(key)) continue;
+    if (allowsEveryone && /^(AUTHORIZER_CLASS_NAME|SUPER_USERS)$/.test(key)) {
+      continue;
+    }
+    if (!isOff(text)) variables.reject(key, SECURITY_REASON);
+  }
+}
+
+/** Parses KAFKA_CREATE_TOPICS. The replicas have no effect: each node stores every topic. */
+function parseTopics(variables: Variables): DeclaredTopic[] {
+  const [key, separatorKey] = ["CREATE_TOPICS", "CREATE_TOPICS_SEPARATOR"];
+  variables.used.add(key).add(separatorKey);
+  const separator = variables.get(separatorKey)?.text ?? TOPIC_SEPARATOR;
+  const elements = variables.get(key)?.text.split(separator) ?? [];
+  return elements.map((text) => text.trim()).filter(Boolean).map((text) => {
+    const [, name = "", partitions, policy] = DECLARED_TOPIC.exec(text) ??
+      variables.reject(
+        key,
+        `must be a list of NAME:PARTITIONS:REPLICAS[:compact], but has ${
+          quoteName(text)
+        }`,
+      );
+    const configs: Record<string, string> = {};
+    if (policy !== undefined) configs["cleanup.policy"] = policy;
+    return { name, partitionCount: Number(partitions), configs };
+  });
 }
 
 function isOff(text: string): boolean {
@@ -95,19 +227,19 @@ function addDefaultListeners(variables: Variables): void {
     const text = `PLAINTEXT://${name}:${port}`;
     variables.set("ADVERTISED_LISTENERS", { ...host, text });
   }
-  const { text = "", origin = "" } = variables.get("ADVERTISED_LISTENERS") ??
-    {};
-  const isDefault = /_CFG_|HOST_NAME/.test(origin) &&
-    /^PLAINTEXT:[^,]*$/.test(text);
-  if (isDefault && !variables.has("LISTENERS")) {
-    variables.set("LISTENERS", { text: "PLAINTEXT://:9092", origin });
+  const advertised = variables.get("ADVERTISED_LISTENERS");
+  if (advertised === undefined || variables.has("LISTENERS")) return;
+  // Only Apache's and Confluent's variable also chooses the ports to listen on.
+  const isDefault = advertised.name !== "KAFKA_ADVERTISED_LISTENERS" &&
+    /^PLAINTEXT:[^,]*$/.test(advertised.text);
+  if (isDefault) {
+    variables.set("LISTENERS", { ...advertised, text: "PLAINTEXT://:9092" });
   }
 }
 
-function translateListeners(variables: Variables, hostName: string) {
-  const key = variables.has("LISTENERS") ? "LISTENERS" : "ADVERTISED_LISTENERS";
-  const origin = variables.get(key)?.origin;
-  if (origin === undefined) return undefined;
+function translateListeners(variables: Variables, hostName: string): Settings {
+  const key = variables.listenersKey;
+  const { origin } = variables.get(key)!;
   const bound = parseListeners(variables, key);
   const advertised = parseListeners(variables, "ADVERTISED_LISTENERS");
   if (bound.size === 0) variables.reject(key, "has no listener for clients");
@@ -116,7 +248,6 @@ function translateListeners(variables: Variables, hostName: string) {
   }
   const [listen, advertise]: [string[], string[]] = [[], []];
   for (const [name, own] of bound) {
-    checkProtocol(variables, { key, name });
     // Kafka's runtime resolves localhost to the IPv4 address.
     const ownHost = own.host.replace(/^localhost$/, "127.0.0.1");
     const bindHost = (key === "LISTENERS" && ownHost) || "0.0.0.0";

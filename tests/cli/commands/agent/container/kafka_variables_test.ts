@@ -3,14 +3,16 @@ import assert from "node:assert/strict";
 import { translateKafkaVariables } from "../../../../../cli/commands/agent/container/kafka_variables.ts";
 
 /** Translates NAME=VALUE pairs, whose names lack the prefix KAFKA_. */
-function translate(pairs: string, { isStandalone = true } = {}) {
+function translate(pairs: string, { file = {}, ...node } = {}) {
   const variables = pairs.trim().split(/\s+/).map((pair) =>
     `KAFKA_${pair}`.split(/=(.*)/)
   );
   const result = translateKafkaVariables(Object.fromEntries(variables), {
     hostName: "c0ffee",
-    isStandalone,
-  });
+    isStandalone: true,
+    isUnconfigured: false,
+    ...node,
+  }, { path: "server.properties", properties: new Map(Object.entries(file)) });
   const texts = Object.entries(result?.settings ?? {}).map((
     [name, { text }],
   ) => [name, text]);
@@ -237,4 +239,125 @@ Deno.test("translateKafkaVariables() accepts a lone broker, and any broker that 
     ),
   );
   assert.ok(translate(`${PLAIN} BROKER_ID=3`, { isStandalone: false }));
+});
+
+Deno.test("translateKafkaVariables() opens no more than loopback unless plaintext is chosen", () => {
+  const node = { hostName: "c0ffee", isStandalone: true, isUnconfigured: true };
+  const implied = translateKafkaVariables({}, node);
+  assert.equal(
+    implied.settings["kafka-addr"].text,
+    "PLAINTEXT=plaintext://127.0.0.1:9092",
+  );
+  assert.equal(implied.isLoopbackOnly, true);
+  const environment = { ALLOW_PLAINTEXT_LISTENER: "yes" };
+  const chosen = translateKafkaVariables(environment, node);
+  assert.equal(
+    chosen.settings["kafka-addr"].text,
+    "PLAINTEXT=plaintext://0.0.0.0:9092",
+  );
+  assert.equal(chosen.isLoopbackOnly, false);
+  assert.equal(
+    translateKafkaVariables(environment, { ...node, isUnconfigured: false }),
+    undefined,
+  );
+  assert.throws(() => translate("CLIENT_USERS=a", node), /asks for security/);
+});
+
+Deno.test("translateKafkaVariables() returns the declared topics", () => {
+  const read = (variables) =>
+    translateKafkaVariables(
+      { KAFKA_LISTENERS: "PLAINTEXT://:9092", ...variables },
+      { hostName: "c0ffee", isStandalone: true },
+    ).topics;
+  const expected = [
+    { name: "a", partitionCount: 2, configs: {} },
+    {
+      name: "b.c",
+      partitionCount: 1,
+      configs: { "cleanup.policy": "compact,delete" },
+    },
+    { name: "delete", partitionCount: 3, configs: {} },
+  ];
+  const entries = ["a:2:1", "b.c:1:3:compact,delete", "delete:3"];
+  for (const separator of [",", ", ", ",\n", "\n", " "]) {
+    const KAFKA_CREATE_TOPICS = entries.join(separator) + separator;
+    assert.deepEqual(read({ KAFKA_CREATE_TOPICS }), expected, separator);
+  }
+  assert.deepEqual(
+    read({
+      KAFKA_CREATE_TOPICS: entries.join(";"),
+      KAFKA_CREATE_TOPICS_SEPARATOR: ";",
+    }),
+    expected,
+  );
+});
+
+Deno.test("translateKafkaVariables() rejects topics that it would not create", () => {
+  for (const topics of ["a:0:1", "a:x:1", "a/b:1:1", "a:1:1:x", '"a:1:1"']) {
+    assert.throws(
+      () => translate(`${PLAIN} CREATE_TOPICS=${topics}`),
+      /KAFKA_CREATE_TOPICS must be a list of NAME:PARTITIONS/,
+      topics,
+    );
+  }
+  assert.throws(
+    () => translate("CREATE_TOPICS=a:1:1"),
+    /KAFKA_CREATE_TOPICS needs .*KAFKA_LISTENERS/,
+  );
+});
+
+Deno.test("translateKafkaVariables() accepts only a built-in authorizer that allows everyone", () => {
+  const standard =
+    "AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+  const allow = "ALLOW_EVERYONE_IF_NO_ACL_FOUND";
+  assert.deepEqual(
+    translate(`${PLAIN} ${standard} ${allow}=true SUPER_USERS=User:a`).ignored,
+    [],
+  );
+  for (
+    const pairs of [
+      standard,
+      `${standard} ${allow}=false`,
+      `AUTHORIZER_CLASS_NAME=com.example.PolicyAuthorizer ${allow}=true`,
+      `${standard} ${allow}=true SASL_ENABLED_MECHANISMS=PLAIN`,
+    ]
+  ) assert.throws(() => translate(`${PLAIN} ${pairs}`), /asks for security/);
+});
+
+Deno.test("translateKafkaVariables() reads server.properties, and lets variables override it", () => {
+  const file = {
+    "listeners": "PLAINTEXT://:9092",
+    "num.partitions": "4",
+    "log.retention.hours": "2",
+    "num.io.threads": "8",
+    "ssl.keystore.location": "",
+  };
+  const { settings, ignored } = translate("NUM_PARTITIONS=5", { file });
+  assert.deepEqual(settings, {
+    "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
+    "advertise-kafka-addr": "PLAINTEXT=c0ffee:9092",
+    "kafka-partitions": "5",
+    "retention-age": "2h",
+  });
+  assert.deepEqual(ignored, ["num.io.threads"]);
+});
+
+Deno.test("translateKafkaVariables() rejects the security of server.properties even if a variable overrides it", () => {
+  for (
+    const [key, value, pairs] of [
+      ["listeners", "SASL_PLAINTEXT://:9092", ""],
+      [
+        "listener.security.protocol.map",
+        "PLAINTEXT:SASL_PLAINTEXT",
+        "LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT",
+      ],
+      ["ssl.client.auth", "required", "SSL_CLIENT_AUTH=none"],
+      ["listener.name.a.scram-sha-256.sasl.jaas.config", "secret", ""],
+    ]
+  ) {
+    assert.throws(
+      () => translate(`${PLAIN} ${pairs}`, { file: { [key]: value } }),
+      { message: new RegExp(`^${key} in server.properties asks for security`) },
+    );
+  }
 });

@@ -5,13 +5,16 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { parse } from "yaml";
+import { readCodeBlocks } from "../support/code_blocks.ts";
 import { kafkaJs, kcat, netcat } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { IS_FULL_SIZE } from "../support/scale.ts";
 import { Compose } from "./support/compose.ts";
 import { Image } from "./support/kubernetes/image.ts";
 import { isolatedNetwork, Network } from "./support/network.ts";
+import { START_SEQUENCES } from "./support/testcontainers.ts";
 
+const READY = /Kafka Server started/;
 const NODES = ["kafka-1", "kafka-2", "kafka-3"];
 const KAFKAJS = kafkaJs();
 
@@ -63,7 +66,7 @@ testWith(
     try {
       const image = await Image.build(`${root}/image`);
       await Network.use(
-        ["inner", "outer", "kafka", "certs", ...NODES],
+        ["inner", "outer", "kafka", "redpanda", "certs", ...NODES],
         async (network) => {
           for (const [name, test] of Object.entries(STEPS)) {
             const directory = `${root}/${test.name}`;
@@ -88,6 +91,12 @@ const STEPS = {
     oneNode,
   "a service for Confluent's image keeps its volume, user and health checks":
     confluentService,
+  "a service keeps its start script, server.properties and declared topics":
+    scriptedService,
+  "a service without variables serves only its own container": bareService,
+  "a service for Redpanda's image keeps its command and health check":
+    redpandaService,
+  "the start sequences of Testcontainers serve clients": testcontainers,
   "an unusable service fails with the cause": unusableServices,
   ...IS_FULL_SIZE &&
     {
@@ -233,7 +242,7 @@ async function confluentService(createProject): Promise<void> {
     1,
   );
   assert.match(
-    (await shell(compose, "kafka-topics --create --topic a").exited).text,
+    (await shell(compose, "kafka-topics --alter --topic a").exited).text,
     /no Kafka tools/,
   );
   await compose.remove("kafka", "SIGKILL");
@@ -248,6 +257,150 @@ async function confluentService(createProject): Promise<void> {
   );
 }
 
+/** Returns the number of partitions of each topic, as a Kafka client sees them. */
+async function countPartitions(compose, brokers: string) {
+  const command = ["kcat", "-LJ", "-b", brokers];
+  const { topics } = JSON.parse(await compose.run("inner", command).output());
+  return Object.fromEntries(
+    topics.map(({ topic, partitions }) => [topic, partitions.length]),
+  );
+}
+
+async function scriptedService(createProject): Promise<void> {
+  const kafka = {
+    read_only: false,
+    environment: { KAFKA_CREATE_TOPICS: "events:3:1, state:2:1:compact" },
+    volumes: [
+      "server.properties:/mnt/shared/config/server.properties",
+      "data:/var/lib/kafka/data",
+    ],
+    command: [
+      "bash",
+      "-ec",
+      `sed -i /ZOOKEEPER/d /etc/confluent/docker/configure
+      echo "kafka-storage format -t $(kafka-storage random-uuid)" >> /etc/confluent/docker/ensure
+      /etc/confluent/docker/ensure
+      /etc/confluent/docker/run &
+      kafka-topics.sh --create --zookeeper zookeeper:2181 --topic early --replication-factor 1
+      wait`,
+    ],
+  };
+  await using compose = createProject({ kafka });
+  Deno.writeTextFileSync(
+    compose.volume("server.properties"),
+    `advertised.listeners = PLAINTEXT://kafka:9092
+authorizer.class.name=kafka.security.authorizer.AclAuthorizer
+allow.everyone.if.no.acl.found=true
+`,
+  );
+  await compose.start("kafka");
+  // This client would create the topic with one partition if it came first.
+  await compose.run("inner", [
+    "timeout",
+    "120",
+    "sh",
+    "-c",
+    "until nc -z kafka 9092; do sleep 0.01; done; echo one | kcat -P -b kafka:9092 -t events",
+  ]).output();
+  await compose.untilLogged("kafka", /created topic early/);
+  const create =
+    "kafka-topics --bootstrap-server kafka:9092 --create --topic=late --partitions 4";
+  await shell(compose, `${create} --config retention.ms=60000`).output();
+  assert.equal((await shell(compose, create).exited).code, 1);
+  const settings = await shell(
+    compose,
+    "proglog topics describe state; proglog topics describe late",
+  ).output();
+  assert.match(settings, /cleanup\.policy\W+compact[^]*retention\.ms\W+60000/);
+  await compose.remove("kafka", "SIGKILL");
+
+  // A restart keeps the existing topics as they are, and creates the new ones.
+  kafka.environment.KAFKA_CREATE_TOPICS = "events:1:1,new:2:1";
+  kafka.command = [
+    "/opt/kafka/bin/kafka-server-start.sh",
+    "/opt/kafka/config/server.properties",
+    "--override",
+    "advertised.listeners=PLAINTEXT://kafka:19092",
+    "--override",
+    "listeners=PLAINTEXT://:19092",
+  ];
+  await compose.start("kafka");
+  await compose.untilLogged("kafka", READY);
+  assert.deepEqual(
+    await countPartitions(compose, "kafka:19092"),
+    { default: 1, early: 1, events: 3, late: 4, new: 2, state: 2 },
+  );
+  assert.equal(await consume(compose, "inner", "kafka:19092"), "one\n");
+}
+
+async function bareService(createProject): Promise<void> {
+  await using compose = createProject({ kafka: {} });
+  const container = await compose.start("kafka");
+  await compose.untilLogged("kafka", READY);
+  assert.match(container.text, /only from inside .* set KAFKA_LISTENERS=/);
+  await shell(compose, "echo one | kcat -P -b localhost:9092 -t events")
+    .output();
+  const probe = compose.run("inner", ["nc", "-z", "kafka", "9092"]);
+  assert.equal((await probe.exited).code, 1);
+  // The entry point passes a command to proglog even if a program has its name.
+  const entrypoint = ["proglog-entrypoint", "groups", "--json"];
+  assert.deepEqual(
+    JSON.parse(await compose.exec("kafka", entrypoint).output()).groups,
+    [],
+  );
+}
+
+/** Runs the service with Redpanda's command, and then the reference's equivalent. */
+async function redpandaService(createProject): Promise<void> {
+  const blocks = await readCodeBlocks("docs/reference/container.md");
+  const { code } = blocks.find(({ name }) => name === "redpanda")!;
+  const equivalent = parse(code).services.redpanda;
+  const services = {
+    redpanda: {
+      command: [
+        "redpanda start",
+        "--smp 1",
+        "--kafka-addr",
+        "internal://0.0.0.0:9092,external://0.0.0.0:19092",
+        "--advertise-kafka-addr=internal://redpanda:9092,external://localhost:19092",
+      ],
+      ports: equivalent.ports,
+      volumes: equivalent.volumes,
+      healthcheck: {
+        test: ["CMD-SHELL", "rpk cluster health | grep -E 'Healthy:.+true'"],
+      },
+    },
+  };
+  await using compose = createProject(services);
+  const container = await compose.start("redpanda");
+  await compose.untilLogged("redpanda", READY);
+  await compose.untilHealthy("redpanda");
+  assert.match(container.text, /no Schema Registry/);
+  await produce(compose, "outer", "localhost:19092").output();
+  await compose.remove("redpanda", "SIGKILL");
+
+  services.redpanda = equivalent;
+  await compose.start("redpanda");
+  await compose.untilHealthy("redpanda");
+  assert.equal(await consume(compose, "inner", "redpanda:9092"), "one\n");
+}
+
+async function testcontainers(createProject): Promise<void> {
+  for (const [module, sequence] of Object.entries(START_SEQUENCES)) {
+    const { service, port, script, readyPattern } = sequence;
+    const ports = [`32768:${port}`];
+    await using compose = createProject({
+      kafka: { ...service, ports, hostname: "kafka", read_only: false },
+    });
+    await compose.start("kafka");
+    compose.copyScript("kafka", script("localhost:32768"));
+    await compose.untilLogged("kafka", readyPattern);
+    await produce(compose, "outer", "localhost:32768").output();
+    const records = await consume(compose, "outer", "localhost:32768");
+    assert.equal(records, "one\n", module);
+  }
+}
+
 async function unusableServices(createProject): Promise<void> {
   const environment = { KAFKA_LISTENERS: "PLAINTEXT://:9092" };
   for (
@@ -259,11 +412,36 @@ async function unusableServices(createProject): Promise<void> {
       [{
         environment: { ...environment, KAFKA_LOG_DIRS: "/data" },
         volumes: ["root:/data"],
-      }, /Cannot create \/data\/proglog/],
+      }, /Cannot create \/data\/proglog.*set `user:`/],
+      [
+        { environment, command: ["kafka-server-start", "/missing.properties"] },
+        /Cannot read \/missing.properties/,
+      ],
+      [
+        {
+          command: ["kafka-storage", "format", "--add-scram", "SCRAM-SHA-256"],
+        },
+        /--add-scram asks for security/,
+      ],
+      [
+        {
+          command: ["redpanda", "start", "--set", "redpanda.enable_sasl=true"],
+        },
+        /--set redpanda.enable_sasl is not supported/,
+      ],
+      [
+        { environment: { ...environment, KAFKA_CREATE_TOPICS: "a:9999999:1" } },
+        /Cannot create the declared topic "a"/,
+      ],
       // In these cases the agent needs its usual certificates.
       [{ environment, command: ["agent"] }, /\/etc\/proglog\/\w+\.pem/],
       [
-        { environment: { KAFKA_PORT: "tcp://10.0.0.1:9092" } },
+        {
+          environment: {
+            KAFKA_PORT: "tcp://10.0.0.1:9092",
+            PROGLOG_KAFKA_ADDR: "127.0.0.1:9092",
+          },
+        },
         /\/etc\/proglog\/\w+\.pem/,
       ],
     ]

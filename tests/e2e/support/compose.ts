@@ -1,7 +1,8 @@
 /**
  * Runs the services of a Compose file from the image, each in a network namespace and
- * with a read-only root. Clients on the inner network resolve the names of services.
- * Clients on the outer network resolve none, and use the published ports on loopback.
+ * with a read-only root unless it sets `read_only: false`. Clients on the inner network
+ * resolve the names of services. Clients on the outer network resolve none, and use the
+ * published ports on loopback.
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -54,7 +55,7 @@ class Running {
 export class Compose implements AsyncDisposable {
   readonly #containers = new Map<
     string,
-    { options: ContainerOptions; processes: Running[] }
+    { image: Image; options: ContainerOptions; processes: Running[] }
   >();
 
   constructor(
@@ -71,7 +72,7 @@ export class Compose implements AsyncDisposable {
 
   /** Creates a container, which has a new address and new anonymous volumes, and starts it. */
   async start(name: string): Promise<Running> {
-    const { image, network } = this.host;
+    const { network } = this.host;
     const service = this.services[name];
     assert.deepEqual(
       Object.keys(service).filter((key) => !KEYS.includes(key)),
@@ -79,9 +80,12 @@ export class Compose implements AsyncDisposable {
     );
     network.move(name);
     const id = randomBytes(32).toString("hex");
+    const image = service.read_only === false
+      ? await this.host.image.copy(this.volume(`${id}.root`))
+      : this.host.image;
     const hostName = service.hostname ?? id.slice(-12);
     const named = (service.volumes ?? []).map((text) => text.split(":"));
-    const anonymous = image.volumePaths.filter((path) =>
+    const anonymous = this.host.image.volumePaths.filter((path) =>
       !named.some(([, to]) => to === path)
     );
     const volumes = [...named, ...anonymous.map((path) => [id, path])]
@@ -109,7 +113,7 @@ export class Compose implements AsyncDisposable {
     };
     const container = new Running(image.start(options));
     const processes = [container];
-    this.#containers.set(name, { options, processes });
+    this.#containers.set(name, { image, options, processes });
     for (const mapping of service.ports ?? []) {
       const [published, port] = mapping.split(":").slice(-2);
       const proxy = this.run("outer", [
@@ -154,10 +158,26 @@ export class Compose implements AsyncDisposable {
 
   /** Runs a command in a container, like `docker exec`. */
   exec(name: string, entrypoint: readonly string[]): Running {
-    const { options } = this.#containers.get(name);
-    return new Running(
-      this.host.image.start({ ...options, entrypoint, args: [] }),
-    );
+    const { image, options } = this.#containers.get(name);
+    return new Running(image.start({ ...options, entrypoint, args: [] }));
+  }
+
+  /** Copies a script into a container with a writable root, like `docker cp`. */
+  copyScript(
+    name: string,
+    script: { path: string; text: string; mode: number },
+  ): void {
+    const { image } = this.#containers.get(name);
+    image.writeFile(script.path, script.text, script.mode);
+  }
+
+  /** Waits until a container has printed a line that matches `pattern`. */
+  async untilLogged(name: string, pattern: RegExp): Promise<void> {
+    const [container] = this.#containers.get(name).processes;
+    await until(`${name} logs ${pattern}`, () => {
+      assert.equal(container.code, undefined, container.text);
+      return pattern.test(container.text);
+    });
   }
 
   /** Runs a program of the host on one of the networks. */
@@ -186,7 +206,15 @@ export class Compose implements AsyncDisposable {
     for (const { child, code } of processes) {
       if (code === undefined) child.kill(signal);
     }
+    if (signal === "SIGKILL") this.#killRemaining(name);
     return (await Promise.all(processes.map(({ exited }) => exited)))[0];
+  }
+
+  /** Kills the processes that a container's shell has started, as a runtime does. */
+  #killRemaining(name: string): void {
+    const { namespace } = this.host.network.location(name);
+    const script = 'ip netns pids "$0" | xargs -r kill -KILL';
+    new Deno.Command("sh", { args: ["-c", script, namespace] }).outputSync();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,7 +4,7 @@
  * container has its own root directory, volumes, user and environment. Requires
  * root.
  */
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { installProgram } from "../install_program.ts";
 
 const DOCKERFILE = join(
@@ -92,6 +92,7 @@ export class Image {
   #entrypoint: string[] = [];
   /** The command of the HEALTHCHECK instruction. */
   healthCheck: string[] = [];
+  #mode: "ro" | "rw" = "ro";
 
   private constructor(root: string) {
     this.#root = root;
@@ -106,6 +107,7 @@ export class Image {
     for (const path of ["usr", "proc", "dev", "tmp", "etc", ".local"]) {
       await Deno.mkdir(join(directory, path), { recursive: true });
     }
+    await Deno.chmod(join(directory, "tmp"), 0o1777);
     for (const path of ["bin", "sbin", "lib", "lib64"]) {
       await Deno.symlink(`usr/${path}`, join(directory, path));
     }
@@ -117,6 +119,30 @@ export class Image {
       await image.#applyInstruction(line);
     }
     return image;
+  }
+
+  /** Returns a copy in `directory`, whose containers share a writable root directory. */
+  async copy(directory: string): Promise<Image> {
+    // The programs are large and never change, so they are linked.
+    const script =
+      'mkdir -p "$1" && cp -a "$0"/* "$1" && cp -al "$0/.local" "$1"';
+    const args = ["-c", script, this.#root, directory];
+    const { success, stderr } = await new Deno.Command("sh", { args }).output();
+    if (!success) throw new Error(new TextDecoder().decode(stderr));
+    const image = new Image(directory);
+    image.#env = this.#env;
+    image.#user = this.#user;
+    image.#command = this.#command;
+    image.#entrypoint = this.#entrypoint;
+    image.#mode = "rw";
+    return image;
+  }
+
+  /** Writes a file that belongs to root into the root directory, like `docker cp`. */
+  writeFile(path: string, text: string, mode: number): void {
+    const temporary = join(this.#root, `${path}.new`);
+    Deno.writeTextFileSync(temporary, text, { mode });
+    Deno.renameSync(temporary, join(this.#root, path));
   }
 
   async #applyInstruction(line: string): Promise<void> {
@@ -182,7 +208,7 @@ export class Image {
   /** Gives a new volume the owner and mode of the image's directory, as Docker does. */
   initVolume({ from, to }: Volume): void {
     Deno.mkdirSync(from, { recursive: true });
-    this.#makeMountPoint(to);
+    this.#makeMountPoint({ from, to });
     const { uid, gid, mode } = Deno.statSync(join(this.#root, to));
     Deno.chownSync(from, uid, gid);
     Deno.chmodSync(from, mode!);
@@ -197,11 +223,11 @@ export class Image {
     if (!success) throw new Error(`${command.join(" ")}: ${reason}`);
   }
 
-  /** Runs the entry point in a container with a read-only root directory. */
+  /** Runs the entry point in a container. Its root is read-only, except in a `copy()`. */
   start(options: ContainerOptions): Deno.ChildProcess {
     const { namespace, hostName, env = {}, volumes = [] } = options;
     const args = options.args ?? (options.entrypoint ? [] : this.#command);
-    for (const { to } of volumes) this.#makeMountPoint(to);
+    for (const volume of volumes) this.#makeMountPoint(volume);
     const user = options.user === undefined
       ? this.#user
       : Array(3).fill(options.user).join(":");
@@ -209,7 +235,7 @@ export class Image {
       args: [
         ...["netns", "exec", namespace],
         ...hostName ? [...SET_HOST_NAME, hostName] : [],
-        ...this.#enter({ mode: "ro", volumes, user }),
+        ...this.#enter({ mode: this.#mode, volumes, user }),
         ...formatEnv({ ...this.#env, ...env }),
         ...options.entrypoint ?? this.#entrypoint,
         ...args,
@@ -220,9 +246,12 @@ export class Image {
     }).spawn();
   }
 
-  #makeMountPoint(path: string): void {
-    if (MOUNTED_FILES.includes(path)) return;
-    Deno.mkdirSync(join(this.#root, path), { recursive: true });
+  #makeMountPoint({ from, to }: Volume): void {
+    if (MOUNTED_FILES.includes(to)) return;
+    const path = join(this.#root, to);
+    const { isFile } = Deno.statSync(from);
+    Deno.mkdirSync(isFile ? dirname(path) : path, { recursive: true });
+    if (isFile) Deno.writeTextFileSync(path, "", { append: true });
   }
 
   #enter(

@@ -20,6 +20,7 @@ RUN cd /usr/local/bin \
     done \
     && ln -s kafka-probe cub && ln -s kafka-probe rpk \
     && ln -s kafka-start start-kafka.sh && ln -s kafka-start redpanda \
+    && ln -s /usr/local/bin/kafka-* /usr/local/bin/start-kafka.sh /usr/local/bin/rpk /usr/bin \
     && install -d /opt/kafka /opt/bitnami/kafka /opt/bitnami/scripts/kafka /etc/kafka/docker \
     && ln -s /usr/local/bin /opt/kafka/bin && ln -s /usr/local/bin /opt/bitnami/kafka/bin
 # Services and Testcontainers edit Confluent's scripts, and write files for Kafka.

@@ -175,7 +175,7 @@ async function confluentService(createProject): Promise<void> {
     healthcheck: {
       test: [
         "CMD-SHELL",
-        "kafka-broker-api-versions --bootstrap-server=localhost:9092",
+        "/usr/bin/kafka-broker-api-versions --bootstrap-server=localhost:9092",
       ],
     },
   };
@@ -367,7 +367,10 @@ async function redpandaService(createProject): Promise<void> {
       ports: equivalent.ports,
       volumes: equivalent.volumes,
       healthcheck: {
-        test: ["CMD-SHELL", "rpk cluster health | grep -E 'Healthy:.+true'"],
+        test: [
+          "CMD-SHELL",
+          "rpk cluster info --brokers redpanda:9092 && rpk cluster health | grep -E 'Healthy:.+true'",
+        ],
       },
     },
   };
@@ -425,7 +428,13 @@ async function unusableServices(createProject): Promise<void> {
       ],
       [
         {
-          command: ["redpanda", "start", "--set", "redpanda.enable_sasl=true"],
+          command: [
+            "rpk",
+            "redpanda",
+            "start",
+            "--set",
+            "redpanda.enable_sasl=true",
+          ],
         },
         /--set redpanda.enable_sasl is not supported/,
       ],
@@ -434,6 +443,10 @@ async function unusableServices(createProject): Promise<void> {
         /Cannot create the declared topic "a"/,
       ],
       // In these cases the agent needs its usual certificates.
+      [
+        { read_only: false, volumes: ["secret:/etc/proglog/secret"] },
+        /\/etc\/proglog\/\w+\.pem/,
+      ],
       [{ environment, command: ["agent"] }, /\/etc\/proglog\/\w+\.pem/],
       [
         {

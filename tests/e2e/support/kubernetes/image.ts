@@ -13,19 +13,29 @@ const DOCKERFILE = join(
 );
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/** The directories with which a root directory starts. */
+const DIRECTORIES = "usr proc dev tmp etc .local .usr .layer".split(" ");
+
 /** The files that a container runtime mounts into every container. */
 const MOUNTED_FILES = ["/etc/resolv.conf", "/etc/hosts"];
 
 /**
  * A shell script that enters a container. Its arguments are the root directory,
- * "ro" or "rw", the user as "UID:GID:GROUPS", the volumes as "from:to", "--", and the command.
+ * the mode, the user as "UID:GID:GROUPS", the volumes as "from:to", "--", and the command.
+ * The root's .usr has the image's additions to the host's /usr, which is never written.
  */
 const ENTER = `set -e
 root=$1 mode=$2 user=$3
 shift 3
 mount --bind "$root" "$root"
-mount --bind /usr "$root/usr"
-mount -o remount,bind,ro "$root/usr"
+layers="lowerdir=$root/.usr:/usr"
+if [ "$mode" = build ]; then
+  # Not every file system can hold an upper layer.
+  mount -t tmpfs tmpfs "$root/.layer"
+  mkdir "$root/.layer/upper" "$root/.layer/work"
+  layers="$layers,upperdir=$root/.layer/upper,workdir=$root/.layer/work"
+fi
+mount -t overlay -o "$layers" overlay "$root/usr"
 mount --bind "$root/.local" "$root/usr/local/bin"
 mount --bind /proc "$root/proc"
 mount --rbind /dev "$root/dev"
@@ -56,6 +66,9 @@ const SET_HOST_NAME = [
   "-ec",
   'hostname "$0"; exec "$@"',
 ];
+
+/** The access to the root directory. Only a build can also write to /usr. */
+type Mode = "ro" | "rw" | "build";
 
 /** A bind mount from the host into a container. */
 export interface Volume {
@@ -92,7 +105,7 @@ export class Image {
   #entrypoint: string[] = [];
   /** The command of the HEALTHCHECK instruction. */
   healthCheck: string[] = [];
-  #mode: "ro" | "rw" = "ro";
+  #mode: Mode = "ro";
 
   private constructor(root: string) {
     this.#root = root;
@@ -104,7 +117,7 @@ export class Image {
    */
   static async build(directory: string): Promise<Image> {
     const image = new Image(directory);
-    for (const path of ["usr", "proc", "dev", "tmp", "etc", ".local"]) {
+    for (const path of DIRECTORIES) {
       await Deno.mkdir(join(directory, path), { recursive: true });
     }
     await Deno.chmod(join(directory, "tmp"), 0o1777);
@@ -125,7 +138,7 @@ export class Image {
   async copy(directory: string): Promise<Image> {
     // The programs are large and never change, so they are linked.
     const script =
-      'mkdir -p "$1" && cp -a "$0"/* "$1" && cp -al "$0/.local" "$1"';
+      'mkdir -p "$1" && cp -a "$0"/* "$0/.usr" "$1" && cp -al "$0/.local" "$1"';
     const args = ["-c", script, this.#root, directory];
     const { success, stderr } = await new Deno.Command("sh", { args }).output();
     if (!success) throw new Error(new TextDecoder().decode(stderr));
@@ -166,7 +179,11 @@ export class Image {
           const args = ["-a", "/etc/alternatives", join(this.#root, "etc")];
           return void await new Deno.Command("cp", { args }).output();
         }
-        return await this.#run(["sh", "-c", rest]);
+        return await this.#run([
+          "sh",
+          "-c",
+          `${rest} && cp -a /.layer/upper/. /.usr`,
+        ]);
       case "ENV":
         for (const pair of rest.split(/\s+/)) {
           const [name = "", value = ""] = pair.split("=");
@@ -215,7 +232,7 @@ export class Image {
   }
 
   async #run(command: readonly string[]): Promise<void> {
-    const enter = this.#enter({ mode: "rw", volumes: [], user: this.#user });
+    const enter = this.#enter({ mode: "build", volumes: [], user: this.#user });
     const { success, stderr } = await new Deno.Command("unshare", {
       args: ["--mount", ...enter, ...formatEnv(this.#env), ...command],
     }).output();
@@ -256,7 +273,7 @@ export class Image {
 
   #enter(
     { mode, volumes, user }: {
-      mode: "ro" | "rw";
+      mode: Mode;
       volumes: readonly Volume[];
       user: string;
     },

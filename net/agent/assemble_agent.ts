@@ -142,12 +142,11 @@ export function assembleAgent(
       certificates: () => security.chainExpiries,
     }),
   });
-  const kafkaPart = options.kafkaSetup &&
-    afterSetup(kafka, options.kafkaSetup, { node, host });
+  const kafkaPart = afterSetup(kafka, options.kafkaSetup, { node, host });
   const parts = [
     ...[http, stalls, memory, rates, security],
     // Like the RPC port, the Kafka port closes after the leadership transfer.
-    ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafkaPart || kafka),
+    ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafkaPart),
     ...[disk, readiness],
   ];
   return { parts, node, limits, disk, http, kafka, readiness };

@@ -45,12 +45,16 @@ const GRANTS = ([
   return { kind: "grant", principal, resource, action, effect: "allow" };
 });
 
-/** Returns a part that starts `kafka` in the background, after the setup. */
+/**
+ * Returns a part that starts `kafka` in the background, after the setup. Without a setup,
+ * it returns `kafka` itself.
+ */
 export function afterSetup(
   kafka: Part,
-  setup: KafkaSetup,
+  setup: KafkaSetup | undefined,
   { node, host }: { readonly node: Node; readonly host: Host },
 ): Part {
+  if (setup === undefined) return kafka;
   const stopping = new AbortController();
   const run = async ({ signal }: AbortController): Promise<void> => {
     while (!signal.aborted) {

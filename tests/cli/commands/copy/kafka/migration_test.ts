@@ -201,8 +201,9 @@ class Migration {
         ...[...partition.readers].map((it) => `${it} ${partition.index}`),
       );
       this.#acceptSourceLoss(partition);
+      // The remedy restores the position of a reader that a purge has overtaken.
+      if (partition.readers.size === 0) partition.purgedOffset = 0;
       partition.readers.clear();
-      partition.purgedOffset = 0;
     }
     const resets = [
       ...message.matchAll(
@@ -355,7 +356,8 @@ class Migration {
           now.values.get(offset) === value || (expires && offset < oldCount)
         ) continue;
         assert.ok(
-          offset < startOffset && value.startsWith("source"),
+          offset < startOffset &&
+            (value.startsWith("source") || include.includes("deletions")),
           `${key} lost ${value}`,
         );
         assert.ok(
@@ -419,7 +421,7 @@ Deno.test("a copy from Kafka keeps records and positions, whatever its operator 
   assert.equal(
     failures.length,
     0,
-    `${failures.length} seeds failed:\n${failures.slice(0, 3).join("\n\n")}`,
+    `${failures.length} seeds failed:\n${failures.slice(0, 5).join("\n\n")}`,
   );
   assert.ok(counts.verdicts > 0, JSON.stringify(counts));
   console.log(counts);

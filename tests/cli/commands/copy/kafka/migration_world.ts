@@ -138,7 +138,13 @@ export class Partition {
       !seen.has(value) &&
       (offset < position || target.values.get(offset) !== value)
     );
-    assert.deepEqual(skipped, [], `${group} skips records of ${this.key}`);
+    const state =
+      `it is at ${position} here and at ${sourcePosition} on the source, which starts at ${this.log.startOffset}`;
+    assert.deepEqual(
+      skipped,
+      [],
+      `${group} skips records of ${this.key}: ${state}`,
+    );
   }
 
   /** Returns the committed offset on the target, or -1. */

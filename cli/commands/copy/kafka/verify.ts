@@ -1,6 +1,7 @@
 /** Compares the records of the source and the target of a copy. */
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { BatchError } from "../../../../core/log/kafka/batch_format.ts";
+import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import type { TopicInfo } from "../../../../net/client/mod.ts";
@@ -27,11 +28,6 @@ interface Task extends TopicPartition, Pick<CopiedTopic, "isCompacted"> {
 const CONCURRENCY = 4;
 /** The delays before consecutive attempts that complete no partition. */
 const DELAYS_MS = [0, 0, 500, 1000, 2000, 4000, 8000];
-const RETRIED = new Set([
-  "unavailable",
-  "deadline_exceeded",
-  "offset_out_of_range",
-]);
 
 /**
  * Compares each partition up to its `nextOffsets`. With `previous`, it reads only the
@@ -71,7 +67,9 @@ export async function verifyCopy(
       const failure = toFailure(error, clusters.signal);
       for (const { row } of pending) row.error = failure;
     });
-    pending = pending.filter(({ row }) => RETRIED.has(row.error?.code ?? ""));
+    pending = pending.filter(({ row }) =>
+      isOutage(row.error) || row.error?.code === "offset_out_of_range"
+    );
     if (doneCount > doneBefore) attempt = 0;
   }
   return tasks.map(({ row }) => row);

@@ -306,7 +306,15 @@ export class ClusterCopy {
           .map(({ partition }) => partition),
       );
       const isCompacted = getTombstoneMs(settings) < Infinity;
-      return { name, fromOffsets, nextOffsets, unchecked, isCompacted };
+      const deleted = partitions.map((partition) => partition.deleted);
+      return {
+        name,
+        fromOffsets,
+        nextOffsets,
+        unchecked,
+        deleted,
+        isCompacted,
+      };
     });
   }
 }

@@ -8,11 +8,13 @@
  * 1. The target never has a higher offset than the source until it has moved. One that is
  *    behind is stored as the end of the copied records, so that a consumer that starts too
  *    early repeats records, and skips none.
- * 2. The result is complete only if the target has an offset wherever the source has one.
+ * 2. The result is complete only if the target has an offset wherever the source has one,
+ *    and the records from each offset on that has not moved.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import { quoteForShell } from "../../../text/command_line.ts";
 import {
   readGroups,
   type SourceGroup,
@@ -56,6 +58,8 @@ interface Sighting {
 interface PlannedOffset extends SourceOffset {
   /** The offset for the target, or undefined if none is known to be safe. */
   readonly stored: number | undefined;
+  /** The target's start, if it has deleted records that the group has yet to read. */
+  readonly deletedEnd: number | undefined;
 }
 
 /** A group of the source, with its offsets in the copied topics. */
@@ -147,9 +151,19 @@ async function planOffsets(
     // The end of an unchecked partition may be lower than its start.
     return copied.get(topic)!.unchecked?.has(partition) ? undefined : copiedEnd;
   };
+  const findDeletedEnd = (item: SourceOffset): number | undefined => {
+    const range = copied.get(item.topic)!.deleted?.[item.partition];
+    const isDeleted = range !== undefined && item.offset >= range.fromOffset &&
+      item.offset < range.endOffset;
+    return isDeleted ? range.endOffset : undefined;
+  };
   return groups.map((group) => {
     const planned = group.offsets.filter(isSelected)
-      .map((item) => ({ ...item, stored: findStored(item) }));
+      .map((item) => ({
+        ...item,
+        stored: findStored(item),
+        deletedEnd: findDeletedEnd(item),
+      }));
     return { ...group, planned };
   }).filter(({ planned }) => planned.length > 0);
 }
@@ -232,6 +246,11 @@ function addGroup(
   );
   for (const { topic } of waiting) result.waitingTopics.add(topic);
   addProblem(result, { name, message: error, isBlocking: true });
+  const overtaken = planned.find((item) =>
+    !moved.has(item) && item.deletedEnd !== undefined
+  );
+  const message = overtaken && describeOvertaken(name, overtaken);
+  addProblem(result, { name, message, isBlocking: true });
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
@@ -239,8 +258,18 @@ function addGroup(
     changed.some((item) => moved.has(item));
   if (hasDiverged) addProblem(result, { name, message: DIVERGED });
   let state: CopiedGroup["state"] = moved.size > 0 ? "moved" : "current";
-  if (error !== "" || waiting.length > 0) state = "behind";
+  if (error !== "" || waiting.length > 0 || overtaken) state = "behind";
   result.groups.push({ name, state, hasMembers, isStopped });
+}
+
+function describeOvertaken(name: string, item: PlannedOffset): string {
+  const { topic, partition, offset, deletedEnd } = item;
+  const reset = `proglog groups reset ${
+    quoteForShell(name)
+  } --topic ${topic} --partition ${partition} --to earliest`;
+  return `It is at offset ${offset} of ${
+    toKey(item)
+  }, but the target has deleted the records before ${deletedEnd}. Let it read them on the source, or skip them with \`${reset}\``;
 }
 
 /** Adds a group to the history, and returns the offsets that have changed since the last call. */

@@ -15,6 +15,7 @@
  */
 import { assert } from "../../../../core/assert.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import type { OffsetRange } from "../../../../core/pack/run.ts";
 import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import type {
   CommittedRange,
@@ -71,6 +72,13 @@ export class PartitionCopy {
     const isMirror = !this.labels.isSwitched &&
       nextOffset <= this.ends.stableOffset;
     return isMirror ? 0 : lowestOffset;
+  }
+
+  /** The offsets that the source still has, and the target has deleted. It may be empty. */
+  get deleted(): OffsetRange {
+    const { startOffset: fromOffset, endOffset } = this.ends;
+    const end = Math.min(this.log.lowestOffset ?? 0, endOffset);
+    return { fromOffset, endOffset: Math.max(fromOffset, end) };
   }
 
   /** Whether the source has deleted offsets that are not copied. */

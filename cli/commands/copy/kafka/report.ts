@@ -54,7 +54,12 @@ export function judge(
   }
   const names = copy.topics.map(({ name }) => name);
   const scope = copy.isWhole ? "the source" : formatTopics(names);
-  const text = `Producers can switch: the target has all records of ${scope}`;
+  const hasDeleted = copy.partitions.some(({ deleted }) =>
+    deleted.endOffset > deleted.fromOffset
+  );
+  const exception = hasDeleted ? ", except those that it has deleted" : "";
+  const text =
+    `Producers can switch: the target has all records of ${scope}${exception}`;
   return { event: "can_switch", text, pendingTopics };
 }
 

@@ -1,4 +1,5 @@
 /** The types that the parts of a copy from Kafka share. */
+import type { OffsetRange } from "../../../../core/pack/run.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";
 import type { KafkaClient } from "../../../../net/kafka_client/types.ts";
 
@@ -48,6 +49,8 @@ export interface CopiedTopic {
   readonly fromOffsets?: readonly number[];
   /** The partitions whose ends on the target have not been checked. */
   readonly unchecked?: ReadonlySet<number>;
+  /** For each partition, the source's offsets that the target has deleted. */
+  readonly deleted?: readonly OffsetRange[];
   /** Whether the source is compacted. After the switch, the target may differ. */
   readonly isCompacted?: boolean;
 }

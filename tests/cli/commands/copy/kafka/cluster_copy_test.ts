@@ -282,6 +282,25 @@ Deno.test("ClusterCopy", async (t) => {
     );
   }
 
+  await t.step(
+    "blocks while a group needs what the target has deleted",
+    async () => {
+      source.add("purged", batches(0, 9));
+      const offsets = new Map([["purged/0", 2]]);
+      source.groups.set("slow", offsets);
+      await run("purged", "release");
+      await client.trim({ log: "purged", before: 5 });
+      assert.match(
+        await run("purged"),
+        /^blocked\nslow: .*offset 2 .*before 5/,
+      );
+      offsets.set("purged/0", 5);
+      const copy = await start("purged");
+      assert.equal(await advance(copy), "can_switch");
+      assert.match(judge(copy).text, /except those that it has deleted$/);
+    },
+  );
+
   await t.step("names what the source hides", async () => {
     for (const name of ["h-shown", "h-hidden"]) source.add(name, batches(0, 1));
     source.hidden.add("h-hidden");

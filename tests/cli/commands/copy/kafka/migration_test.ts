@@ -262,7 +262,10 @@ class Migration {
           await partition.fetchOffset(group) >= 0,
           `${group} has no offset`,
         );
-        if (partition.purgedOffset === 0) await partition.assertNoSkip(group);
+        // A purge of the target is the operator's consent only for groups that run there.
+        const isPurged = partition.purgedOffset > 0 &&
+          partition.readers.has(group);
+        if (!isPurged) await partition.assertNoSkip(group);
       }
     }
   }

@@ -16,10 +16,10 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     find: 'return isSwitched ? "switched" : "mirroring";',
     replace: 'return "mirroring";',
   }),
-  mutant("release_retention_that_deletes_at_once", GENERATED_TEST, {
+  mutant("release_retention_that_deletes_at_once", COPY_TEST, {
     file: TOPIC,
-    find: "await this.countExpired(partition) > 0 ?",
-    replace: "await this.countExpired(partition) < 0 ?",
+    find: "await this.countExpired(partition) > 0 ||",
+    replace: "await this.countExpired(partition) < 0 ||",
   }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
     file: TOPIC,
@@ -28,7 +28,7 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("skip_offsets_that_a_moved_group_waits_for", COPY_TEST, {
     file: TOPIC,
-    find: "if (readers.length === 0) return;",
-    replace: "if (readers.length >= 0) return;",
+    find: "if (names.length > 0) {",
+    replace: "if (names.length < 0) {",
   }),
 ];

@@ -160,7 +160,9 @@ export class ClusterCopy {
       const isOurs = sourceId.startsWith(`${clusterId}/`) &&
         this.#isSelected(name);
       if (!isOurs || topics.has(name)) return [];
-      return { kind: "topic", name, message: DELETED, isBlocking: !isSwitched };
+      // A verdict about no topic would pass for one about this topic.
+      const isBlocking = !isSwitched || names.length === 0;
+      return { kind: "topic", name, message: DELETED, isBlocking };
     });
     await this.#check();
     await this.forEachTopic((topic) => topic.inspect());

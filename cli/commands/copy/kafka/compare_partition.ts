@@ -145,7 +145,9 @@ async function checkOrphans(
   }
   if (first === undefined) return;
   const reason = `only the ${first.side} has a record that is not superseded`;
-  throw differ(sides, first.offset, reason);
+  const cause =
+    "Compaction may have removed its tombstone on the other side, after delete.retention.ms";
+  throw differ(sides, first.offset, `${reason}. ${cause}`, "compaction");
 }
 
 /** Returns the latest timestamp that the target's retention may have deleted. */
@@ -159,8 +161,9 @@ function differ(
   { topic, partition }: Sides,
   offset: number,
   reason: string,
+  cause: "compaction" | "unknown" = "unknown",
 ): ProglogError {
   const message =
     `${topic}/${partition} differs at offset ${offset}: ${reason}`;
-  return new ProglogError("conflict", message, { details: { offset } });
+  return new ProglogError("conflict", message, { details: { offset, cause } });
 }

@@ -123,7 +123,9 @@ export class PartitionCopy {
   /** Takes the result of comparing the tails. */
   confirm({ nextOffset, error }: Verdict[number]): void {
     if (error === undefined) return this.#resumeAt(nextOffset);
-    if (error.code !== "conflict") return this.fail(error);
+    if (error.code !== "conflict" || error.details["cause"] === "compaction") {
+      return this.fail(error);
+    }
     const cause = "the target was written to, or the source was truncated";
     this.#diverge(
       `${cause}. ${error.message}`,

@@ -10,7 +10,7 @@
  * 1. A log gets its labels before it gets a record, so an unlabeled log is adopted only if
  *    it is empty. The phase "switched" is stored before its verdict is printed.
  * 2. Retention is paused before records or settings are copied. Without consent, the pause
- *    ends only if that deletes nothing.
+ *    ends only if that deletes nothing at once, and no reader is close to losing records.
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
  *    consent, it does not make such a reader skip offsets either.
  */
@@ -19,6 +19,7 @@ import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
 import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
@@ -27,7 +28,11 @@ import { growTarget } from "../topic_target.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
 import { formatPositions, listReaders, type Reader } from "./readers.ts";
-import { listChanges, type TopicSettings } from "./topic_settings.ts";
+import {
+  getTombstoneMs,
+  listChanges,
+  type TopicSettings,
+} from "./topic_settings.ts";
 import type { CopyOptions, Problem } from "./types.ts";
 
 /** Maximum number of topics, and of partitions of each, with a request in flight. */
@@ -42,7 +47,7 @@ const BOTH_WRITTEN =
   "Producers write to both clusters; stop those of one, and copy again";
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
-  "Its retention stays paused, because it would delete records at once: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+  "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
 const KEEPS_RECORDS =
   "The target keeps records that the source has deleted; `--include deletions` deletes them too";
 
@@ -71,6 +76,8 @@ export class TopicCopy {
   #movedTotal = Infinity;
   /** The readers whose positions a new copy must restore, while there is a conflict. */
   #positions: Reader[] = [];
+  /** The description of the first gap of this run. */
+  #gapNotice: string | undefined;
 
   constructor(
     readonly name: string,
@@ -162,6 +169,7 @@ export class TopicCopy {
       const known = this.partitions[index];
       if (known?.log.id === log.id) return known.update(log, leader);
       this.#comparedConfigs = "";
+      this.#gapNotice = undefined;
       this.#movedTotal = Infinity;
       return new PartitionCopy(name, index, log).update(log, leader);
     });
@@ -296,23 +304,58 @@ export class TopicCopy {
     const { pause } = partition.labels;
     if (this.includes("deletions")) return "";
     if (pause !== pauses.UNCHECKED) return pause;
-    return await this.countExpired(partition) > 0 ? pauses.CONFIRMED : "";
+    const isAtRisk = await this.countExpired(partition) > 0 ||
+      await this.#hasLateReader(partition);
+    return isAtRisk ? pauses.CONFIRMED : "";
   }
 
-  /** Stops a partition whose gap a reader on the target would skip (invariant 3). */
+  /** Reports whether a reader has less than a day, or half of the retention, to catch up. */
+  async #hasLateReader({ log }: PartitionCopy): Promise<boolean> {
+    const retentionMs = Number(this.targetConfigs["retention.ms"] ?? -1);
+    if (retentionMs < 0) return false;
+    const lagMsMax = Math.min(retentionMs / 2, retentionMs - DAY_MS);
+    const cursors = this.target.cursors.list({ log: log.name });
+    return (await Array.fromAsync(cursors))
+      .some(({ lagRecords, lagMs }) => lagRecords > 0 && lagMs >= lagMsMax);
+  }
+
+  /** Stops a partition if the target would lose by its gap (invariant 3). */
   readonly #checkGap = async (partition: PartitionCopy): Promise<void> => {
     // A reader that came before the copy was promised none of the source's records.
-    if (partition.labels.sourceId === "" || this.includes("deletions")) return;
-    const readers = await listReaders(this.target, partition);
-    if (readers.length === 0) return;
-    const names = formatNames(readers.map(({ name }) => name), readers.length);
+    if (partition.labels.sourceId === "") return;
     const { nextOffset, ends: { startOffset } } = partition;
-    const message =
+    const gap =
       `In partition ${partition.partition}, the source deleted offsets ${nextOffset} to ${
         startOffset - 1
-      } before they were copied, so these readers on the target will never get them: ${names}. To accept that and continue, add \`--include deletions\``;
+      } before they were copied`;
+    const loss = this.includes("deletions")
+      ? undefined
+      : await this.#describeLoss(partition);
+    if (loss === undefined) {
+      this.#gapNotice ??= gap;
+      return;
+    }
+    const message =
+      `${gap}, so ${loss}. To accept that, and to follow the source's deletions, add \`--include deletions\``;
     partition.fail(new ProglogError("offset_out_of_range", message));
   };
+
+  /** Returns what the target loses by a gap at the end of a partition, if anything. */
+  async #describeLoss(partition: PartitionCopy): Promise<string | undefined> {
+    const names = (await listReaders(this.target, partition))
+      .map(({ name }) => name);
+    if (names.length > 0) {
+      return `these readers on the target will never get them: ${
+        formatNames(names, names.length)
+      }`;
+    }
+    const keepsValues = !this.follows("deletions") &&
+      getTombstoneMs(this.settings) < Infinity &&
+      partition.log.lowestOffset < partition.nextOffset;
+    return keepsValues
+      ? "the target may keep values that they have replaced"
+      : undefined;
+  }
 
   /** Runs a step for each partition that is copying and selected. */
   #forEach(
@@ -366,6 +409,7 @@ export class TopicCopy {
     const notices = phase === "moved" ? [HAS_MOVED] : [];
     const staysPaused = !this.includes("deletions") &&
       partitions.some(({ labels }) => labels.pause === pauses.CONFIRMED);
+    if (this.#gapNotice !== undefined) notices.push(this.#gapNotice);
     if (staysPaused) notices.push(STAYS_PAUSED);
     if (phase !== "switched") return notices;
     const keepsRecords = partitions.some(({ log, ends }) =>

@@ -229,10 +229,10 @@ Deno.test("ClusterCopy", async (t) => {
       }
       assert.match(
         await run("gap-*"),
-        /^blocked\ngap-read: .*deleted offsets 5 to 6 .*: audit.*--include deletions`$/,
+        /^blocked\ngap-idle: .*were copied\ngap-read: .*deleted offsets 5 to 6 .*: audit.*--include deletions`$/,
       );
       assert.equal(await ends("gap-idle"), "7-9");
-      assert.equal(await run("gap-*", "keep", ["deletions"]), "can_switch");
+      assert.match(await run("gap-*", "keep", ["deletions"]), /^can_switch/);
       assert.equal(await ends("gap-read"), "0-9");
     },
   );
@@ -301,6 +301,31 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "keeps the pause while a group may soon lose records",
+    async () => {
+      for (const [name, offset] of [["soon-late", 0], ["soon-done", 1]]) {
+        source.add(name, [storedBatch([{ ...record(0), timeMs: Date.now() }])]);
+        source.configs.set(name, { "retention.ms": "3600000" });
+        source.groups.set(name, new Map([[`${name}/0`, offset]]));
+      }
+      await run("soon-*", "release");
+      assert.equal(await pauseOf("soon-late"), "confirmed");
+      assert.equal(await pauseOf("soon-done"), undefined);
+    },
+  );
+
+  await t.step("stops at a gap that may have had tombstones", async () => {
+    const [partition] = source.add("table", batches(0, 3));
+    source.configs.set("table", { "cleanup.policy": "compact,delete" });
+    await run("table", "release");
+    partition.batches.push(...batches(3, 6));
+    partition.startOffset = 4;
+    assert.match(await run("table"), /^blocked\n.*may keep values/);
+    await run("table", "release", ["deletions"]);
+    assert.equal(await ends("table"), "4-6");
+  });
+
   await t.step("names what the source hides", async () => {
     for (const name of ["h-shown", "h-hidden"]) source.add(name, batches(0, 1));
     source.hidden.add("h-hidden");
@@ -350,7 +375,9 @@ Deno.test("ClusterCopy", async (t) => {
     source.topics.delete("gone");
     assert.match(await run("gone"), /^blocked\ngone: The source has deleted/);
     await cluster.run(["topics", "release", "gone"]);
-    assert.match(await run("gone"), /^can_switch\ngone: The source has del/);
+    assert.match(await run("gone"), /^blocked\n/, "no topic remains");
+    source.add("gone-not", []);
+    assert.match(await run("gone*"), /^can_switch\ngone: The source has del/);
     assert.equal(await ends("gone"), "0-2");
   });
 

@@ -28,6 +28,14 @@ const SEED_COUNT = Number(
 const ACTION_COUNT = 30;
 const LONG_RETENTIONS = ["-1", `${30 * DAY_MS}`];
 
+/** Returns a result that never arrives, whether the caller awaits it or iterates over it. */
+function hang() {
+  const never = new Promise(() => {});
+  return Object.assign(never, {
+    [Symbol.asyncIterator]: () => ({ next: () => never }),
+  });
+}
+
 /** A migration of two topics and two groups. */
 class Migration {
   readonly source = new ModelSource();
@@ -285,7 +293,7 @@ class Migration {
           return (...args) => {
             if (callsMax-- <= 0) {
               killed.resolve();
-              return new Promise(() => {});
+              return hang();
             }
             const result = value.apply(object, args);
             pending.add(result);

@@ -175,7 +175,7 @@ async function confluentService(createProject): Promise<void> {
     healthcheck: {
       test: [
         "CMD-SHELL",
-        "/usr/bin/kafka-broker-api-versions --bootstrap-server=localhost:9092",
+        "/usr/bin/kafka-broker-api-versions --bootstrap-server=localhost:9092 --version",
       ],
     },
   };
@@ -226,7 +226,7 @@ async function confluentService(createProject): Promise<void> {
   assert.equal(
     await shell(
       compose,
-      "/opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:29092 --list",
+      "/opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:29092 --list '||' exit 1",
     ).output(),
     "default\nlarge\n",
   );
@@ -243,7 +243,7 @@ async function confluentService(createProject): Promise<void> {
   );
   assert.match(
     (await shell(compose, "kafka-topics --alter --topic a").exited).text,
-    /no Kafka tools/,
+    /no Kafka tools, and does not support the option --alter/,
   );
   await compose.remove("kafka", "SIGKILL");
 

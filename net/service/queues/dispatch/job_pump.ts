@@ -492,9 +492,8 @@ export class JobPump implements ThrottledPartition {
       offset,
       attempt,
       epoch: this.#options.state.epoch,
-      isRedelivered: job.isInherited ||
-        (job.origin === "log" &&
-          offset < this.#options.takeover.inheritedEnd) ||
+      isRedelivered: this.#options.takeover.takeStarted(job) ||
+        job.isInherited ||
         job.lossCount > 0,
       appendTimeMs: batch.appendTimeMs,
       record: batch.buffer.subarray(batch.recordsStart),

@@ -10,6 +10,7 @@
  * 3. From feature level 15, a job of the main line starts only below a committed bound.
  *    The leader raises it ahead of need, by about a second of work.
  */
+import type { JobStatus } from "../../../../core/cluster/queues/job_dispatcher.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import type { Clock } from "../../../../core/env.ts";
 
@@ -48,6 +49,10 @@ export interface TakeoverOptions {
 export class Takeover {
   /** The offset below which the jobs of the main line are inherited. */
   readonly inheritedEnd: number;
+  /** The offset below which an earlier leader may have started jobs, even if their workers are gone. */
+  readonly #startedEnd: number;
+  /** The jobs that had returned from the store, until this leader assigns them. */
+  readonly #returned: Set<number>;
   readonly #options: TakeoverOptions;
   /** The workers of earlier leaders that have not reconnected, with their leases. */
   readonly #absent: Map<string, number>;
@@ -67,6 +72,11 @@ export class Takeover {
     this.inheritedEnd = workers.size === 0
       ? 0
       : Math.min(findAssignedEnd(options.state), point.endOffset);
+    this.#startedEnd = Math.max(
+      this.inheritedEnd,
+      Math.min(store.assignedEnd ?? 0, point.endOffset),
+    );
+    this.#returned = new Set(store.returned.keys());
     this.#assignedEnd = this.inheritedEnd;
     this.#requestedEnd = store.assignedEnd;
   }
@@ -79,6 +89,15 @@ export class Takeover {
   /** The name of a worker that may be running the inherited jobs, if any. */
   get absentWorker(): string | undefined {
     return this.#absent.keys().next().value;
+  }
+
+  /** Reports whether an earlier leader may have started a job that this one now assigns. */
+  takeStarted(
+    { offset, origin }: Pick<JobStatus, "offset" | "origin">,
+  ): boolean {
+    return origin === "log"
+      ? offset < this.#startedEnd
+      : this.#returned.delete(offset);
   }
 
   /** Returns how much longer inherited jobs must wait, or 0, and expires absent workers. */

@@ -439,3 +439,24 @@ testQueue(
     assert.deepEqual([fixture.state.finished.floor, deleted, open], [10, 7, 0]);
   },
 );
+
+testQueue(
+  "a job is redelivered after an election, even if its worker had left",
+  async (f) => {
+    await f.time.settled(f.queue.storeWriter.enable());
+    const first = await f.join("a");
+    await f.add(1);
+    await f.time.run(100);
+    assert.equal(first.jobs[0].isRedelivered, false);
+    await first.leave("left");
+    await f.time.run(2 * LEASE_MS);
+    assert.equal(f.state.workers.size, 0);
+    f.lead();
+    await f.add(1);
+    const second = await f.join("b", { capacity: 2 });
+    await f.time.run(100);
+    const flags = second.jobs.toSorted((a, b) => a.offset - b.offset)
+      .map(({ isRedelivered }) => isRedelivered);
+    assert.deepEqual(flags, [true, false]);
+  },
+);

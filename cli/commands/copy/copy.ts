@@ -99,7 +99,7 @@ function declareCopyCommand() {
     )
     .addOption(commandLineOnly(listOption(
       "--include <kind>",
-      "for Kafka: also copy acls or quotas; after the verdict, still copy settings; or deletions, which also lets retention delete records at once",
+      "for Kafka: also copy acls or quotas; after the verdict, still copy settings; or deletions, which also lets retention delete records that all readers have read",
       (value): Parsed<string> =>
         INCLUDED_KINDS.includes(value) ? { ok: true, value } : {
           ok: false,

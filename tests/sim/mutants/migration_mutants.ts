@@ -18,8 +18,8 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("release_retention_that_deletes_at_once", COPY_TEST, {
     file: TOPIC,
-    find: "await this.countExpired(partition) > 0 ||",
-    replace: "await this.countExpired(partition) < 0 ||",
+    find: "(hasConsent ? cursorCount : records) > 0",
+    replace: "(hasConsent ? cursorCount : records) < 0",
   }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
     file: TOPIC,

@@ -91,8 +91,8 @@ async function listChanges(
     const records = `about ${formatRecordCount(expiredCount)}`;
     changes.push(
       topic.includes("deletions")
-        ? `After the verdict, retention will delete ${records} at once`
-        : `Its retention will stay paused, because it would delete ${records} at once; \`--include deletions\` allows that`,
+        ? `After the verdict, retention will delete ${records} at once, unless a reader still needs them`
+        : `Its retention will stay paused, because it would delete ${records} at once`,
     );
   }
   return changes;
@@ -128,7 +128,7 @@ async function countExpired(
   partition: PartitionCopy,
 ): Promise<number> {
   const { startOffset, stableOffset } = partition.ends;
-  const storedCount = await topic.countExpired(partition);
+  const { records: storedCount } = await topic.planRelease(partition);
   const isComplete = partition.nextOffset >= stableOffset;
   const changesSettings = topic.follows("settings") &&
     topic.settingChanges.length > 0;

@@ -2,6 +2,7 @@
 import type { ProglogClient } from "../../../../net/client/mod.ts";
 import { parseCursorName } from "../../../../net/group_cursor_names.ts";
 import { quoteForShell } from "../../../text/command_line.ts";
+import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 
 /** A group, cursor or queue, and its position in one partition. */
@@ -11,6 +12,12 @@ export interface Reader {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
+}
+
+/** A reader, with the offset from which it continues in a new copy. */
+export interface Position extends Reader {
+  /** Whether it has yet to read records that the source no longer has. */
+  readonly skipsRecords: boolean;
 }
 
 /** Maximum number of positions that a remedy lists. */
@@ -38,10 +45,18 @@ export async function listReaders(
 }
 
 /** Returns the sentences that tell how to keep the positions of readers across a new copy. */
-export function formatPositions(readers: readonly Reader[]): string {
+export function formatPositions(readers: readonly Position[]): string {
   if (readers.length === 0) return "";
+  const late = new Set(
+    readers.filter((it) => it.skipsRecords).map((it) => it.name),
+  );
+  const warning = late.size === 0
+    ? ""
+    : `. Only the target has records that are unread by ${
+      formatNames([...late], late.size)
+    }, so let them catch up first`;
   const advice =
-    ". That also deletes the positions of its readers here, so stop them first";
+    `${warning}. The deletion also removes the positions of its readers, so stop them first`;
   if (readers.length > POSITIONS_MAX || readers.some((it) => !it.isGroup)) {
     return `${advice}, and save the output of \`proglog groups describe NAME\` for each. After the copy, restore them with \`proglog groups reset\`, but not beyond the offset above`;
   }

@@ -9,8 +9,8 @@
  *
  * 1. A log gets its labels before it gets a record, so an unlabeled log is adopted only if
  *    it is empty. The phase "switched" is stored before its verdict is printed.
- * 2. Retention is paused before records or settings are copied. Without consent, the pause
- *    ends only if that deletes nothing at once, and no reader is close to losing records.
+ * 2. Retention is paused before records or settings are copied. The pause ends only if no
+ *    reader is close to losing records and, without consent, if nothing is deleted at once.
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
  *    consent, it does not make such a reader skip offsets either.
  */
@@ -20,14 +20,18 @@ import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
-import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
+import type {
+  LogInfo,
+  Plan,
+  ProglogClient,
+} from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
-import { formatPositions, listReaders, type Reader } from "./readers.ts";
+import { formatPositions, listReaders, type Position } from "./readers.ts";
 import {
   getTombstoneMs,
   listChanges,
@@ -75,7 +79,7 @@ export class TopicCopy {
   /** The total of the source's ends when the topic was found to have moved. */
   #movedTotal = Infinity;
   /** The readers whose positions a new copy must restore, while there is a conflict. */
-  #positions: Reader[] = [];
+  #positions: Position[] = [];
   /** The description of the first gap of this run. */
   #gapNotice: string | undefined;
 
@@ -191,7 +195,7 @@ export class TopicCopy {
 
   /** Reads the positions that the remedy of a conflict must name. */
   async #findPositions(): Promise<void> {
-    const positions: Reader[] = [];
+    const positions: Position[] = [];
     const hasConflict = this.partitions.some(findConflict);
     for (const partition of hasConflict ? this.partitions : []) {
       if (partition.log === MISSING_LOG) continue;
@@ -201,7 +205,11 @@ export class TopicCopy {
       const end = Math.min(nextOffset, Number(difference ?? Infinity));
       for (const reader of await listReaders(this.target, partition)) {
         const offset = Math.max(startOffset, Math.min(reader.offset, end));
-        positions.push({ ...reader, offset });
+        positions.push({
+          ...reader,
+          offset,
+          skipsRecords: offset > reader.offset,
+        });
       }
     }
     this.#positions = positions;
@@ -291,20 +299,24 @@ export class TopicCopy {
     );
   }
 
-  /** Returns the number of records that the end of a partition's pause deletes now. */
-  async countExpired({ log, labels }: PartitionCopy): Promise<number> {
-    if (labels.pause === "") return 0;
+  /** Returns what the end of a partition's pause deletes now. */
+  async planRelease(
+    { log, labels }: PartitionCopy,
+  ): Promise<Pick<Plan, "records" | "cursorCount">> {
+    if (labels.pause === "") return { records: 0, cursorCount: 0 };
     const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
-    return (await this.target.logs.alter(log.name, change, "dry_run"))
-      .plan.records;
+    return (await this.target.logs.alter(log.name, change, "dry_run")).plan;
   }
 
   /** Returns the pause that a partition has after the switch (invariant 2). */
   async #decidePause(partition: PartitionCopy): Promise<string> {
     const { pause } = partition.labels;
-    if (this.includes("deletions")) return "";
-    if (pause !== pauses.UNCHECKED) return pause;
-    const isAtRisk = await this.countExpired(partition) > 0 ||
+    const hasConsent = this.includes("deletions");
+    if (pause === "" || (pause !== pauses.UNCHECKED && !hasConsent)) {
+      return pause;
+    }
+    const { records, cursorCount } = await this.planRelease(partition);
+    const isAtRisk = (hasConsent ? cursorCount : records) > 0 ||
       await this.#hasLateReader(partition);
     return isAtRisk ? pauses.CONFIRMED : "";
   }
@@ -336,7 +348,7 @@ export class TopicCopy {
       return;
     }
     const message =
-      `${gap}, so ${loss}. To accept that, and to follow the source's deletions, add \`--include deletions\``;
+      `${gap}, so ${loss}. To accept that, and to follow the source's deletions, copy this topic alone with \`--include deletions\``;
     partition.fail(new ProglogError("offset_out_of_range", message));
   };
 
@@ -407,8 +419,9 @@ export class TopicCopy {
   #listNotices(): string[] {
     const { partitions, phase, settingChanges } = this;
     const notices = phase === "moved" ? [HAS_MOVED] : [];
-    const staysPaused = !this.includes("deletions") &&
-      partitions.some(({ labels }) => labels.pause === pauses.CONFIRMED);
+    const staysPaused = partitions.some(({ labels }) =>
+      labels.pause === pauses.CONFIRMED
+    );
     if (this.#gapNotice !== undefined) notices.push(this.#gapNotice);
     if (staysPaused) notices.push(STAYS_PAUSED);
     if (phase !== "switched") return notices;

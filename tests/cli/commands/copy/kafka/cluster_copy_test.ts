@@ -315,6 +315,38 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "keeps unread records even with consent to deletions",
+    async () => {
+      for (
+        const [name, offset] of [["consent-late", 3], ["consent-done", 20]]
+      ) {
+        source.add(name, batches(0, 20));
+        source.configs.set(name, { "retention.ms": "1000" });
+        source.groups.set(name, new Map([[`${name}/0`, offset]]));
+      }
+      await run("consent-*", "release", ["deletions"]);
+      assert.equal(await pauseOf("consent-late"), "confirmed");
+      assert.equal(await pauseOf("consent-done"), undefined);
+    },
+  );
+
+  await t.step(
+    "names the readers that a new copy would cost records",
+    async () => {
+      const [partition] = source.add("again", batches(0, 9));
+      await run("again", "release");
+      await client.groups.reset("late", { topics: ["again"], offset: 3 });
+      await write("again");
+      partition.batches.push(...batches(9, 11));
+      partition.startOffset = 6;
+      assert.match(
+        await run("again"),
+        /unread by late.*reset late .* --to 6`$/,
+      );
+    },
+  );
+
   await t.step("stops at a gap that may have had tombstones", async () => {
     const [partition] = source.add("table", batches(0, 3));
     source.configs.set("table", { "cleanup.policy": "compact,delete" });

@@ -15,6 +15,7 @@ import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { quoteForShell } from "../../../text/command_line.ts";
+import { formatNames } from "../../../text/names.ts";
 import {
   readGroups,
   type SourceGroup,
@@ -81,7 +82,7 @@ const NOTICES = new Map([
 ]);
 const EMPTY_STATES = ["Empty", "Dead"];
 const DIVERGED =
-  "It has moved, but is still used on the source; stop its consumers there";
+  "It has moved, but has members or other offsets on the source; stop any consumers there";
 const OLD_AGENT =
   "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
 
@@ -251,6 +252,7 @@ function addGroup(
   );
   const message = overtaken && describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });
+  addProblem(result, { name, message: describeOtherTopics(group) });
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
@@ -260,6 +262,19 @@ function addGroup(
   let state: CopiedGroup["state"] = moved.size > 0 ? "moved" : "current";
   if (error !== "" || waiting.length > 0 || overtaken) state = "behind";
   result.groups.push({ name, state, hasMembers, isStopped });
+}
+
+/** Returns a notice if a group has offsets in topics that are not selected. */
+function describeOtherTopics(
+  { offsets, planned }: PlannedGroup,
+): string | undefined {
+  const selected = new Set(planned.map(({ topic }) => topic));
+  const others = new Set(offsets.map(({ topic }) => topic)).difference(
+    selected,
+  );
+  if (others.size === 0) return undefined;
+  const names = formatNames([...others].sort(), others.size);
+  return `It also reads ${names}, which this run does not copy. Move a consumer only when all of its topics are copied`;
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {

@@ -53,7 +53,7 @@ const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
   "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
 const KEEPS_RECORDS =
-  "The target keeps records that the source has deleted; `--include deletions` deletes them too";
+  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
 /** Returns the logs of the target's topics, in the order of their partitions. */
 export async function listLogs(

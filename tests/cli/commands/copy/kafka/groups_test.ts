@@ -36,7 +36,7 @@ function testGroups(
 }
 
 const DIVERGED =
-  "g: It has moved, but is still used on the source; stop its consumers there";
+  "g: It has moved, but has members or other offsets on the source; stop any consumers there";
 
 testGroups(
   "copyGroups() follows the source once the records are copied",
@@ -102,6 +102,8 @@ testGroups(
       assert.equal(await here.fetch("payments"), offset);
       assert.equal(await here.fetch("orders"), 6);
     }
+    const { problems } = await copyGroups(clusters, topics.slice(1), {});
+    assert.match(problems[0].message, /also reads orders, which this run/);
   },
 );
 

@@ -168,6 +168,12 @@ function checkNode(
   });
   if (node.certificateError !== undefined) {
     const { kind, message } = node.certificateError;
+    if (node.state === "failed" || node.state === "left") {
+      return [createWarning(
+        `has ${node.state}, but a server with a rejected certificate answers at its address: ${message}`,
+        "Find out which process that is before you issue it a certificate",
+      )];
+    }
     const state = name === snapshot.unreachableLeader
       ? "is running and leads, but clients that reject its certificate cannot write"
       : "is running, but its certificate is rejected";

@@ -95,3 +95,16 @@ Deno.test("findProblems() does not say that a node catches up if the leader cann
   assert.match(finding.problem, /has not responded to the leader for 5 min/);
   assert.match(finding.remedy, /certificates/);
 });
+
+Deno.test("findProblems() does not take an unverified server for a node that has failed", () => {
+  const certificateError = { message: "wrong name", kind: "certificate_host" };
+  const nodes = [{
+    name: "n1",
+    role: "voter",
+    state: "failed",
+    certificateError,
+  }];
+  const finding = findProblems({ nodes, leader: "n2" } as never, 0).at(-1);
+  assert.match(finding.problem, /^has failed, but a server/);
+  assert.doesNotMatch(finding.remedy, /--host/);
+});

@@ -107,8 +107,8 @@ function declareCopyCommand() {
         },
     )))
     .addOption(commandLineOnly(listOption(
-      "--exclude <topic>",
-      "for Kafka: leave out this topic; * matches any text",
+      "--exclude <pattern>",
+      "for Kafka: leave out the topics that match; * matches any text",
       (value): Parsed<string> => ({ ok: true, value }),
     )))
     .option(

@@ -93,7 +93,9 @@ export const LOOPS: readonly Loop[] = [{
   files: [
     "cli/commands/copy/kafka/cluster_copy.ts",
     "cli/commands/copy/kafka/copy_from_kafka.ts",
+    "cli/commands/copy/kafka/forecast.ts",
     "cli/commands/copy/kafka/topic_copy.ts",
+    "cli/commands/copy/kafka/verify.ts",
   ],
   input: "kafka",
   output: "target",

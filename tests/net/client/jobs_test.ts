@@ -124,6 +124,23 @@ Deno.test("get() reports the new failure of a dead job that was retried", () =>
     assert.equal((await queue.get("a")).error, "new");
   }));
 
+Deno.test("get() keeps the due time of a job that has returned from the store", () =>
+  withJobsLog(async ({ client }) => {
+    const queue = client.queue(MAIL.log, { queue: MAIL.queue });
+    const dueMs = Date.now() - HOUR_MS;
+    for (const id of ["a", "b"]) await queue.add(id, { id, dueMs });
+    await client.queues.discardJobs({ ...MAIL, offsets: [0, 1] });
+    await client.queues.retryJobs({ ...MAIL, offsets: [0, 1] });
+    const seen = Promise.withResolvers();
+    const worker = queue.work(async () => seen.resolve(await queue.get("b")), {
+      concurrency: 1,
+    });
+    const job = await seen.promise;
+    await worker.close();
+    assert.equal(job.state, "ready");
+    assert.ok(job.dueMs >= dueMs, `${job.dueMs}`);
+  }));
+
 Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
   withJobsLog(async ({ client }) => {
     const { worker, running } = await fillQueue(client);

@@ -580,10 +580,11 @@ export class JobInspector {
     const queue = this.#raftGroup.consumers.queues.get(this.queue);
     const live = queue?.describe(offset);
     const failure = this.queue.failed.get(offset);
-    // A job returns from the store only when it is due.
-    const headerMs = this.queue.store.returned.has(offset)
-      ? 0
-      : this.getNotBeforeMs(record);
+    // A job returns from the store only when it is due, which an operator can force.
+    const notBeforeMs = this.getNotBeforeMs(record);
+    const isForced = this.queue.store.returned.has(offset) &&
+      notBeforeMs > this.#raftGroup.clock.wallMs();
+    const headerMs = isForced ? 0 : notBeforeMs;
     const job = {
       offset,
       attempts: 0,

@@ -29,7 +29,7 @@ const PROPERTIES_VARIABLE = "KAFKA_SERVER_PROPERTIES";
 const READY_MESSAGE =
   "serving in place of Kafka ([KafkaServer id=1] started; Kafka Server started; Transitioning from RECOVERY to RUNNING)";
 const LOOPBACK_WARNING =
-  "no variable declares a listener, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, without TLS or a login, set KAFKA_LISTENERS=PLAINTEXT://:9092 and KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092";
+  "no variable declares a listener, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, without TLS or a login, set KAFKA_LISTENERS=PLAINTEXT://:9092 and KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092, or with the name of this service for other containers";
 
 /**
  * Sets the command's options from the KAFKA_ variables, and creates certificates if there

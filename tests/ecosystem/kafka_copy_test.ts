@@ -237,6 +237,7 @@ async function checkGroups(kafka, source, target): Promise<void> {
         state: name === "open" ? "behind" : "current",
         hasMembers: name === "modern",
         isStopped: false,
+        otherTopics: [],
       }
     )),
   );

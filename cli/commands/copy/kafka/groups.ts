@@ -33,6 +33,8 @@ export interface CopiedGroup {
   readonly hasMembers: boolean;
   /** Whether the source shows that its consumers have stopped. It cannot for `assign`. */
   readonly isStopped: boolean;
+  /** The topics that it reads or, in Kafka Streams, owns, and that are not selected. */
+  readonly otherTopics: readonly string[];
 }
 
 /** The result of one call of `copyGroups`. */
@@ -64,7 +66,7 @@ interface PlannedOffset extends SourceOffset {
 }
 
 /** A group of the source, with its offsets in the copied topics. */
-interface PlannedGroup extends SourceGroup {
+interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
   readonly planned: readonly PlannedOffset[];
 }
 
@@ -80,6 +82,8 @@ const NOTICES = new Map([
   ["share", "The progress of a share group cannot be copied"],
   ["streams", "On the target, the application needs group.protocol=classic"],
 ]);
+/** The end of the names of the topics in which Kafka Streams keeps its state. */
+const STREAMS_TOPIC = /-(changelog|repartition)$/;
 const EMPTY_STATES = ["Empty", "Dead"];
 const DIVERGED =
   "It has moved, but has members or other offsets on the source; stop any consumers there";
@@ -158,14 +162,21 @@ async function planOffsets(
       item.offset < range.endOffset;
     return isDeleted ? range.endOffset : undefined;
   };
+  const omittedStates = [...metadata.topics.keys()].filter((name) =>
+    STREAMS_TOPIC.test(name) && !copied.has(name)
+  );
   return groups.map((group) => {
+    const others = new Set([
+      ...group.offsets.filter((it) => !isSelected(it)).map((it) => it.topic),
+      ...omittedStates.filter((name) => name.startsWith(`${group.name}-`)),
+    ]);
     const planned = group.offsets.filter(isSelected)
       .map((item) => ({
         ...item,
         stored: findStored(item),
         deletedEnd: findDeletedEnd(item),
       }));
-    return { ...group, planned };
+    return { ...group, planned, otherTopics: [...others].sort() };
   }).filter(({ planned }) => planned.length > 0);
 }
 
@@ -261,20 +272,22 @@ function addGroup(
   if (hasDiverged) addProblem(result, { name, message: DIVERGED });
   let state: CopiedGroup["state"] = moved.size > 0 ? "moved" : "current";
   if (error !== "" || waiting.length > 0 || overtaken) state = "behind";
-  result.groups.push({ name, state, hasMembers, isStopped });
+  result.groups.push({
+    name,
+    state,
+    hasMembers,
+    isStopped,
+    otherTopics: group.otherTopics,
+  });
 }
 
-/** Returns a notice if a group has offsets in topics that are not selected. */
+/** Returns a notice if a group uses topics that are not selected. */
 function describeOtherTopics(
-  { offsets, planned }: PlannedGroup,
+  { otherTopics }: PlannedGroup,
 ): string | undefined {
-  const selected = new Set(planned.map(({ topic }) => topic));
-  const others = new Set(offsets.map(({ topic }) => topic)).difference(
-    selected,
-  );
-  if (others.size === 0) return undefined;
-  const names = formatNames([...others].sort(), others.size);
-  return `It also reads ${names}, which this run does not copy. Move a consumer only when all of its topics are copied`;
+  if (otherTopics.length === 0) return undefined;
+  const names = formatNames(otherTopics, otherTopics.length);
+  return `It also uses ${names}, which this run does not copy. Move a consumer only when all of its topics are copied`;
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {

@@ -19,7 +19,7 @@ const SWITCHED = "switched";
 export interface CopyLabels {
   /** The source's cluster and topic, or "" if the log is not a copy. */
   readonly sourceId: string;
-  /** The end of the copied offsets when the last run ended. */
+  /** The end of the copied offsets when the last run ended, or of the last gap. */
   readonly offset: number;
   /** Whether a verdict has let the producers switch. */
   readonly isSwitched: boolean;
@@ -31,15 +31,10 @@ export interface CopyLabels {
 export function readLabels({ labels }: LogInfo): CopyLabels {
   const [sourceId = "", offset, word] = (labels[SOURCE_LABEL] ?? "").split(" ");
   const pause = labels[PAUSE_LABEL] ?? "";
-  const isSwitched = word === SWITCHED || isSealed({ sourceId, pause });
+  // Before 0.9.0, only the end of the pause showed a verdict.
+  const isSwitched = word === SWITCHED ||
+    (sourceId !== "" && pause !== UNCHECKED);
   return { sourceId, offset: Number(offset) || 0, isSwitched, pause };
-}
-
-/** Reports whether a verdict or an operator has ended the copy, so that `offset` is exact. */
-export function isSealed(
-  { sourceId, pause }: Pick<CopyLabels, "sourceId" | "pause">,
-): boolean {
-  return sourceId !== "" && pause !== UNCHECKED;
 }
 
 /** Returns the labels that store a state. An empty value removes its label. */

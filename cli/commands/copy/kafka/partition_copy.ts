@@ -21,7 +21,7 @@ import type {
   CommittedRange,
   PartitionEnds,
 } from "../../../../net/kafka_client/types.ts";
-import { type CopyLabels, isSealed, readLabels } from "./labels.ts";
+import { type CopyLabels, readLabels } from "./labels.ts";
 import type { Verdict } from "./verify.ts";
 
 type Range = Omit<CommittedRange, "ends">;
@@ -45,8 +45,6 @@ export class PartitionCopy {
   /** The offset of the next fetch, which may be one range ahead of `nextOffset`. */
   offset = 0;
   verdict: Verdict[number] | undefined;
-  /** Whether the target has records that the source can no longer vouch for. */
-  hasUnknownRecords = false;
   /** A time at which the source had no record that is not verified now. */
   verifiedMs = -Infinity;
   #sample: Sample | undefined;
@@ -113,10 +111,12 @@ export class PartitionCopy {
     this.state = "unchecked";
     const tailEnd = Math.min(end, ends.stableOffset);
     if (tailEnd > ends.startOffset) return tailEnd;
-    // The source has deleted the tail. Only the labels tell who has written it.
-    if (tailEnd > copied && isSealed(this.labels)) return this.#reportWriters();
-    const { lowestOffset = 0 } = this.log;
-    this.hasUnknownRecords ||= tailEnd > Math.max(copied, lowestOffset);
+    // The source has deleted the tail, so only the label can vouch for it.
+    if (tailEnd > Math.max(copied, this.log.lowestOffset ?? 0)) {
+      const reason =
+        `the target has records from offset ${copied} that another writer may have added, and the source has deleted its own`;
+      return this.#diverge(reason, copied);
+    }
     this.#resumeAt(tailEnd);
   }
 
@@ -175,7 +175,7 @@ export class PartitionCopy {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       // The other writer may be a copy, or an earlier attempt of this append.
-      this.fail(error.code === "conflict" ? undefined : error);
+      this.fail(error.code === "conflict" ? undefined : addRemedy(error));
     }
   }
 
@@ -196,10 +196,7 @@ export class PartitionCopy {
 
   #checkMoved(): void {
     this.error = undefined;
-    if (this.ends.endOffset > this.nextOffset) this.#reportWriters();
-  }
-
-  #reportWriters(): void {
+    if (this.ends.endOffset <= this.nextOffset) return;
     const offset = this.nextOffset;
     this.#diverge(
       `both clusters have new records from offset ${offset}`,
@@ -212,4 +209,12 @@ export class PartitionCopy {
     const message = `In partition ${this.partition}, ${reason}`;
     this.fail(new ProglogError("conflict", message, { details: { offset } }));
   }
+}
+
+/** Names the agents' limit in the error of a batch that exceeds it. */
+function addRemedy(error: ProglogError): ProglogError {
+  const { code, message, details } = error;
+  if (!message.startsWith("Cannot receive a message")) return error;
+  const text = `${message}. Raise --message-bytes-max on the agents`;
+  return new ProglogError(code, text, { details, cause: error });
 }

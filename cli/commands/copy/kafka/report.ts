@@ -211,10 +211,15 @@ function formatFindings(findings: Findings): string[] {
 }
 
 /** Returns the phrase that follows "Groups that" for a group. */
-function describeGroup({ state, hasMembers, isStopped }: CopiedGroup): string {
+function describeGroup(
+  { state, hasMembers, isStopped, otherTopics }: CopiedGroup,
+): string {
   if (state === "moved") return "have moved";
   if (hasMembers) return "can move after their consumers stop on the source";
   if (state === "behind") return "wait for their records";
+  if (otherTopics.length > 0) {
+    return "can move once their other topics are copied";
+  }
   return isStopped
     ? "can move now"
     : "can move if their consumers have stopped, which the source cannot show";

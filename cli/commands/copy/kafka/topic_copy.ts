@@ -2,9 +2,8 @@
  * Manages one target topic of a copy from Kafka. Its phase only advances:
  *
  *   mirroring   The target follows the source: its records, settings and start offsets.
- *   switched    A verdict has let the producers switch, or the target has records that
- *               may be another writer's. The copy only adds, unless the operator
- *               includes settings or deletions.
+ *   switched    A verdict has let the producers switch. The copy only adds, unless the
+ *               operator includes settings or deletions.
  *   moved       Producers have written to the target. Nothing but new records follows.
  *
  * 1. A log gets its labels before it gets a record, so an unlabeled log is adopted only if
@@ -93,9 +92,7 @@ export class TopicCopy {
   get phase(): "mirroring" | "switched" | "moved" {
     const { partitions } = this;
     if (partitions.some(({ state }) => state === "moved")) return "moved";
-    const isSwitched = partitions.some(({ labels, hasUnknownRecords }) =>
-      labels.isSwitched || hasUnknownRecords
-    );
+    const isSwitched = partitions.some(({ labels }) => labels.isSwitched);
     return isSwitched ? "switched" : "mirroring";
   }
 
@@ -227,8 +224,12 @@ export class TopicCopy {
       const needsPause = sourceId === "" || changesSettings ||
         partition.nextOffset < partition.ends.stableOffset ||
         (this.options.follow && this.phase !== "moved");
+      // The label precedes a gap, which would otherwise pass for another writer's records.
+      const offset = partition.isOvertaken
+        ? partition.ends.startOffset
+        : partition.labels.offset;
       await this.#label(partition, needsPause ? pauses.UNCHECKED : pause, {
-        keepsOffset: true,
+        offset,
       });
     });
     if (changesSettings) {
@@ -266,7 +267,7 @@ export class TopicCopy {
     return readers.reduce((min, { offset }) => Math.min(min, offset), start);
   }
 
-  /** Stores the phase "switched". */
+  /** Stores the phase "switched", and the positions that its verdict covers. */
   async markSwitched(): Promise<void> {
     await forEachConcurrently(
       this.partitions,
@@ -274,7 +275,6 @@ export class TopicCopy {
       (partition) =>
         this.#label(partition, partition.labels.pause, {
           isSwitched: true,
-          keepsOffset: true,
         }),
     );
   }
@@ -384,13 +384,13 @@ export class TopicCopy {
   async #label(
     partition: PartitionCopy,
     pause: string,
-    { isSwitched = false, keepsOffset = false },
+    { isSwitched = false, offset = partition.nextOffset },
   ): Promise<void> {
-    const { labels: stored, log } = partition;
+    const { log } = partition;
     assert(log !== MISSING_LOG, "a dry run changes a label");
     const labels = formatLabels({
       sourceId: this.#sourceId,
-      offset: keepsOffset ? stored.offset : partition.nextOffset,
+      offset,
       isSwitched: isSwitched || this.phase !== "mirroring",
       pause,
     });

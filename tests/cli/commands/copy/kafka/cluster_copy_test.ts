@@ -181,6 +181,15 @@ Deno.test("ClusterCopy", async (t) => {
       message: /offset 5: only the target has a record/,
       ends: "0-6",
     },
+    "a write that the source's retention has passed": {
+      async inject(name, partition) {
+        await write(name);
+        partition.batches.push(...batches(5, 9));
+        partition.startOffset = 7;
+      },
+      message: /from offset 5 that another writer may have added/,
+      ends: "0-6",
+    },
     "a truncated source": {
       inject: (_, partition) => partition.batches.splice(3),
       message: /truncated from 5 to 3/,

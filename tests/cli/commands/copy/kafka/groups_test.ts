@@ -102,8 +102,9 @@ testGroups(
       assert.equal(await here.fetch("payments"), offset);
       assert.equal(await here.fetch("orders"), 6);
     }
+    await source.client.topics.create("g-counts-changelog");
     const { problems } = await copyGroups(clusters, topics.slice(1), {});
-    assert.match(problems[0].message, /also reads orders, which this run/);
+    assert.match(problems[0].message, /also uses g-counts-changelog, orders, /);
   },
 );
 

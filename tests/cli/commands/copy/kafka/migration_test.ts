@@ -368,7 +368,7 @@ class Migration {
         ) continue;
         assert.ok(
           offset < startOffset &&
-            (value.startsWith("source") || include.includes("deletions")),
+            value.startsWith("source"),
           `${key} lost ${value}`,
         );
         assert.ok(

@@ -23,7 +23,8 @@ export interface FollowerStatus extends PeerStatus {
 }
 
 /** The Raft status of a replica, with replication lag and sync latency. */
-export interface ReplicaStatus extends Omit<RaftStatus, "peers"> {
+export interface ReplicaStatus
+  extends Omit<RaftStatus, "peers" | "termStartIndex"> {
   /** The status of each follower. Empty unless this node is the leader. */
   readonly followers: readonly FollowerStatus[];
   /** Duration of the most recent sync of the Raft log. */

@@ -54,6 +54,8 @@ export interface RaftStatus {
   readonly configurationIndex: LogIndex;
   /** The target of the leadership transfer in progress, if any. */
   readonly transferTo: NodeId | undefined;
+  /** The index of the first entry of the current term, if this node is the leader. */
+  readonly termStartIndex?: LogIndex;
   /** The progress of each follower. Empty unless this node is the leader. */
   readonly peers: readonly PeerStatus[];
   /** The election that waits for absent voters, if any. See `Raft.forceElection`. */
@@ -87,6 +89,8 @@ export function getStatus(state: RaftState): RaftStatus {
       ? state.role.transfer?.to
       : undefined,
     peers: getPeerStatuses(state),
+    ...(state.role.kind === "leader" &&
+      { termStartIndex: state.role.termStartIndex }),
     ...(blockedElection && { blockedElection }),
     ...(forcedWithout && { forcedWithout }),
     ...getForcedElections(state),

@@ -6,13 +6,7 @@ import type {
 } from "../cluster/replica_status.ts";
 import type { Clock } from "../env.ts";
 import type { ProglogError } from "../errors.ts";
-import {
-  DEFAULT_LOG_ID,
-  type LogIndex,
-  logIndex,
-  NO_LOG,
-  type Term,
-} from "../ids.ts";
+import { DEFAULT_LOG_ID, type LogIndex, logIndex, NO_LOG } from "../ids.ts";
 import { describeDamage } from "../log/damage.ts";
 import type { Entry } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
@@ -45,7 +39,7 @@ export function getReplicaStatus(
   { log, pendingEntries, sections }: Recovered,
   clock: Clock,
 ): ReplicaStatus {
-  const { peers, ...raft } = loop.raft.status;
+  const { peers, termStartIndex, ...raft } = loop.raft.status;
   const nowMs = clock.wallMs();
   // Raft learns the time only from messages and ticks.
   const idleMs = Math.max(0, clock.monotonicMs() - loop.raft.nowMs);
@@ -56,9 +50,9 @@ export function getReplicaStatus(
       silentMs: peer.silentMs + idleMs,
       ...estimateLag({ log, pendingEntries }, {
         // The log of a silent peer is unknown, except that it lacks this term.
-        matchIndex: peer.isHeard
+        matchIndex: peer.isHeard || termStartIndex === undefined
           ? peer.matchIndex
-          : findTermStart(log, raft.term),
+          : logIndex(termStartIndex - 1),
         nowMs,
       }),
       blockedBy: missing.mayExist && peer.state === "snapshot"
@@ -68,17 +62,6 @@ export function getReplicaStatus(
     lastSyncMs: worker.syncer.lastSyncMs,
     possibleLoss: findPossibleLoss(sections.logs, loop.raft.forcedElections),
   };
-}
-
-/** Returns the index that precedes the entries of the latest term. */
-function findTermStart(log: Log, term: Term): LogIndex {
-  let [low, high] = [log.firstIndex - 1, log.lastIndex as number];
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2);
-    if (log.termAt(logIndex(middle)) === term) high = middle - 1;
-    else low = middle;
-  }
-  return logIndex(low);
 }
 
 /**

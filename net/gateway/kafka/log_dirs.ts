@@ -2,10 +2,8 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { collectInSteps, groupInSteps } from "../../../core/timing/steps.ts";
 import { mapLazily } from "../../protocol/kafka/elements.ts";
-import {
-  DESCRIBE_LOG_DIRS,
-  LOG_DIR,
-} from "../../protocol/kafka/messages/topics.ts";
+import { LOG_DIR } from "../../protocol/kafka/log_dir.ts";
+import { DESCRIBE_LOG_DIRS } from "../../protocol/kafka/messages/topics.ts";
 import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import { checkDenial, CLUSTER } from "./authorization.ts";

@@ -4,10 +4,8 @@
  */
 import { isProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
-import {
-  DESCRIBE_LOG_DIRS,
-  LOG_DIR,
-} from "../../../../net/protocol/kafka/messages/topics.ts";
+import { LOG_DIR } from "../../../../net/protocol/kafka/log_dir.ts";
+import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topics.ts";
 import { toKey } from "./source_groups.ts";
 import type { Clusters, Problem } from "./types.ts";
 

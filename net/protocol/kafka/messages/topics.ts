@@ -255,9 +255,3 @@ export const DESCRIBE_LOG_DIRS = {
     }),
   }),
 } as const satisfies Api;
-
-/**
- * The directory that an agent names in DescribeLogDirs. Clients need not know its real
- * path, and `proglog copy` recognizes an agent by it.
- */
-export const LOG_DIR = "/proglog";

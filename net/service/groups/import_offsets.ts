@@ -62,6 +62,9 @@ async function importGroup(
   const hasMoved = ({ logId }: CommittedOffset): boolean =>
     isClosed || groups.isOffsetUsed(identify(), logId);
   const valid = checked.filter((offset) => offset !== undefined);
+  const wasBehind = valid.some(({ logId, offset }) =>
+    (groups.getOffset(groupId, logId)?.offset ?? offset) < offset
+  );
   const offsets = valid.filter((next) => {
     const old = groups.getOffset(groupId, next.logId);
     const isSame = old?.offset === next.offset &&
@@ -82,15 +85,16 @@ async function importGroup(
     );
     failure ??= commits.toFailure(result ?? "done", { groupId, resolver });
   }
-  let wasBehind = false;
+  let isMovedBehind = false;
   for (const { logId, offset } of valid.filter(hasMoved)) {
     const old = groups.getResumeOffset(identify(), logId);
-    wasBehind ||= old !== undefined && old.offset < offset;
+    isMovedBehind ||= old !== undefined && old.offset < offset;
     if (old === undefined && isClosed) failure ??= lacksLevelError();
   }
   return {
     isUsed: groups.isUsed(groupId),
     wasBehind,
+    isMovedBehind,
     error: isProglogError(failure) ? failure.message : failure ?? "",
     isMoved: checked.map((offset) => offset !== undefined && hasMoved(offset)),
   };

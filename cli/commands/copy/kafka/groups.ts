@@ -204,12 +204,12 @@ async function importGroups(
       .importOffsets({ groups: requests, dryRun: isDryRun });
     return await Promise.all(results.map((result, index) => {
       const [{ name }, offsets] = [groups[index]!, sent[index]!];
-      const { isUsed, isMoved, wasBehind, error } = result;
+      const { isUsed, isMoved, wasBehind, isMovedBehind, error } = result;
       if (isUsed && isMoved.length < offsets.length) {
         return checkUsedGroup(clusters, { name, offsets, wasBehind });
       }
       const moved = new Set(offsets.filter((_, n) => isMoved[n]));
-      return { moved, wasBehind, error };
+      return { moved, wasBehind: isMovedBehind, error };
     }));
   } catch (error) {
     if (!isProglogError(error, "permission_denied")) throw error;

@@ -179,7 +179,7 @@ class CopyRun {
     });
   }
 
-  /** With --follow, repeats a step until Ctrl-C. */
+  /** Repeats a step until the copy is stopped. Does nothing without --follow. */
   async #follow(step: Step, delayMs: number): Promise<void> {
     while (this.#copy.options.follow && !this.stopped.aborted) {
       await this.#retry(step);

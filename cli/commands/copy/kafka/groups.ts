@@ -47,7 +47,7 @@ export interface CopiedGroups {
   readonly outages: ProglogError[];
 }
 
-/** What the previous calls of `copyGroups` have seen of each group on the source. */
+/** The last state that `copyGroups` observed of each source group, by name. */
 export type GroupHistory = Map<string, Sighting>;
 
 interface Sighting {

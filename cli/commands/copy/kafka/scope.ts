@@ -9,7 +9,7 @@ import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topic
 import { toKey } from "./source_groups.ts";
 import type { Clusters, Problem } from "./types.ts";
 
-/** What the brokers of the source store. */
+/** An inventory of the source, from the log directories of its brokers. */
 export interface SourceScope {
   /** The size of the largest replica of each partition, by `toKey`, where it is known. */
   readonly sizes: ReadonlyMap<string, number>;

@@ -49,7 +49,7 @@ export interface CopiedTopic {
   readonly fromOffsets?: readonly number[];
   /** The partitions whose ends on the target have not been checked. */
   readonly unchecked?: ReadonlySet<number>;
-  /** For each partition, the source's offsets that the target has deleted. */
+  /** The range of source offsets that the target has deleted, by partition. */
   readonly deleted?: readonly OffsetRange[];
   /** Whether the source is compacted. After the switch, the target may differ. */
   readonly isCompacted?: boolean;

@@ -13,6 +13,7 @@ import { ChainVerifier } from "./chain_verifier.ts";
 import {
   decodeCertificates,
   formatCertificates,
+  hasTruncatedBlock,
   parseCertificates,
   parsePrivateKeys,
   pemError,
@@ -55,6 +56,8 @@ export interface CertificateMaterial {
   readonly expiry: CertificateMaterial["firstToExpire"];
   /** The SHA-256 fingerprints of the trusted CAs. */
   readonly caFingerprints: readonly string[];
+  /** The files that end in the middle of a certificate, which is therefore not used. */
+  readonly truncatedPaths: readonly string[];
 }
 
 /**
@@ -90,6 +93,9 @@ export function parseMaterial(
       : undefined,
     expiry: findFirstToExpire([keyPair.certificate, ...issuers]),
     caFingerprints: trustedCas.map(({ fingerprint256 }) => fingerprint256),
+    truncatedPaths: [cert, ca].filter(hasTruncatedBlock).map(({ path }) =>
+      path
+    ),
   };
 }
 

@@ -147,6 +147,12 @@ export function parseBlocks({ text }: PemText): PemBlock[] {
     }));
 }
 
+/** Reports whether a text has a block without its end, which the parser ignores. */
+export function hasTruncatedBlock(pem: PemText): boolean {
+  const startCount = pem.text.split("-----BEGIN ").length - 1;
+  return startCount > parseBlocks(pem).length;
+}
+
 /** Formats base64 data as a PEM block. */
 export function formatBlock(label: string, base64: string): string {
   const lines = base64.match(new RegExp(`.{1,${LINE_LENGTH}}`, "g")) ?? [];

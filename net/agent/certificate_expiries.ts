@@ -77,6 +77,11 @@ export class CertificateExpiries {
     const { logger, clock } = this.#host;
     const { firstToExpire: first, firstCaToExpire: ca, notAfterMs } = material;
     const nowMs = clock.wallMs();
+    for (const file of material.truncatedPaths) {
+      logger.warn("ignored a truncated certificate: copy the file again", {
+        file,
+      });
+    }
     const warnIfDue = (
       message: string,
       { subject, atMs }: typeof first,

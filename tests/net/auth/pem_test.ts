@@ -221,3 +221,14 @@ Deno.test("parseMaterial() rejects the key of a chain's CA", () => {
     /server-key.pem is the key of a CA in server.pem, not of .*CN=server/,
   );
 });
+
+Deno.test("parseMaterial() names a file whose last certificate is truncated", () => {
+  const parse = (caText: string) =>
+    parseMaterial({
+      cert: { path: "server.pem", text: chain },
+      key: { path: "server-key.pem", text: key },
+      ca: { path: "ca.pem", text: caText },
+    }).truncatedPaths;
+  assert.deepEqual(parse(ca), []);
+  assert.deepEqual(parse(ca + ca.slice(0, 400)), ["ca.pem"]);
+});

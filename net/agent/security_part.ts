@@ -23,7 +23,7 @@ import {
 import { watchCertificate } from "../auth/certificate_watch.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { type TokenReloadResult, TokenStore } from "../auth/tokens.ts";
-import { formatRemoteAddress, type TlsMaterial } from "../transport/types.ts";
+import type { TlsMaterial } from "../transport/types.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
@@ -226,11 +226,8 @@ export class SecurityPart implements Part {
       ca,
       clock,
       scheduler,
-      onDistrusted: (socket, reason) => {
-        logger.warn(LOG_MESSAGES.closedUntrustedLink, {
-          address: formatRemoteAddress(socket),
-          reason,
-        });
+      onDistrusted: (socket, reason, address) => {
+        logger.warn(LOG_MESSAGES.closedUntrustedLink, { address, reason });
         socket.destroy(new Error(reason));
       },
     });

@@ -324,7 +324,7 @@ function createDial(options: {
         });
         return {
           client: link.client,
-          close: () => link.close(),
+          close: (message) => link.close(message),
           isOutdated: () => credentials.isReplaced(tls),
           hasLostCa: () => credentials.hasLostCa(tls),
         };

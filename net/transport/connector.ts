@@ -129,7 +129,10 @@ function admitServer(
       `the server does not speak ${options.protocol}`,
     );
   }
-  const reason = options.tls?.trustMonitor?.admit(socket);
+  const reason = options.tls?.trustMonitor?.admit(
+    socket,
+    formatEndpoint(options),
+  );
   return reason === undefined
     ? undefined
     : connectError(options, "unauthenticated", reason);
@@ -184,7 +187,7 @@ export function handshakeClosedError(
       "unavailable",
       `the server closed the connection during the handshake; ${
         options.tls.cert === undefined
-          ? "it requires a client certificate unless it runs with --tokens-file"
+          ? "it may require a client certificate"
           : "it may not trust our certificate"
       }`,
       { kind: "handshake_closed" },

@@ -10,8 +10,8 @@ import type { GrpcClient } from "./grpc_client.ts";
 /** A pooled connection: its client and a way to close it. */
 export interface PooledConnection {
   readonly client: GrpcClient;
-  /** Closes the connection immediately, which fails the calls in flight. */
-  close(): void;
+  /** Closes the connection immediately, which fails the calls in flight with a message. */
+  close(message?: string): void;
   /** Reports whether new calls should use a new connection, as after a change of credentials. */
   isOutdated?(): boolean;
   /** Reports whether a CA that may have vouched for the server is no longer trusted. */
@@ -126,7 +126,9 @@ export class ConnectionPool {
         connection === current ? replacement : connection
       ),
     );
-    current.close();
+    current.close(
+      `The connection to ${address} stopped responding, and was replaced`,
+    );
     return true;
   }
 
@@ -186,7 +188,10 @@ export class ConnectionPool {
       return await this.#dialOnce(address);
     } catch (error) {
       for (const connection of outdated) {
-        if (connection.hasLostCa?.()) connection.close();
+        if (!connection.hasLostCa?.()) continue;
+        connection.close(
+          `The connection to ${address} was closed, because its CA is no longer in the CA file`,
+        );
       }
       if (!this.#mayFallBack) throw error;
       for (const connection of outdated) this.#retained.add(connection);

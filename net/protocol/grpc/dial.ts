@@ -147,12 +147,11 @@ export class GrpcLink {
   }
 
   /**
-   * Closes the connection immediately. Calls in flight fail with UNAVAILABLE.
+   * Closes the connection immediately. Calls in flight fail with UNAVAILABLE and
+   * the given message.
    */
-  close(): void {
-    this.#pump.destroy(
-      new ProglogError("unavailable", "The client closed the connection"),
-    );
+  close(message = "The client closed the connection"): void {
+    this.#pump.destroy(new ProglogError("unavailable", message));
   }
 
   #createConnection(options: DialOptions): ClientConnection {

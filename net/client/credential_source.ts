@@ -30,14 +30,15 @@ export class CredentialSource {
   #nextReloadMs: number;
   /** The time at which a read last had a different result than the one before. */
   #changedMs = -Infinity;
-  /** The signature of the TLS files when `isReplaced` last read them. */
-  #fileSignature = "";
+  /** The signature of the TLS files just before they were last read. */
+  #reloadedSignature: string;
   #nextPollMs = -Infinity;
 
   /** Reads the credentials. Throws a `ProglogError` if they are unusable. */
   constructor(options: CredentialOptions, clock: Clock) {
     this.#options = options;
     this.#clock = clock;
+    this.#reloadedSignature = getSignature(options);
     this.#credentials = loadCredentials(options, clock.wallMs());
     this.#nextReloadMs = isReloadable(options)
       ? clock.monotonicMs() + RELOAD_INTERVAL_MS
@@ -116,10 +117,7 @@ export class CredentialSource {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < Math.max(this.#nextPollMs, this.#nextReloadMs)) return;
     this.#nextPollMs = nowMs + RELOAD_INTERVAL_MS;
-    const signature = listTlsFiles(this.#options).map(getFileSignature).join();
-    if (signature === this.#fileSignature) return;
-    this.#fileSignature = signature;
-    this.#reload();
+    if (getSignature(this.#options) !== this.#reloadedSignature) this.#reload();
   }
 
   #reload(): void {
@@ -127,6 +125,8 @@ export class CredentialSource {
     if (nowMs < this.#nextReloadMs) return;
     this.#nextReloadMs = nowMs + RELOAD_INTERVAL_MS;
     const previousState = this.#state;
+    const previousSignature = this.#reloadedSignature;
+    this.#reloadedSignature = getSignature(this.#options);
     try {
       this.#credentials = loadCredentials(this.#options, this.#clock.wallMs());
       this.#reloadError = undefined;
@@ -135,6 +135,8 @@ export class CredentialSource {
       this.#reloadError = error;
       this.#reloadCa();
     }
+    // An expiry also changes the result, but starts no rotation.
+    if (this.#reloadedSignature === previousSignature) return;
     if (this.#state !== previousState) this.#changedMs = nowMs;
   }
 
@@ -181,6 +183,11 @@ export class CredentialSource {
       },
     );
   }
+}
+
+/** Returns a string that changes when one of the TLS files does. */
+function getSignature(options: CredentialOptions): string {
+  return listTlsFiles(options).map(getFileSignature).join();
 }
 
 function listTlsFiles({ tls }: CredentialOptions): string[] {

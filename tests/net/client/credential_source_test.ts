@@ -59,8 +59,7 @@ Deno.test("CredentialSource keeps the previous certificate until a rotation is c
 Deno.test("CredentialSource reports an expired certificate, and recovers after its renewal", async () => {
   using files = setUp();
   const message = /certificate expired on .*root-client.pem/;
-  await assert.rejects(files.connectAfter(11 * DAY_MS), { message });
-  await assert.rejects(files.connectAfter(5_000), {
+  await assert.rejects(files.connectAfter(11 * DAY_MS), {
     code: "unauthenticated",
     message,
   });

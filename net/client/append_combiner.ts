@@ -3,6 +3,7 @@
  * request, which costs the client and the agent far less than a request for each.
  */
 import type { Accepted } from "../../core/cluster/proposal.ts";
+import type { Random } from "../../core/env.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   decodeProduceResponse,
@@ -10,6 +11,7 @@ import {
   joinRecords,
 } from "../rpc/log_messages.ts";
 import type { ProduceRequest } from "../rpc/types.ts";
+import { AppendFences, type FenceFields } from "./append_fences.ts";
 import {
   type CallInput,
   CallQueue,
@@ -34,6 +36,7 @@ interface Append extends CallInput, Conditions {
 
 /** The dependencies and settings of an {@link AppendCombiner}. */
 export interface AppendCombinerOptions extends CallTiming {
+  readonly random: Random;
   /** Sends an encoded Produce request, and retries it only if it was not applied. */
   readonly call: (
     request: Uint8Array,
@@ -44,11 +47,13 @@ export interface AppendCombinerOptions extends CallTiming {
 /** Sends the appends of a client, to each log in the order of the calls. */
 export class AppendCombiner {
   readonly #options: AppendCombinerOptions;
+  readonly #fences: AppendFences;
   /** The queue of each log that has unfinished appends. */
   readonly #queues = new Map<string, CallQueue<Append, Accepted>>();
 
   constructor(options: AppendCombinerOptions) {
     this.#options = options;
+    this.#fences = new AppendFences(options.random);
   }
 
   /**
@@ -105,15 +110,15 @@ export class AppendCombiner {
     startedMs: number,
   ): Promise<Accepted[]> {
     const { expectNextOffset, offsetDeltas } = appends[0]!;
-    const request = encodeProduceRequest({
-      log,
-      expectNextOffset,
-      offsetDeltas,
-      records: joinRecords(appends.map(({ records }) => records)),
-      producerId: 0n,
-      sequence: 0,
-    });
-    const response = await this.#options.call(request, startedMs);
+    const records = joinRecords(appends.map(({ records }) => records));
+    const call = (fence: FenceFields): Promise<Uint8Array> => {
+      const fields = { log, records, expectNextOffset, offsetDeltas, ...fence };
+      return this.#options.call(encodeProduceRequest(fields), startedMs);
+    };
+    // A request that leaves gaps must have no producer ID.
+    const response = offsetDeltas === undefined
+      ? await this.#fences.send(toQueueKey(log), call)
+      : await call({});
     const accepted = decodeProduceResponse(response);
     if (appends.length === 1) return [accepted];
     let nextOffset = accepted.offset;

@@ -42,6 +42,8 @@ export interface ProduceRequest {
   readonly producerId: bigint;
   readonly producerEpoch?: number;
   readonly sequence: number;
+  /** The producer whose epochs above `producerEpoch` fence a request without an ID. */
+  readonly fenceProducerId?: bigint | undefined;
   /**
    * The expected end offset of the log. If it is set and the log ends
    * elsewhere, the append fails with `conflict`.

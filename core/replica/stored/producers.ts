@@ -105,6 +105,19 @@ export class Producers {
       : fromTableCheck(tableCheck, producer);
   }
 
+  /** Rejects a request if its producer has started a later epoch. */
+  checkEpoch(
+    producer: Pick<ProducerRequest, "id" | "epoch">,
+    logId: LogId,
+  ): ProducerCheckResult {
+    const key = producerKey(logId, producer.id);
+    const latest = this.#pending.get(key)?.at(-1)?.mark ??
+      this.#table.find(key);
+    return latest !== undefined && (producer.epoch ?? 0) < latest.epoch
+      ? rejectFenced(producer, latest.epoch)
+      : NEW_REQUEST;
+  }
+
   /**
    * Like `check`, for a request of `count` records whose producer numbers its
    * records. `lastDeletionMs` is the time at which a topic was last deleted.
@@ -266,7 +279,7 @@ function rejectOutOfOrder(
 }
 
 function rejectFenced(
-  { id, epoch = 0 }: ProducerRequest,
+  { id, epoch = 0 }: Pick<ProducerRequest, "id" | "epoch">,
   latestEpoch: number,
 ): ProducerCheckResult {
   return {

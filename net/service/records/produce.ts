@@ -201,12 +201,14 @@ export function toProposal(
       "Cannot append: the request has no record",
     );
   }
-  const { producerEpoch: epoch = 0, sequence } = request;
+  const { producerEpoch: epoch = 0, sequence, fenceProducerId } = request;
   return {
     records,
     isImmutable: true,
     count: validation.count,
     ...(producerId !== 0n && { producer: { id: producerId, epoch, sequence } }),
+    ...(fenceProducerId !== undefined &&
+      { fencedBy: { id: fenceProducerId, epoch } }),
     ...(expectNextOffset !== undefined &&
       { expectedOffset: expectNextOffset }),
   };

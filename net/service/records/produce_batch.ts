@@ -31,6 +31,7 @@ export function batchableRecords(
   const { records, producerId, expectNextOffset } = request;
   if (producerId !== 0n || expectNextOffset !== undefined) return undefined;
   if (request.expectLogId !== undefined) return undefined;
+  if (request.fenceProducerId !== undefined) return undefined;
   if (request.offsetDeltas || request.kafkaImport) return undefined;
   if (records.length > PRODUCE_BATCH_BYTES_MAX) return undefined;
   const validation = checkRecords(records);

@@ -23,6 +23,9 @@ const RESEND_HINT =
 const TRIM_RANGE_HINT =
   "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
 
+const CHANGED_JOBS_HINT =
+  "Some jobs may have been changed: check with `proglog queues jobs`, and repeat the command for the rest";
+
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
  * It is empty if there is nothing to add to the error's message. `commandName` is
@@ -34,6 +37,8 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if (["produce", "transact"].includes(commandName) && isOutcomeUnknown) {
     return RESEND_HINT;
   }
+  const changesJobs = ["queues retry", "queues discard"].includes(commandName);
+  if (changesJobs && isOutcomeUnknown) return CHANGED_JOBS_HINT;
   const isAclMissing = error.code === "not_found" &&
     error.details.kind === "acl";
   if (commandName === "agent" && isAclMissing) return MISSING_ACL_HINT;

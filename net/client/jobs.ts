@@ -18,6 +18,7 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { normalizeHeader } from "../../core/log/record/record.ts";
 import {
   type DecodedRecord,
@@ -102,6 +103,11 @@ export interface JobInfo {
   readonly finishedMs?: number;
   /** Whether the job ended without a success: it was canceled, or skipped by a reset. */
   readonly isCanceled?: true;
+  /**
+   * The part of `attempts` that precedes the last retry of the dead job, and so does not
+   * count toward the queue's limit.
+   */
+  readonly earlierAttempts?: number;
 }
 
 /** Selects the jobs that `Queues.jobs` lists. */
@@ -315,5 +321,23 @@ export function decodeJobInfo(job: WireJob): JobInfo {
     ...(stack && { stack }),
     ...(finishedMs > 0n && { finishedMs: Number(finishedMs) }),
     ...(isCanceled && { isCanceled }),
+    ...(job.earlierAttempts > 0 && { earlierAttempts: job.earlierAttempts }),
   };
+}
+
+/**
+ * Returns the error of a change that takes several requests, of which the earlier ones
+ * have changed `count` jobs.
+ */
+export function withChangedJobs(error: unknown, count: number): unknown {
+  if (count === 0 || !isProglogError(error)) return error;
+  return new ProglogError(
+    error.code,
+    `${error.message} (earlier requests have changed ${count} of the jobs)`,
+    {
+      details: { ...error.details, changed: count },
+      outcome: "unknown",
+      cause: error,
+    },
+  );
 }

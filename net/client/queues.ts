@@ -46,6 +46,7 @@ import {
   type JobRetry,
   type RequeuedLetters,
   type SkippedJob,
+  withChangedJobs,
 } from "./jobs.ts";
 import { isDryRun, type Mode } from "./plan.ts";
 import { logName, rejectSurplusMode } from "./arguments.ts";
@@ -563,7 +564,10 @@ export class Queues {
           log: logName(log, "log"),
           page,
         },
-      );
+      ).catch((error) => {
+        const count = [...requeued.values()].reduce((a, b) => a + b, 0);
+        throw withChangedJobs(error, count);
+      });
       for (const [name, count] of Object.entries(response.requeued)) {
         requeued.set(name, (requeued.get(name) ?? 0) + count);
       }
@@ -630,7 +634,9 @@ export class Queues {
           offsets: offsets.slice(start, start + JOBS_PER_REQUEST),
           ids: ids.slice(start, start + JOBS_PER_REQUEST),
         },
-      );
+      ).catch((error) => {
+        throw withChangedJobs(error, dryRun ? 0 : changed.length);
+      });
       if (
         ids.length > 0 &&
         response.changed.length + response.skipped.length === 0

@@ -75,6 +75,8 @@ export interface AttemptResult {
   readonly result?: Uint8Array;
   /** The stack trace to store with a failure. */
   readonly stack?: string;
+  /** Whether a released job has not been passed to the application. */
+  readonly isUnstarted?: boolean;
 }
 
 /** The output of a job, which one transaction stores with its completion. */

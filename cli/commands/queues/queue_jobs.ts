@@ -124,6 +124,20 @@ function explainMissingValue({ state, appendTimeMs }: JobInfo): string {
     : "(the record was deleted)";
 }
 
+/** Formats the failures of a job so that the remaining attempts are evident. */
+function formatFailures(
+  { attempts, earlierAttempts = 0 }: JobInfo,
+  attemptsMax: number,
+): string {
+  const count = attempts - earlierAttempts;
+  const current = count > attemptsMax
+    ? `${count}`
+    : `${count} of ${attemptsMax}`;
+  return earlierAttempts === 0
+    ? current
+    : `${current}, and ${earlierAttempts} before it was retried`;
+}
+
 /** Formats all details of one job. */
 export function formatJobDetails(
   job: JobInfo,
@@ -141,7 +155,7 @@ export function formatJobDetails(
     ["worker", job.worker],
     [
       "failures",
-      (state !== "done" || attempts > 0) && `${attempts} of ${attemptsMax}`,
+      (state !== "done" || attempts > 0) && formatFailures(job, attemptsMax),
     ],
     ["reason", job.reason],
     ...stackLines.map((

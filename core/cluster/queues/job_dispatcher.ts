@@ -78,6 +78,8 @@ export interface JobStatus extends Required<UnfinishedJob> {
   readonly attempt: number;
   /** Number of consecutive times that a worker lost the job (rule 4). */
   readonly lossCount: number;
+  /** Whether a worker may have started the next attempt, and returned or lost the job. */
+  readonly mayHaveStarted: boolean;
 }
 
 /** The jobs that a transient worker took together. Rules 3 and 4 do not apply to them. */
@@ -326,6 +328,7 @@ export class JobDispatcher {
       lastWorker: undefined,
       attempt: 0,
       lossCount: 0,
+      mayHaveStarted: unfinished.isInherited ?? false,
       heapIndex: 0,
       list: undefined,
       previous: undefined,
@@ -543,8 +546,15 @@ export class JobDispatcher {
       if (job?.worker !== name) return [];
       this.#setState(job, "settling");
       job.lossCount += 1;
+      job.mayHaveStarted = true;
       return [{ job, countsAsAttempt: isOnlyRunningJob && job.lossCount > 1 }];
     });
+  }
+
+  /** Records that a worker may have started the next attempt of a job. */
+  markStarted(offset: number): void {
+    const job = this.#jobs.get(offset);
+    if (job !== undefined) job.mayHaveStarted = true;
   }
 
   /** Returns a settling job to the queue without counting a failed attempt. */
@@ -563,6 +573,7 @@ export class JobDispatcher {
   ): void {
     const job = this.#jobs.get(offset);
     if (job?.state !== "settling") return;
+    if (attempts !== job.attempts) job.mayHaveStarted = false;
     job.attempts = attempts;
     job.dueMs = dueMs;
     job.reason = reason ?? job.reason;

@@ -206,6 +206,7 @@ function toJobResult(result: api.JobResult): JobResult {
     epoch: Number(epoch),
     outcome,
     reason,
+    isUnstarted: result.isUnstarted,
     result: result.result,
     stack: result.stack,
     retryAfterMs: retryAfterMs === undefined ? undefined : Number(retryAfterMs),

@@ -447,6 +447,7 @@ export class LeaderQueue {
     if (endReason !== "done") return this.#leases.unlink(name, endReason);
     for (const { offset } of this.listRunningJobs(name)) {
       this.#dispatcher.settle(offset);
+      this.#dispatcher.markStarted(offset);
       this.#dispatcher.release(offset);
     }
     this.#leases.remove(name);
@@ -474,6 +475,7 @@ export class LeaderQueue {
         continue;
       }
       this.#dispatcher.join(name, 0);
+      if (!result.isUnstarted) this.#dispatcher.markStarted(job.offset);
       this.#dispatcher.release(job.offset);
     }
     const written = this.#outcomeWriter.write(outcomes);

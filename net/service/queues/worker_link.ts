@@ -42,6 +42,8 @@ export interface JobResult extends Omit<HeldJob, "outcome"> {
   readonly outcome: "done" | "retry" | "postponed" | "dead" | "released";
   readonly retryAfterMs?: number | undefined;
   readonly reason?: string | undefined;
+  /** Whether the worker releases the job without having started it. */
+  readonly isUnstarted?: boolean | undefined;
   /** The value to store with a completion. */
   readonly result?: Uint8Array | undefined;
   /** The stack trace of a failure. */

@@ -488,13 +488,13 @@ export class JobPump implements ThrottledPartition {
 
   #toAssignedJob(job: JobStatus, batch: RecordBatch): AssignedJob {
     const { offset, attempt } = job;
+    const { dispatcher, takeover } = this.#options;
+    if (takeover.takeStarted(job)) dispatcher.markStarted(offset);
     return {
       offset,
       attempt,
       epoch: this.#options.state.epoch,
-      isRedelivered: this.#options.takeover.takeStarted(job) ||
-        job.isInherited ||
-        job.lossCount > 0,
+      isRedelivered: job.mayHaveStarted,
       appendTimeMs: batch.appendTimeMs,
       record: batch.buffer.subarray(batch.recordsStart),
     };

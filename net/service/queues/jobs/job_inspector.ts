@@ -71,6 +71,8 @@ export interface InspectedJob {
   readonly offset: number;
   readonly state: JobState;
   readonly attempts: number;
+  /** The part of `attempts` that precedes the last retry of the dead job. */
+  readonly earlierAttempts?: number;
   readonly reason: string;
   readonly dueMs: number;
   readonly worker: string;
@@ -147,8 +149,8 @@ export class JobInspector {
       store: this.store,
       context: this.context,
       findQueue: () => raftGroup.consumers.queues.get(queue),
-      isDelayed: (record) =>
-        this.getNotBeforeMs(record) > raftGroup.clock.wallMs(),
+      clock: raftGroup.clock,
+      getNotBeforeMs: (record) => this.getNotBeforeMs(record),
     });
   }
 
@@ -239,7 +241,7 @@ export class JobInspector {
       }
       const stored = await this.store.findWaiting(offset, this.#call.signal);
       this.context.recheck?.();
-      if (stored !== undefined) return this.describeStoredJob(stored);
+      if (stored !== undefined) return await this.describeStoredJob(stored);
       if (!this.isActive(offset)) return undefined;
     }
   }
@@ -443,7 +445,8 @@ export class JobInspector {
       : undefined;
     const id = registered?.id;
     if (job.attempts === 0 && death === undefined) {
-      return { ...job, ...history, id };
+      const earlierAttempts = history?.attempts ?? 0;
+      return { ...job, ...history, id, earlierAttempts };
     }
     const entry = await this.#readEntry(offset, "failure");
     const stored = entry && decodeFailure(entry);
@@ -459,9 +462,8 @@ export class JobInspector {
       ? stored?.isDead
       : stored?.attempts === job.attempts && !isBeforeRetry;
     const failure = isLastFailure ? stored : undefined;
-    const attempts = isLastDeath
-      ? death.attempts
-      : job.attempts + earlierAttempts;
+    const attempts = (history?.attempts ?? 0) +
+      (isLastDeath ? death.attempts : job.attempts + earlierAttempts);
     return {
       ...job,
       id,
@@ -469,7 +471,8 @@ export class JobInspector {
       record: state === JobState.DONE && death?.isCorrected
         ? undefined
         : job.record,
-      attempts: attempts + (history?.attempts ?? 0),
+      attempts,
+      earlierAttempts: Math.max(0, attempts - job.attempts),
       reason: (job.isCanceled && job.reason) ||
         (failure?.reason ?? (job.reason || (death?.reason ?? ""))),
       stack: failure?.stack,
@@ -609,14 +612,18 @@ export class JobInspector {
   }
 
   /** Describes a job that waits in the store. */
-  describeStoredJob(job: StoredJob): InspectedJob {
+  async describeStoredJob(job: StoredJob): Promise<InspectedJob> {
     const { offset, attempts, reason, dueMs, appendTimeMs } = job;
+    const record = decodeRecord(job.record, 0);
+    const state = this.#toWaitingState(job);
+    const isBlocked = state === JobState.READY &&
+      (job.state === "blocked" ||
+        await this.#blockers.isBlocked(offset, record));
     return {
-      ...{ offset, attempts, reason, dueMs, appendTimeMs },
-      state: this.#toWaitingState(job, { isBlocked: job.state === "blocked" }),
+      ...{ offset, attempts, reason, dueMs, appendTimeMs, record },
+      state: isBlocked ? JobState.BLOCKED : state,
       worker: "",
       letter: undefined,
-      record: decodeRecord(job.record, 0),
       isStored: true,
     };
   }
@@ -631,11 +638,10 @@ export class JobInspector {
 
   #toWaitingState(
     { attempts, dueMs }: Pick<InspectedJob, "attempts" | "dueMs">,
-    { isBlocked } = { isBlocked: false },
   ): JobState {
     if (attempts > 0) return JobState.RETRYING;
     if (dueMs > this.#raftGroup.clock.wallMs()) return JobState.DELAYED;
-    return isBlocked ? JobState.BLOCKED : JobState.READY;
+    return JobState.READY;
   }
 }
 

@@ -259,9 +259,11 @@ export class JobListing {
       );
       return { ...job, appendTimeMs };
     }
-    const job = inspector.describeStoredJob(decodeJob(record)!);
+    const job = decodeJob(record)!;
     const { offset } = job;
-    if (!inspector.queue.store.returned.has(offset)) return job;
+    if (!inspector.queue.store.returned.has(offset)) {
+      return await inspector.describeStoredJob(job);
+    }
     return inspector.isActive(offset)
       ? await inspector.findOpenJob(offset)
       : undefined;

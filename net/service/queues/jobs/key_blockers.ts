@@ -4,13 +4,24 @@
  * may not have read a job yet, and the answer comes from the store and the log.
  */
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
+import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
+import {
+  countStoredJobs,
+  isEarlier,
+} from "../../../../core/cluster/queues/store_state.ts";
+import type { Clock } from "../../../../core/env.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
 import { type ScanContext, scanRecords } from "../../record_scan.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
-import type { JobStore } from "../store/job_store.ts";
-import { CHAIN, toChainKey } from "../store/store_format.ts";
+import { decodeJob, type JobStore } from "../store/job_store.ts";
+import {
+  CHAIN,
+  KEY_KINDS,
+  type StoredJob,
+  toChainKey,
+} from "../store/store_format.ts";
 
-/** Maximum number of records and bytes that one request searches for earlier jobs. */
+/** Maximum number of records and bytes that one request searches, in the log and in the store. */
 const SEARCH_RECORDS_MAX = 10_000;
 const SEARCH_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -20,15 +31,21 @@ export interface KeyBlockersOptions {
   readonly context: ScanContext;
   /** Returns the leader's state of the queue, if it has any. */
   readonly findQueue: () => LeaderQueue | undefined;
-  /** Reports whether a record has a due time that has not passed. */
-  readonly isDelayed: (record: NewRecord) => boolean;
+  readonly clock: Pick<Clock, "wallMs">;
+  /** Returns the time at which the job of a record becomes due. */
+  readonly getNotBeforeMs: (record: NewRecord) => number;
 }
+
+/** The place of a stored job among the jobs of its key. */
+type StoredPlace = Pick<StoredJob, "offset" | "state" | "dueMs">;
 
 /** The keys of one queue, as one request finds them. */
 export class KeyBlockers {
   readonly #options: KeyBlockersOptions;
   /** The offset of the first due job of each key that the request has seen. */
   readonly #firstOffsets = new Map<string, number>();
+  /** The first job of each key in the store, once the request has searched it. */
+  #firstStored: Map<string, StoredPlace> | undefined;
   #nextOffset = 0;
   #searchedCount = 0;
   #searchedBytes = 0;
@@ -37,7 +54,7 @@ export class KeyBlockers {
     this.#options = options;
   }
 
-  /** Reports whether a due job that does not wait in the store is blocked. */
+  /** Reports whether a due job that is in no chain is blocked. */
   async isBlocked(
     offset: number,
     record: NewRecord | undefined,
@@ -54,14 +71,51 @@ export class KeyBlockers {
       const chain = await store.find(toChainKey(key), CHAIN, context.signal);
       if (chain !== undefined) return chain.guard !== offset;
     }
+    const stored = (this.#firstStored ??= await this.#searchStore()).get(key);
+    // A job that has left the main line is ordered by the store. One that has not can
+    // still start before a stored job that has not returned.
+    if (store.queue.finished.has(offset)) {
+      return stored !== undefined && stored.offset !== offset;
+    }
+    if (stored && store.queue.store.returned.has(stored.offset)) return true;
     await this.#search(key, offset);
     this.#remember(key, offset);
     return this.#firstOffsets.get(key)! < offset;
   }
 
+  /** Returns the first due job of each key in the store, or nothing beyond the limits. */
+  async #searchStore(): Promise<Map<string, StoredPlace>> {
+    const { store, context, clock } = this.#options;
+    const { queue } = store;
+    const first = new Map<string, StoredPlace>();
+    if (countStoredJobs(queue.store) === 0) return first;
+    const jobs = new Map<string, StoredPlace & Pick<StoredJob, "key">>();
+    let [count, sizeBytes] = [0, 0];
+    const positions = { from: 0, end: Infinity };
+    for await (const record of store.scan(positions, context)) {
+      sizeBytes += record.value?.length ?? 0;
+      if (++count > SEARCH_RECORDS_MAX || sizeBytes > SEARCH_BYTES_MAX) {
+        return first;
+      }
+      const job = record.key.startsWith(KEY_KINDS.job) && decodeJob(record);
+      if (job) jobs.set(record.key, job);
+      else jobs.delete(record.key);
+    }
+    for (const { key, offset, state, dueMs } of jobs.values()) {
+      const isCandidate = queue.store.returned.has(offset)
+        ? isJobActive(queue, offset)
+        : state !== "delayed" || dueMs <= clock.wallMs();
+      if (key === undefined || !isCandidate) continue;
+      const [place, other] = [{ offset, state, dueMs }, first.get(key)];
+      if (other === undefined || precedes(place, other)) first.set(key, place);
+    }
+    return first;
+  }
+
   /** Reads the open jobs below `end`, until it finds a key or reaches its limits. */
   async #search(key: string, end: number): Promise<void> {
-    const { store: { source, queue }, context, isDelayed } = this.#options;
+    const { store: { source, queue }, context, clock, getNotBeforeMs } =
+      this.#options;
     const mayEnd = (): boolean =>
       this.#firstOffsets.has(key) ||
       this.#searchedCount >= SEARCH_RECORDS_MAX ||
@@ -74,7 +128,8 @@ export class KeyBlockers {
       this.#searchedCount += 1;
       this.#searchedBytes += sizeBytes;
       const found = record.key && toOrderKey(record.key);
-      if (found && !queue.deadOffsets.has(offset) && !isDelayed(record)) {
+      const isDue = getNotBeforeMs(record) <= clock.wallMs();
+      if (found && isDue && !queue.deadOffsets.has(offset)) {
         this.#remember(found, offset);
       }
       if (mayEnd()) return;
@@ -86,4 +141,18 @@ export class KeyBlockers {
     this.#firstOffsets.set(key, Math.min(first, offset));
     if (offset === this.#nextOffset) this.#nextOffset += 1;
   }
+}
+
+/** The states of stored jobs, in the order in which the jobs of one key run. */
+const STATE_ORDER: readonly StoredJob["state"][] = [
+  "retrying",
+  "blocked",
+  "delayed",
+];
+
+/** Reports whether one stored job runs before another of the same key. */
+function precedes(a: StoredPlace, b: StoredPlace): boolean {
+  return a.state === b.state
+    ? isEarlier(a, b)
+    : STATE_ORDER.indexOf(a.state) < STATE_ORDER.indexOf(b.state);
 }

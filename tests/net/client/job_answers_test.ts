@@ -1,0 +1,104 @@
+/** Tests the answers about jobs through elections, on a simulated cluster. */
+import assert from "node:assert/strict";
+import { outcomeOf, ProglogError } from "../../../core/errors.ts";
+import { withChangedJobs } from "../../../net/client/jobs.ts";
+import {
+  runFor,
+  runUntilSettled,
+  startCluster,
+} from "../../sim/node/scenario.ts";
+
+const HANG_MS = 60_000;
+const DELAY_MS = 90_000;
+
+async function start() {
+  const { world, machine: { client } } = await startCluster();
+  const settle = (promise) => runUntilSettled(world, promise, HANG_MS);
+  return { world, client, settle };
+}
+
+Deno.test("a due job in the store is blocked by an earlier one, also without a worker", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("reminders", { byKey: true });
+  const idle = queue.work(() => undefined, { worker: "idle" });
+  // The jobs of "a" become due in the order 1, 2, 0.
+  const jobs = [["a", 2], ["a", 0], ["a", 1], ["b", 3]].map(
+    ([key, seconds], id) => ({
+      id,
+      key,
+      data: id,
+      delayMs: DELAY_MS + 1_000 * seconds,
+    }),
+  );
+  await settle(queue.addBulk(jobs));
+  await runFor(world, 2_000);
+  await settle(idle.close());
+  await settle(client.transferLeader());
+  await runFor(world, DELAY_MS + 5_000);
+  const expected = ["blocked", "ready", "blocked", "ready"];
+  const found = await settle(Promise.all(jobs.map(({ id }) => queue.get(id))));
+  assert.deepEqual(found.map(({ state }) => state), expected);
+  const listed = await settle(
+    Array.fromAsync(client.queues.jobs({ log: "reminders", queue: "workers" })),
+  );
+  assert.deepEqual(listed.map(({ state }) => state), expected);
+  const order = [];
+  const worker = queue.work(({ data }) => void order.push(data), {
+    worker: "w",
+  });
+  await settle(queue.waitFor(0));
+  await settle(worker.close());
+  assert.deepEqual(order.filter((id) => id < 3), [1, 2, 0]);
+});
+
+Deno.test("a job is redelivered if a handler has released it, but not if a worker had no slot", async () => {
+  const { client, settle } = await start();
+  await settle(client.topics.create("mail", { partitionCount: 4 }));
+  const queue = client.queue("mail");
+  const jobs = Array.from(
+    { length: 24 },
+    (_, id) => ({ id, key: `${id}`, data: id }),
+  );
+  const ids = await settle(queue.addBulk(jobs));
+  const flags = jobs.map(() => []);
+  const worker = queue.work(async (job) => {
+    const count = flags[job.data].push(job.redelivered);
+    if (job.data % 3 === 0 && count === 1) await job.release();
+  }, { worker: "w", concurrency: 2 });
+  await settle(Promise.all(ids.map((id) => queue.waitFor(id))));
+  await settle(worker.close());
+  assert.deepEqual(
+    flags,
+    jobs.map(({ id }) => id % 3 === 0 ? [false, true] : [false]),
+  );
+});
+
+Deno.test("job() separates the failures that precede a retry", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { attemptsMax: 2, retryMs: 1 });
+  await settle(queue.add("data", { id: "a" }));
+  const worker = queue.work(() => Promise.reject(new Error("Failed")), {
+    worker: "w",
+  });
+  await runFor(world, 2_000);
+  await settle(worker.close());
+  const count = async () => {
+    const job = await settle(
+      client.queues.job({ log: "mail", queue: "workers", id: "a" }),
+    );
+    return [job.state, job.attempts, job.earlierAttempts];
+  };
+  assert.deepEqual(await count(), ["dead", 2, undefined]);
+  assert.equal(await settle(queue.retry("a")), true);
+  assert.deepEqual(await count(), ["ready", 2, 2]);
+});
+
+Deno.test("withChangedJobs() does not report a partial change as not done", () => {
+  const error = new ProglogError("unavailable", "No leader", {
+    outcome: "not_done",
+  });
+  assert.equal(withChangedJobs(error, 0), error);
+  const partial = withChangedJobs(error, 500);
+  assert.equal(outcomeOf(partial), "unknown");
+  assert.match(partial.message, /^No leader .* changed 500 of the jobs/);
+});

@@ -22,6 +22,7 @@ import {
   type SourceOffset,
   toKey,
 } from "./source_groups.ts";
+import { STREAMS_TOPIC } from "./topic_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
 /** A consumer group that has offsets in the copied topics. */
@@ -82,8 +83,6 @@ const NOTICES = new Map([
   ["share", "The progress of a share group cannot be copied"],
   ["streams", "On the target, the application needs group.protocol=classic"],
 ]);
-/** The end of the names of the topics in which Kafka Streams keeps its state. */
-const STREAMS_TOPIC = /-(changelog|repartition)$/;
 const EMPTY_STATES = ["Empty", "Dead"];
 const DIVERGED =
   "It has moved, but has members or other offsets on the source; stop any consumers there";

@@ -3,6 +3,7 @@
  * a user may not describe without an error, but the listing of a broker's files has them all.
  */
 import { isProglogError } from "../../../../core/errors.ts";
+import { isOutage } from "../../../../core/outcomes.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { LOG_DIR } from "../../../../net/protocol/kafka/log_dir.ts";
 import { DESCRIBE_LOG_DIRS } from "../../../../net/protocol/kafka/messages/topics.ts";
@@ -34,13 +35,20 @@ export async function readScope(
   const stored = new Set<string>();
   const messages = new Set<string>();
   for (const brokerId of before.brokers.keys()) {
-    const { results } = await source
+    const response = await source
       .send(DESCRIBE_LOG_DIRS, { topics: null }, { brokerId, signal })
       .catch((error) => {
         if (!isProglogError(error)) throw error;
-        return { results: [] };
+        return error;
       });
+    if (isProglogError(response) && isOutage(response)) {
+      messages.add(
+        `Broker ${brokerId} did not respond, so the copy cannot tell whether it has hidden topics: ${response.message}`,
+      );
+      continue;
+    }
     // A denial also has no results.
+    const results = isProglogError(response) ? [] : response.results;
     if (results.length === 0) messages.add(MAY_HIDE);
     if (results.some(({ logDir }) => logDir === LOG_DIR)) {
       messages.add(IS_PROGLOG);

@@ -30,7 +30,12 @@ import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
-import { formatPositions, listReaders, type Position } from "./readers.ts";
+import { listReaders, type Position } from "./readers.ts";
+import {
+  BOTH_WRITTEN,
+  formatConflictRemedy,
+  listNotices,
+} from "./topic_messages.ts";
 import {
   getTombstoneMs,
   listChanges,
@@ -42,17 +47,6 @@ import type { CopyOptions, Problem } from "./types.ts";
 export const CONCURRENCY = 16;
 /** The log of a partition that a dry run has not created. */
 const MISSING_LOG = { id: -1, nextOffset: 0, labels: {} } as LogInfo;
-const EXCLUDE =
-  ". To keep the target as it is, leave it out with `--exclude TOPIC`";
-const START_AGAIN =
-  ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
-const BOTH_WRITTEN =
-  "Producers write to both clusters; stop those of one, and copy again";
-const HAS_MOVED = "It has moved: producers write to the target";
-const STAYS_PAUSED =
-  "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
-const KEEPS_RECORDS =
-  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
 /** Returns the logs of the target's topics, in the order of their partitions. */
 export async function listLogs(
@@ -124,7 +118,9 @@ export class TopicCopy {
     const notices = settings.problems.filter(({ isBlocking }) => !isBlocking);
     const failure = this.#findFailure({ omitsOutages });
     const isBlocking = failure !== undefined;
-    const messages = isBlocking ? [failure] : this.#listNotices();
+    const messages = isBlocking
+      ? [failure]
+      : listNotices(this, this.#gapNotice);
     const toProblem = (message: string): Problem => (
       { kind: "topic", name, message, isBlocking }
     );
@@ -410,32 +406,9 @@ export class TopicCopy {
       if (error === undefined || (omitsOutages && isOutage(error))) continue;
       if (error.code !== "conflict") return error.message;
       const positions = error === this.error ? [] : this.#positions;
-      return error.message + EXCLUDE + START_AGAIN + formatPositions(positions);
+      return error.message + formatConflictRemedy(this.name, positions);
     }
     return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : undefined;
-  }
-
-  /** Returns the ways in which the target no longer follows the source. */
-  #listNotices(): string[] {
-    const { partitions, phase, settingChanges } = this;
-    const notices = phase === "moved" ? [HAS_MOVED] : [];
-    const staysPaused = partitions.some(({ labels }) =>
-      labels.pause === pauses.CONFIRMED
-    );
-    if (this.#gapNotice !== undefined) notices.push(this.#gapNotice);
-    if (staysPaused) notices.push(STAYS_PAUSED);
-    if (phase !== "switched") return notices;
-    const keepsRecords = partitions.some(({ log, ends }) =>
-      log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)
-    );
-    if (keepsRecords && !this.follows("deletions")) notices.push(KEEPS_RECORDS);
-    if (settingChanges.length > 0 && !this.follows("settings")) {
-      const changes = settingChanges.join(", ");
-      notices.push(
-        `The target keeps its settings; \`--include settings\` changes ${changes}`,
-      );
-    }
-    return notices;
   }
 }
 

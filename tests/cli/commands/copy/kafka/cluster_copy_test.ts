@@ -381,7 +381,22 @@ Deno.test("ClusterCopy", async (t) => {
     await copy.readScope();
     source.describesBrokers = true;
     assert.match(await advance(copy), /^can_switch\n: .*may hide topics/);
+    source.send = () => Promise.reject(new ProglogError("unavailable", "Down"));
+    await copy.readScope().finally(() => delete source.send);
+    assert.match(
+      await advance(copy),
+      /^can_switch\n: Broker 1 did not respond/,
+    );
   });
+
+  await t.step(
+    "names the group in the remedy for a Streams topic",
+    async () => {
+      source.add("app-counts-changelog", batches(0, 2));
+      await cluster.create("app-counts-changelog", "own");
+      assert.match(await run("app-*"), /^blocked\n.*`proglog groups delete`/);
+    },
+  );
 
   await t.step("blocks while a coordinator is missing", async () => {
     const [partition] = source.add("lost-groups", batches(0, 4));

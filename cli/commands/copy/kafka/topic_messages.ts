@@ -1,0 +1,66 @@
+/** Formats the remedies and the notices of one topic of a copy from Kafka. */
+import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+import { formatPositions, type Position } from "./readers.ts";
+
+/** The end of the names of the topics in which Kafka Streams keeps its state. */
+export const STREAMS_TOPIC = /-(changelog|repartition)$/;
+/** The problem of a topic that has moved, and still grows on the source. */
+export const BOTH_WRITTEN =
+  "Producers write to both clusters; stop those of one, and copy again";
+
+const EXCLUDE =
+  ". To keep the target as it is, leave it out with `--exclude TOPIC`";
+const START_AGAIN =
+  ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
+const RESTART_STREAMS =
+  ". If a Kafka Streams application has written it, stop the application, and delete its state directory. Instead of resetting its group, delete that too with `proglog groups delete`, because it must continue at the source's offsets";
+const HAS_MOVED = "It has moved: producers write to the target";
+const STAYS_PAUSED =
+  "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+const KEEPS_RECORDS =
+  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
+
+/** The state of a topic from which its notices follow. */
+export interface NoticedTopic {
+  readonly phase: "mirroring" | "switched" | "moved";
+  readonly partitions: readonly PartitionCopy[];
+  readonly settingChanges: readonly string[];
+  follows(kind: "settings" | "deletions"): boolean;
+}
+
+/** Returns the sentences that tell how to end a conflict without losing a position. */
+export function formatConflictRemedy(
+  topic: string,
+  positions: readonly Position[],
+): string {
+  // The state of such an application is valid only with the offsets of its input.
+  const streams = STREAMS_TOPIC.test(topic) ? RESTART_STREAMS : "";
+  return EXCLUDE + START_AGAIN + formatPositions(positions) + streams;
+}
+
+/** Returns the ways in which the target no longer follows the source. */
+export function listNotices(
+  topic: NoticedTopic,
+  gapNotice: string | undefined,
+): string[] {
+  const { partitions, phase, settingChanges } = topic;
+  const notices = phase === "moved" ? [HAS_MOVED] : [];
+  const staysPaused = partitions.some(({ labels }) =>
+    labels.pause === pauses.CONFIRMED
+  );
+  if (gapNotice !== undefined) notices.push(gapNotice);
+  if (staysPaused) notices.push(STAYS_PAUSED);
+  if (phase !== "switched") return notices;
+  const keepsRecords = partitions.some(({ log, ends }) =>
+    log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)
+  );
+  if (keepsRecords && !topic.follows("deletions")) notices.push(KEEPS_RECORDS);
+  if (settingChanges.length > 0 && !topic.follows("settings")) {
+    const changes = settingChanges.join(", ");
+    notices.push(
+      `The target keeps its settings; \`--include settings\` changes ${changes}`,
+    );
+  }
+  return notices;
+}

@@ -44,6 +44,7 @@ import {
   CLIENT_PUMP_LIMITS,
   type PumpLimits,
 } from "../transport/socket_pump.ts";
+import { describeExpiry } from "./certificate_expiries.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Plan } from "../../core/cluster/retention/plan.ts";
@@ -95,6 +96,8 @@ export interface AgentNodeOptions extends NodeParts, ServiceSettings {
   readonly authenticator: Authenticator | undefined;
   readonly guard: GuardSource;
   readonly nodeName: string;
+  /** Returns the earliest expiry time of the node's certificates, if it has any. */
+  readonly certificateExpiryMs?: () => number | undefined;
   /** The number of idle transactional IDs that are not compacted, for simulators. */
   readonly recentIdsTarget?: number | undefined;
   /**
@@ -255,10 +258,17 @@ export class AgentNode implements Node, LeaderFinder {
       return `this agent is in no cluster yet: ${waitReason}`;
     }
     const status = this.#replica.status();
-    return describeMissingQuorum(
+    const missingQuorum = describeMissingQuorum(
       status.configuration,
       (id) => this.#isConnected(id),
-    ) ?? explainBlockedElection(status);
+    );
+    if (missingQuorum === undefined) return explainBlockedElection(status);
+    // A client that connected earlier has no other way to learn this cause.
+    const { host, certificateExpiryMs } = this.#options;
+    const expiry = describeExpiry(certificateExpiryMs?.(), host.clock.wallMs());
+    return expiry === undefined
+      ? missingQuorum
+      : `${missingQuorum}; on this agent, ${expiry}`;
   }
 
   #isConnected(id: string): boolean {

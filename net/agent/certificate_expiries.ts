@@ -110,3 +110,13 @@ export class CertificateExpiries {
     }
   }
 }
+
+/** Returns a phrase if the earliest expiry time of a node's certificates has passed. */
+export function describeExpiry(
+  expiryMs: number | undefined,
+  nowMs: number,
+): string | undefined {
+  return expiryMs === undefined || expiryMs > nowMs
+    ? undefined
+    : `a certificate or its CA expired at ${new Date(expiryMs).toISOString()}`;
+}

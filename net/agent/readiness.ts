@@ -17,6 +17,7 @@ import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { RecordGap } from "../../core/replica/health/missing_records.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
+import { describeExpiry } from "./certificate_expiries.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { TAG_CERTIFICATE } from "./unfit_leader.ts";
@@ -327,12 +328,7 @@ export class Readiness implements Part {
 
   #describeExpiry(): string | undefined {
     const { host, certificateExpiryMs } = this.#options;
-    const expiryMs = certificateExpiryMs();
-    return expiryMs === undefined || expiryMs > host.clock.wallMs()
-      ? undefined
-      : `a certificate or its CA expired at ${
-        new Date(expiryMs).toISOString()
-      }`;
+    return describeExpiry(certificateExpiryMs(), host.clock.wallMs());
   }
 }
 

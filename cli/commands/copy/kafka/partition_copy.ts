@@ -121,8 +121,18 @@ export class PartitionCopy {
   }
 
   /** Takes the result of comparing the tails. */
-  confirm({ nextOffset, error }: Verdict[number]): void {
-    if (error === undefined) return this.#resumeAt(nextOffset);
+  confirm({ nextOffset, sourceCount, error }: Verdict[number]): void {
+    if (error === undefined) {
+      // Without a compared record, only the label can vouch for what the target has deleted.
+      const copied = Math.max(this.nextOffset, this.labels.offset);
+      const deletedEnd = Math.min(this.deleted.endOffset, nextOffset);
+      const isVouched = sourceCount > 0 ||
+        deletedEnd <= Math.max(copied, this.ends.startOffset);
+      if (isVouched) return this.#resumeAt(nextOffset);
+      const reason =
+        `the target has deleted records from offset ${copied} that another writer may have added, and the source has its own`;
+      return this.#diverge(reason, copied);
+    }
     if (error.code !== "conflict" || error.details["cause"] === "compaction") {
       return this.fail(error);
     }

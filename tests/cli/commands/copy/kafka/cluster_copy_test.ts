@@ -462,6 +462,21 @@ Deno.test("ClusterCopy", async (t) => {
     assert.match(await run("moved"), /^blocked\n.*differs at offset 3/);
   });
 
+  await t.step("blocks if the target has deleted its own records", async () => {
+    for (const lateCount of [1, 2, 4]) {
+      const name = `purged${lateCount}`;
+      const [partition] = source.add(name, batches(0, 3));
+      assert.equal(await run(name, "release"), "can_switch");
+      await write(name);
+      await write(name);
+      await client.trim({ log: name, before: 5 });
+      assert.match(await run(name, "release"), /^can_switch\n.*It has moved/);
+      partition.batches.push(...batches(3, 3 + lateCount));
+      assert.match(await run(name), /^blocked\n.*from offset 3 that another/);
+      assert.equal(await ends(name), "5-5");
+    }
+  });
+
   await t.step("releases retention unless a size limit deletes", async () => {
     const limits = { "r-large": "1000000", "r-small": "10" };
     for (const [name, limit] of Object.entries(limits)) {

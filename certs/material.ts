@@ -9,7 +9,7 @@ import {
   hasUnknownCriticalExtension,
   parseCertificate,
 } from "./certificate.ts";
-import { ChainVerifier } from "./chain_verifier.ts";
+import { ChainVerifier, type Verification } from "./chain_verifier.ts";
 import {
   decodeCertificates,
   formatCertificates,
@@ -19,6 +19,7 @@ import {
   pemError,
   type PemText,
 } from "./pem.ts";
+import { checkServerConstraints, type Host } from "./server_constraints.ts";
 import { checkSignature, describeUnsupportedKey } from "./signature.ts";
 import { findEncodingProblem } from "./strict_encoding.ts";
 import { PEER_URI, readIdentity } from "./subject.ts";
@@ -251,11 +252,30 @@ export function findRejectionReason(
  * chain, or undefined if it would not.
  */
 export function findChainProblem(
-  { cert, ca }: Pick<CertificateMaterial, "cert" | "ca">,
+  material: Pick<CertificateMaterial, "cert" | "ca">,
   nowMs: number,
 ): string | undefined {
-  const result = new ChainVerifier(ca).verify(decodeCertificates(cert), nowMs);
+  const result = verifyChain(material, nowMs);
   return result.ok ? undefined : result.reason;
+}
+
+/**
+ * Like `findChainProblem`, but it also checks that every CA allows a server's purpose
+ * and, if it is given, its host.
+ */
+export function findServerProblem(
+  material: Pick<CertificateMaterial, "cert" | "ca">,
+  { nowMs, host }: { readonly nowMs: number; readonly host?: Host | undefined },
+): string | undefined {
+  const result = verifyChain(material, nowMs);
+  return result.ok ? checkServerConstraints(result.path, host) : result.reason;
+}
+
+function verifyChain(
+  { cert, ca }: Pick<CertificateMaterial, "cert" | "ca">,
+  nowMs: number,
+): Verification {
+  return new ChainVerifier(ca).verify(decodeCertificates(cert), nowMs);
 }
 
 /** Returns a phrase that names the CA of a certificate that has expired, if one has. */
@@ -277,8 +297,15 @@ export function findPeerProblem(
   material: Pick<CertificateMaterial, "cert" | "ca">,
   nowMs: number,
 ): string | undefined {
-  return findPurposeProblem(material.cert, "clientAuth") ??
-    findChainProblem(material, nowMs);
+  const problem = findPurposeProblem(material.cert, "clientAuth");
+  if (problem !== undefined) return problem;
+  const result = verifyChain(material, nowMs);
+  if (!result.ok) return result.reason;
+  // The runtime ignores the purposes of the trusted CA itself.
+  const intermediates = result.path.certificates.slice(1, -1);
+  return intermediates.every((ca) => hasPurpose(ca, "clientAuth"))
+    ? undefined
+    : "an intermediate CA lacks the purpose clientAuth";
 }
 
 /** Returns a reason if the leaf of a PEM-encoded chain lacks a purpose. */

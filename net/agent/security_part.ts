@@ -2,6 +2,7 @@
  * Loads the certificates, tokens and ACL of an agent, and reloads them when
  * their files change.
  */
+import { isIP } from "node:net";
 import { ProglogError } from "../../core/errors.ts";
 import { CertificateExpiries } from "./certificate_expiries.ts";
 import { digestSet } from "../auth/digest.ts";
@@ -15,6 +16,7 @@ import {
   findChainProblem,
   findPeerProblem,
   findPurposeProblem,
+  findServerProblem,
 } from "../../certs/material.ts";
 import {
   type CertificateFiles,
@@ -23,6 +25,7 @@ import {
 import { watchCertificate } from "../auth/certificate_watch.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { type TokenReloadResult, TokenStore } from "../auth/tokens.ts";
+import { parseAddress } from "../transport/certificate_hosts.ts";
 import type { TlsMaterial } from "../transport/types.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
@@ -269,7 +272,10 @@ export class SecurityPart implements Part {
     this.#expiries.record(use, { files, material });
     this.#reloadErrors.delete(use);
     // The agent still uses it, because its clients may trust other CAs.
-    const problem = findChainProblem(material, this.#host.clock.wallMs());
+    const nowMs = this.#host.clock.wallMs();
+    const problem = use === "server"
+      ? findServerProblem(material, { nowMs })
+      : findPeerProblem(material, nowMs);
     if (problem === undefined) return;
     this.#host.logger.warn(
       "agents and commands that use the same CA file will reject this certificate",
@@ -346,7 +352,12 @@ export class SecurityPart implements Part {
     if (mismatch !== undefined) {
       return `it ${mismatch.problem}. To repair it, ${mismatch.remedy}`;
     }
-    const problem = findChainProblem(material, this.#host.clock.wallMs());
+    const { advertiseRpcAddress, rpcAddress } = this.#options;
+    const { host } = advertiseRpcAddress ?? rpcAddress;
+    const problem = findServerProblem(material, {
+      nowMs: this.#host.clock.wallMs(),
+      host: isIP(host) === 0 ? host : parseAddress(host),
+    });
     return problem && `other agents would reject it: ${problem}`;
   }
 

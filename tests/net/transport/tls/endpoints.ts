@@ -65,6 +65,7 @@ const LOCALHOST = extension("11", sequence(dnsName("localhost")));
 const IS_CA = extension("13", sequence(hex("0101ff")));
 const IS_NO_CA = extension("13", sequence());
 const ONLY_CLIENTS = extension("25", sequence(hex("06082b06010505070302")));
+const ONLY_SERVERS = extension("25", sequence(hex("06082b06010505070301")));
 const ONLY_CRLS = extension("0f", hex("03020102"));
 const ONLY_EXAMPLE = extension(
   "1e",
@@ -348,3 +349,17 @@ export const VALID_MATERIAL = {
   key: leaf.key.export({ format: "pem", type: "pkcs8" }) as string,
   ca: TEST_CAS,
 };
+
+/** Returns a CA and a chain for localhost, whose intermediate CA has a restriction. */
+export function issueRestricted(restriction: "clients" | "servers" | "names") {
+  const extensions = {
+    clients: ONLY_CLIENTS,
+    servers: ONLY_SERVERS,
+    names: ONLY_EXAMPLE,
+  };
+  const issuer = issueCa("restricted", ca, extensions[restriction]);
+  return {
+    ca: encodeChain([ca.der]),
+    cert: encodeChain([issueLeaf(issuer).der, issuer.der]),
+  };
+}

@@ -72,11 +72,11 @@ const PEM_CHECKS = {
 
 /** Validates the `tls` option. Throws `invalid_argument`. */
 export function checkTls(value: unknown, name: string): CheckedTls {
-  const { cert, certFile, key, keyFile, ca } = Object(value);
+  const { cert, certFile, key, keyFile, ca, caFile } = Object(value);
   const isInlinePem = Boolean(cert || (!certFile && (key || ca)));
   const policy = { call: "createClient()", name };
   if ((cert ?? certFile ?? key ?? keyFile ?? undefined) === undefined) {
-    return isInlinePem
+    return isInlinePem || (ca === "" && caFile === undefined)
       ? readOptions(value, { ca: checkPem }, policy)
       : readOptions(value, { caFile: text }, policy);
   }

@@ -146,6 +146,8 @@ export interface TransactionJob {
   readonly offset: WholeNumber;
   /** The epoch of the queue. It lets any leader accept a job whose lease has expired. */
   readonly epoch?: WholeNumber;
+  /** The job's `appendTimeMs`. With it, a run from before a dead job's retry is rejected. */
+  readonly appendTimeMs?: WholeNumber;
   /** The result to store for the job, of up to 256 KiB. */
   readonly result?: Bytes | undefined;
 }
@@ -236,6 +238,7 @@ const JOB_CHECKS = {
   worker: text,
   offset: wholeNumber,
   epoch: omittable(wholeNumber),
+  appendTimeMs: omittable(wholeNumber),
   result: omittable(bytes),
 } satisfies Checks<TransactionJob>;
 

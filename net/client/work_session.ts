@@ -103,6 +103,8 @@ export interface HeldJob {
   readonly attempt: number;
   /** The fencing epoch of the job's queue; 0 for agents older than 0.3.0. */
   readonly epoch: bigint;
+  /** The job's append time, which the retry of a dead job changes. */
+  readonly appendTimeMs: number;
   /** The job's result; undefined while it is running. */
   readonly result: AttemptResult | undefined;
   /** Whether the job was aborted, for example because the lease expired. */
@@ -270,13 +272,14 @@ export class WorkSession implements JobSource {
     { appends, result }: JobOutput,
   ): Promise<void> {
     const { queue: { log = "", queue = "" }, worker } = this.#options;
-    const { offset, epoch } = job;
+    const { offset, epoch, appendTimeMs } = job;
     const jobs = [{
       ...(log && { log }),
       queue,
       worker,
       offset,
       epoch,
+      appendTimeMs,
       result,
     }];
     await this.#deps.transact({ appends, jobs });
@@ -643,9 +646,9 @@ export class WorkSession implements JobSource {
 }
 
 function toJobId(
-  { offset, attempt, epoch }: HeldJob,
-): { offset: bigint; attempt: number; epoch: bigint } {
-  return { offset: BigInt(offset), attempt, epoch };
+  { offset, attempt, epoch, appendTimeMs }: HeldJob,
+): Pick<JobResult, "offset" | "attempt" | "epoch" | "appendTimeMs"> {
+  return { offset: BigInt(offset), attempt, epoch, appendTimeMs };
 }
 
 /**
@@ -658,6 +661,7 @@ function toWireResult(job: HeldJob): JobResult {
   const message = create(JobResultSchema);
   message.offset = BigInt(offset);
   message.attempt = attempt;
+  message.appendTimeMs = job.appendTimeMs;
   if (isAborted) message.epoch = epoch;
   return Object.assign(message, result);
 }

@@ -259,6 +259,7 @@ export interface TransactJob {
   readonly worker: string;
   readonly offset: number;
   readonly epoch: number;
+  readonly appendTimeMs?: number | undefined;
   readonly result?: Uint8Array | undefined;
 }
 

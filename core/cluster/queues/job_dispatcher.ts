@@ -47,6 +47,8 @@ export interface UnfinishedJob {
   readonly origin?: "log" | "timer" | "chain";
   /** Whether a worker of an earlier leader may be running it. */
   readonly isInherited?: boolean;
+  /** The append time of a job that has returned from the store, or else 0. */
+  readonly appendTimeMs?: number;
 }
 
 /** The store of a queue, as its dispatcher sees it. */
@@ -322,6 +324,7 @@ export class JobDispatcher {
       isRetry: unfinished.isRetry ?? attempts > 0,
       origin: unfinished.origin ?? "log",
       isInherited: unfinished.isInherited ?? false,
+      appendTimeMs: unfinished.appendTimeMs ?? 0,
       state: "settling",
       worker: undefined,
       lease: undefined,

@@ -174,12 +174,13 @@ function toJobMessage(job: AssignedJob): api.Job {
 }
 
 function toHeldJob(
-  { offset, attempt, epoch, outcome }: api.JobResult,
+  { offset, attempt, epoch, appendTimeMs, outcome }: api.JobResult,
 ): HeldJob {
   return {
     offset: Number(offset),
     attempt,
     epoch: Number(epoch),
+    appendTimeMs,
     outcome: OUTCOMES[outcome],
   };
 }
@@ -204,6 +205,7 @@ function toJobResult(result: api.JobResult): JobResult {
     offset: Number(offset),
     attempt,
     epoch: Number(epoch),
+    appendTimeMs: result.appendTimeMs,
     outcome,
     reason,
     isUnstarted: result.isUnstarted,

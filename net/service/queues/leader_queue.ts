@@ -56,7 +56,7 @@ import { endStoredJobs } from "./store/store_cleanup.ts";
 import { MOVED_JOBS_MAX, type StoreWrite } from "./store/store_write.ts";
 import { queueChangedError, StoreWriter } from "./store/store_writer.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
-import { JobClaims } from "./workers/job_claims.ts";
+import { JobClaims, type JobIdentity } from "./workers/job_claims.ts";
 import { TransientWorkers } from "./workers/transient_workers.ts";
 
 /** The number of unwritten dead letters at which no more jobs are assigned. */
@@ -497,7 +497,7 @@ export class LeaderQueue {
    * Reports whether a worker may complete a job in a transaction. The worker keeps the
    * job meanwhile, and the replicated state lets only one transaction complete it.
    */
-  mayComplete(name: string, claim: Pick<HeldJob, "offset" | "epoch">): boolean {
+  mayComplete(name: string, claim: JobIdentity): boolean {
     return this.#claims.mayComplete(name, claim);
   }
 

@@ -29,6 +29,8 @@ export interface HeldJob {
    * report it.
    */
   readonly epoch: number;
+  /** The append time in the delivery; 0 or undefined if the worker does not report it. */
+  readonly appendTimeMs?: number | undefined;
   /**
    * The worker's result. Undefined while the job runs, or if the worker does
    * not report it.

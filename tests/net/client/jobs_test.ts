@@ -3,7 +3,10 @@
  * a real agent.
  */
 import assert from "node:assert/strict";
-import { JobState } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import {
+  JobResult_Outcome,
+  JobState,
+} from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { until } from "../../e2e/support/process.ts";
 import {
   agentOptions,
@@ -275,3 +278,30 @@ Deno.test("job operations check the permissions on the queue's log, and its owne
     assert.deepEqual(await readValues(root, "mine.dead"), ["a"]);
   }).finally(remove);
 });
+
+Deno.test("a run from before a job's death does not end the job after its retry", () =>
+  withJobsLog(async ({ client }) => {
+    const worker = new TestWorker(client);
+    const selection = { ...MAIL, offsets: [0] };
+    await produce(client, ["wrong"]);
+    const [stale] = await worker.take();
+    await client.queues.discardJobs(selection);
+    await client.queues.retryJobs({ ...selection, value: "right" });
+    const [current] = await worker.take();
+    const toClaim = ({ offset, attempt, epoch, appendTimeMs }) => (
+      { offset, attempt, epoch, appendTimeMs: Number(appendTimeMs) }
+    );
+    const settle = async (job, outcome) => {
+      const results = [{ ...toClaim(job), outcome }];
+      const request = { ...MAIL, worker: "w1", results };
+      return (await call(client, "settleJobs", request)).lost.map(Number);
+    };
+    assert.deepEqual(await settle(stale, JobResult_Outcome.DONE), [0]);
+    assert.deepEqual(await settle(stale, JobResult_Outcome.DEAD), [0]);
+    const { offset, epoch, appendTimeMs } = stale;
+    const jobs = [{ ...MAIL, worker: "w1", offset, epoch, appendTimeMs }];
+    await assert.rejects(client.transact({ jobs }), { code: "fenced" });
+    assert.equal(await getState(client, 0), "running");
+    assert.deepEqual(await settle(current, JobResult_Outcome.DONE), []);
+    assert.equal(await getState(client, 0), "done");
+  }));

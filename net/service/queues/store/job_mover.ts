@@ -448,6 +448,7 @@ export class JobMover implements StoreView {
         ...{ offset, attempts, dueMs, isRetry, origin, isInherited },
         key: queue.isByKey ? job.key : undefined,
         reason: failure?.reason || job.reason,
+        appendTimeMs: job.appendTimeMs,
       },
       // A delayed job must not pass the jobs in memory that were due earlier.
       state === "delayed" && !isRetry ? 0 : clock.wallMs(),

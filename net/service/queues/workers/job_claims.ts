@@ -5,6 +5,8 @@
  * 1. A failure counts only if it belongs to the job's current assignment.
  * 2. The first success of an open job counts, even after its lease has expired. Any other
  *    worker loses the job.
+ * 3. A run from before the job's death counts for nothing after its retry, which may have
+ *    changed its data. The retry gives the job a new append time.
  */
 import type {
   JobDispatcher,
@@ -35,6 +37,9 @@ export interface JobClaimsOptions {
   /** Takes a job from its worker, and tells that worker. */
   readonly revoke: (offset: number) => void;
 }
+
+/** The fields of a claim that tell which job a worker has received. */
+export type JobIdentity = Pick<HeldJob, "offset" | "epoch" | "appendTimeMs">;
 
 /** The claims of the registered workers of one queue. */
 export class JobClaims {
@@ -100,7 +105,7 @@ export class JobClaims {
    * that missed a redelivery still claims the earlier attempt.
    */
   matchesAssignment(claim: HeldJob): boolean {
-    if (!this.#isCurrentEpoch(claim)) return false;
+    if (!this.#isCurrent(claim)) return false;
     // A success completes the job, regardless of the attempt.
     if (claim.outcome === "done") return true;
     const attempt = this.#options.dispatcher.get(claim.offset)?.attempt;
@@ -109,7 +114,7 @@ export class JobClaims {
 
   /** Reports whether a worker's result for a job is accepted. */
   acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
-    if (!this.#isCurrentEpoch(result) || isPassing(job.state)) return false;
+    if (!this.#isCurrent(result) || isPassing(job.state)) return false;
     if (result.outcome !== "done") {
       return job.worker === name && job.attempt === result.attempt;
     }
@@ -119,9 +124,9 @@ export class JobClaims {
   }
 
   /** Reports whether a worker may complete a job in a transaction. */
-  mayComplete(name: string, claim: Pick<HeldJob, "offset" | "epoch">): boolean {
+  mayComplete(name: string, claim: JobIdentity): boolean {
     const { state, dispatcher, leases } = this.#options;
-    if (!this.#isCurrentEpoch(claim) || !this.#isActive(claim.offset)) {
+    if (!this.#isCurrent(claim) || !this.#isActive(claim.offset)) {
       return false;
     }
     // The worker may have received the job from an earlier leader.
@@ -142,7 +147,7 @@ export class JobClaims {
   /** Decides whether a worker's claim to a job is granted. */
   #check(name: string, claim: HeldJob): "granted" | "lost" | "settled" {
     const { log, dispatcher, pump, takeover, revoke } = this.#options;
-    if (!this.#isCurrentEpoch(claim)) return "lost";
+    if (!this.#isCurrent(claim)) return "lost";
     const { offset } = claim;
     if (offset < log.stableOffset && !this.#isActive(offset)) {
       return isRunning(claim) ? "lost" : "settled";
@@ -165,6 +170,14 @@ export class JobClaims {
     if (isRunning(claim) || claim.outcome === "done") return false;
     const failure = this.#options.state.failed.get(claim.offset);
     return (failure?.attempts ?? 0) >= claim.attempt;
+  }
+
+  /** Reports whether a claim may refer to the job as it is now (rule 3). */
+  #isCurrent(claim: JobIdentity): boolean {
+    const currentMs = this.#options.dispatcher.get(claim.offset)?.appendTimeMs;
+    const isRetried = Boolean(currentMs && claim.appendTimeMs) &&
+      currentMs !== claim.appendTimeMs;
+    return this.#isCurrentEpoch(claim) && !isRetried;
   }
 
   /** Reports whether a job may belong to this queue rather than to an earlier one of its name. */

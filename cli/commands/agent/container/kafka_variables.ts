@@ -198,7 +198,11 @@ function checkSecurity(variables: Variables): void {
 function parseTopics(variables: Variables): DeclaredTopic[] {
   const [key, separatorKey] = ["CREATE_TOPICS", "CREATE_TOPICS_SEPARATOR"];
   variables.used.add(key).add(separatorKey);
-  const separator = variables.get(separatorKey)?.text ?? TOPIC_SEPARATOR;
+  // The image that defines the variable assigns it to IFS, so each character separates.
+  const characters = variables.get(separatorKey)?.text;
+  const separator = characters
+    ? new RegExp(`[${RegExp.escape(characters)}]`)
+    : TOPIC_SEPARATOR;
   const elements = variables.get(key)?.text.split(separator) ?? [];
   return elements.map((text) => text.trim()).filter(Boolean).map((text) => {
     const [, name = "", partitions, policy] = DECLARED_TOPIC.exec(text) ??

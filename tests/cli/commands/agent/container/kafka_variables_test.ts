@@ -283,13 +283,13 @@ Deno.test("translateKafkaVariables() returns the declared topics", () => {
     const KAFKA_CREATE_TOPICS = entries.join(separator) + separator;
     assert.deepEqual(read({ KAFKA_CREATE_TOPICS }), expected, separator);
   }
-  assert.deepEqual(
-    read({
-      KAFKA_CREATE_TOPICS: entries.join(";"),
-      KAFKA_CREATE_TOPICS_SEPARATOR: ";",
-    }),
-    expected,
-  );
+  for (const [text, separator] of [[";", ";"], ["\n", "$'\n'"], [",", ""]]) {
+    const variables = {
+      KAFKA_CREATE_TOPICS: entries.join(text),
+      KAFKA_CREATE_TOPICS_SEPARATOR: separator,
+    };
+    assert.deepEqual(read(variables), expected, separator);
+  }
 });
 
 Deno.test("translateKafkaVariables() rejects topics that it would not create", () => {

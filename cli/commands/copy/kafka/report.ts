@@ -178,12 +178,12 @@ export class Reporter {
     const rows = this.copy.partitions.flatMap(({ verdict }) => verdict ?? []);
     const canSwitch = event === "can_switch";
     const facts = { canSwitch, pendingTopics, partitions: toVerdictJson(rows) };
-    const advice =
-      ". Then run the copy again; until then, retention is paused on the target";
     this.#print({ event: "verdict", ...facts, ...findings }, [
       formatVerdict(rows),
       ...formatFindings(findings),
-      canSwitch ? text : text + advice,
+      canSwitch
+        ? text
+        : `${text}. Then run the copy again${describeRetention(this.copy)}`,
     ]);
     if (canSwitch) return EXIT.ok;
     return event === "blocked" ? EXIT.failed : EXIT.needsAttention;
@@ -195,6 +195,24 @@ export class Reporter {
     if (this.copy.options.json) printJson(toPlainJson(facts));
     else lines.forEach(printEscaped);
   }
+}
+
+/** Returns the end of a sentence that says where retention runs on the target. */
+function describeRetention({ topics }: ClusterCopy): string {
+  const copied = topics.filter(({ partitions }) =>
+    partitions.some(({ labels }) => labels.sourceId !== "")
+  );
+  const running = copied
+    .filter(({ partitions }) => partitions.some((it) => it.labels.pause === ""))
+    .map(({ name }) => name);
+  if (running.length > 0) {
+    return `; meanwhile, retention runs on the target in ${
+      formatTopics(running)
+    }`;
+  }
+  return copied.length > 0
+    ? "; until then, retention is paused on the target"
+    : "";
 }
 
 /** Formats one line for each state of a group, and for each distinct problem. */

@@ -57,6 +57,8 @@ export interface CertificateMaterial {
   readonly expiry: CertificateMaterial["firstToExpire"];
   /** The SHA-256 fingerprints of the trusted CAs. */
   readonly caFingerprints: readonly string[];
+  /** The SHA-256 fingerprint of the leaf's last issuer in the files, or "" if it has none. */
+  readonly rootFingerprint: string;
   /** The files that end in the middle of a certificate, which is therefore not used. */
   readonly truncatedPaths: readonly string[];
 }
@@ -94,6 +96,7 @@ export function parseMaterial(
       : undefined,
     expiry: findFirstToExpire([keyPair.certificate, ...issuers]),
     caFingerprints: trustedCas.map(({ fingerprint256 }) => fingerprint256),
+    rootFingerprint: issuers.at(-1)?.fingerprint256 ?? "",
     truncatedPaths: [cert, ca].filter(hasTruncatedBlock).map(({ path }) =>
       path
     ),

@@ -54,6 +54,11 @@ export class CertificateExpiries {
     return times.length === 0 ? undefined : Math.min(...times);
   }
 
+  /** The fingerprint of the CA of the peer certificate, if there is one. */
+  get peerRootFingerprint(): string | undefined {
+    return this.#loaded.get("peer")?.material.rootFingerprint;
+  }
+
   /** Replaces the certificate for a use. */
   record(use: CertificateUse, certificate: LoadedCertificate): void {
     this.#loaded.set(use, certificate);

@@ -35,7 +35,7 @@ export interface StatusSources {
   readonly kafka: NodeStatus["kafka"];
   readonly security: Pick<
     Security,
-    "leafExpiryMs" | "chainExpiries" | "digests"
+    "leafExpiryMs" | "chainExpiries" | "digests" | "peerRootFingerprint"
   >;
   /** The rules of the option --limit. */
   readonly limitRules: readonly LimitRule[];
@@ -71,6 +71,7 @@ export async function getNodeStatus(
     ),
     certificateEndsMs: security.leafExpiryMs ?? 0,
     caEndsMs: security.chainExpiries.get("ca") ?? 0,
+    peerCaFingerprint: security.peerRootFingerprint ?? "",
     settingDigests: {
       ...security.digests,
       limits: digestLimits(sources.limitRules),

@@ -88,6 +88,11 @@ export class SecurityPart implements Part {
     return this.#expiries.chains;
   }
 
+  /** The SHA-256 fingerprint of the CA of the peer certificate, or undefined without TLS. */
+  get peerRootFingerprint(): string | undefined {
+    return this.#expiries.peerRootFingerprint;
+  }
+
   /** The digests of the loaded files that all nodes should share, or none without TLS. */
   get digests(): Readonly<Record<string, string>> {
     if (this.#filePolicy === undefined) return {};

@@ -3,10 +3,15 @@
  * new connections must use the new certificates.
  */
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
+import { createClient } from "../../net/client/mod.ts";
+import { certificateFiles } from "../support/agent_in_process.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
+
+const PEER_FILES = ["peer.pem", "peer-key.pem"];
 
 Deno.test("all certificates and keys can be rotated under load", async (t) => {
   await Workspace.use(async (workspace) => {
@@ -47,7 +52,12 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
         const old = workspace.path("old");
         await Deno.mkdir(old);
         for (
-          const name of ["ca.pem", "root-client.pem", "root-client-key.pem"]
+          const name of [
+            "ca.pem",
+            "root-client.pem",
+            "root-client-key.pem",
+            ...PEER_FILES,
+          ]
         ) {
           await Deno.copyFile(
             join(workspace.path("config"), name),
@@ -63,6 +73,7 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
           }
           await load.untilAcknowledged(20);
           if (step === 2) await checkDeadNodeIsNamed(workspace, cluster);
+          if (step === 3) await checkOldPeerIsNamed(workspace, cluster);
           // Each step is rejected until all agents have reloaded the files.
           await until(`step ${step} is done`, async () => {
             const args = ["certs", "rotate-ca", "--timeout", "2s"];
@@ -117,4 +128,41 @@ async function checkDeadNodeIsNamed(workspace: Workspace, cluster: Cluster) {
 /** Returns how many times a node has logged a certificate reload. */
 function countReloads(cluster: Cluster, name: string): number {
   return cluster.agent(name).log.split("reloaded the certificates").length - 1;
+}
+
+/** Checks that the last step is refused while the agents use the old peer certificate. */
+async function checkOldPeerIsNamed(workspace: Workspace, cluster: Cluster) {
+  const copy = (from: string, to: string) => {
+    Deno.mkdirSync(workspace.path(to), { recursive: true });
+    for (const name of PEER_FILES) {
+      const [source, target] = [from, to].map((it) =>
+        workspace.path(`${it}/${name}`)
+      );
+      Deno.copyFileSync(source, target);
+    }
+  };
+  copy("config", "new");
+  copy("old", "config");
+  const oldCa = new X509Certificate(
+    Deno.readFileSync(workspace.path("old/ca.pem")),
+  );
+  await using client = createClient({
+    addrs: [cluster.addresses[1]],
+    tls: certificateFiles(workspace.path("config"), "root-client"),
+  });
+  await until(
+    "an agent uses the old peer certificate",
+    async () =>
+      (await client.status()).peerCaFingerprint === oldCa.fingerprint256,
+  );
+  await until("the rotation names the peer certificate", async () => {
+    const { code, stderr } = await workspace.run([
+      "certs",
+      "rotate-ca",
+      ...cluster.addresses,
+    ]);
+    assert.notEqual(code, 0);
+    return /still has a peer certificate from the old CA/.test(stderr);
+  });
+  copy("new", "config");
 }

@@ -4,6 +4,7 @@
  * the files written by the previous step.
  */
 import type { AnyCommand } from "../../options/commander.ts";
+import { parseCertificates } from "../../../certs/pem.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ProbeMaterial } from "../../../net/auth/rotate_ca.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
@@ -67,18 +68,21 @@ export function rotateCommand(): AnyCommand {
             "the files to them. Then run this command again here.",
         );
       }
-      case "finish":
-        await verifyServers(servers, rotation.createSigningProbe(directory), {
+      case "finish": {
+        const probe = rotation.createSigningProbe(directory);
+        await verifyServers(servers, probe, {
           cmd,
           problem:
             "still has a certificate from the old CA: copy the new one there",
         });
+        await verifyPeerCertificates(cmd, servers, probe.ca);
         await withCommandClient(cmd, removeUnusedKeys);
         rotation.finishRotation(directory);
         return printLine(
           "Step 3 of 3: ca.pem now contains only the new CA. Copy it to every machine, so that " +
             "no machine trusts the old one.",
         );
+      }
     }
   });
 }
@@ -124,5 +128,30 @@ async function verifyServers(
         { cause, details: { kind: "rotation" } },
       );
     }
+  }
+}
+
+/**
+ * Throws `unavailable` if a server's peer certificate is from none of the CAs in `ca`. A
+ * handshake shows only its server certificate. Agents before 0.9.0 do not report the CA.
+ */
+async function verifyPeerCertificates(
+  command: ClientCommand,
+  servers: readonly string[],
+  ca: string,
+): Promise<void> {
+  const trusted = parseCertificates({ path: "ca.pem", text: ca })
+    .map(({ fingerprint256 }) => fingerprint256);
+  for (const address of servers) {
+    const { peerCaFingerprint } = await withClient(
+      { ...readClientOptions(command), addrs: [address], isQuiet: true },
+      (client) => client.status(),
+    );
+    if (!peerCaFingerprint || trusted.includes(peerCaFingerprint)) continue;
+    throw new ProglogError(
+      "unavailable",
+      `Cannot continue the rotation: ${address} still has a peer certificate from the old CA: copy peer.pem and peer-key.pem there`,
+      { details: { kind: "rotation" } },
+    );
   }
 }

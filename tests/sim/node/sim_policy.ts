@@ -99,6 +99,7 @@ export class SimPolicy {
       ...{ tls: NO_TLS, peerTls: undefined, tokens: undefined },
       ...{ chainExpiries: new Map(), expiryMs: undefined, digests: {} },
       ...{ leafExpiryMs: undefined, certificateProblem: undefined },
+      peerRootFingerprint: undefined,
       onRotation: () => {},
       onReload: () => {},
       start: () => Promise.resolve(),

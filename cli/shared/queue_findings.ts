@@ -131,7 +131,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     });
     addFinding(
       "old_job",
-      `job ${oldest.offset} has been due for ${age}${describeOldestJob(info)}`,
+      `job ${oldest.offset} was first due ${age} ago${describeOldestJob(info)}`,
       workers === 0
         ? "Start a worker"
         : `Inspect it with ${showCommand}; ${

@@ -7,6 +7,7 @@ import {
   decodeOutcome,
   locateLog,
   parseEntryKey,
+  parseReplacedKey,
 } from "./queues/outcomes/job_entries.ts";
 import { listSupersededJobs } from "./queues/outcomes/superseded_jobs.ts";
 import type { RaftGroup } from "./raft_group.ts";
@@ -56,7 +57,11 @@ async function countRevivedJobs(
   const partitionCount = replica.topics.findByLog(ownerId)!.topic.logIds.length;
   if ((end - from) * partitionCount > SCANNED_ENTRIES_MAX) return "unknown";
   const outcomes = new Map<number, { epoch: number; isCanceled: boolean }>();
+  const replacedOffsets = new Set<number>();
   for await (const entry of ledgers.scan(ownerId, { from, end }, signal)) {
+    // A job that was replaced after its death has no outcome.
+    const replaced = parseReplacedKey(entry.key);
+    if (replaced?.partition === partition) replacedOffsets.add(replaced.offset);
     const key = parseEntryKey(entry.key);
     if (key?.kind !== "outcome" || key.partition !== partition) continue;
     const { name, offset, epoch } = key;
@@ -70,6 +75,10 @@ async function countRevivedJobs(
   const revived = new Set(superseded);
   for (const [offset, { isCanceled }] of outcomes) {
     if (isCanceled) revived.add(offset);
+  }
+  for (const offset of replacedOffsets) {
+    const hasEnded = offset >= toOffset && queue.finished.has(offset);
+    if (hasEnded && !outcomes.has(offset)) revived.add(offset);
   }
   return revived.size;
 }

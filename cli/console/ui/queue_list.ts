@@ -184,7 +184,7 @@ export function findProblems(queue: Queue): Problem[] {
     },
     !isPaused && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
-      text: `has a job that has been due for ${formatDuration(ageMs)}`,
+      text: `has an open job that was first due ${formatDuration(ageMs)} ago`,
       remedy: workers === 0
         ? "No worker is connected. Start one."
         : "Inspect the job, or add workers if there is a backlog.",

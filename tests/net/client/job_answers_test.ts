@@ -102,3 +102,32 @@ Deno.test("withChangedJobs() does not report a partial change as not done", () =
   assert.equal(outcomeOf(partial), "unknown");
   assert.match(partial.message, /^No leader .* changed 500 of the jobs/);
 });
+
+Deno.test("a reset knows of corrected data and of dead jobs that were replaced", async () => {
+  const { client, settle } = await start();
+  const queue = client.queue("mail");
+  const worker = queue.work(
+    (job) => job.data === "typo" ? job.dead("bounced") : `sent to ${job.data}`,
+    { worker: "w" },
+  );
+  for (const id of ["corrected", "replaced"]) {
+    await settle(queue.add("typo", { id }));
+    await assert.rejects(settle(queue.waitFor(id)), { code: "conflict" });
+  }
+  await settle(queue.retry("corrected", { data: "anna" }));
+  await settle(queue.add("bob", { id: "replaced", replace: true }));
+  await settle(queue.waitFor("corrected"));
+  await settle(queue.waitFor("replaced"));
+  await settle(worker.close());
+  const reset = (start, mode) =>
+    settle(
+      client.cursors.reset({ log: "mail", cursor: "workers", start }, mode),
+    );
+  const { remarks } = await reset("earliest", "dry_run");
+  assert.match(remarks.join(), /runs 1 canceled or replaced job of/);
+  const before = await settle(queue.get("corrected"));
+  await settle(queue.add("backlog"));
+  await reset("latest");
+  assert.deepEqual(await settle(queue.get("corrected")), before);
+  assert.equal(before.data, undefined);
+});

@@ -401,12 +401,12 @@ export class JobInspector {
         earlier,
         this.#call.signal,
       );
-      if (outcome) return addOutcome(job, outcome);
       const death = await readDeath(
         this.#raftGroup,
         earlier,
         this.#call.signal,
       );
+      if (outcome) return addEarlierDeath(addOutcome(job, outcome), death);
       if (death?.isRetried === false) {
         return await this.#describeDeath(job, death);
       }
@@ -675,6 +675,20 @@ export function addOutcome(
   const isCanceled = result === undefined;
   const kept = entry.isExpired ? undefined : result;
   return { ...job, ...outcome, isCanceled, result: kept };
+}
+
+/** Adds to a job that ended before a reset the death from which it was retried, if any. */
+function addEarlierDeath(
+  job: InspectedJob,
+  death: StoredDeath | undefined,
+): InspectedJob {
+  if (!death?.isRetried) return job;
+  return {
+    ...job,
+    attempts: job.attempts + death.attempts,
+    reason: job.reason || death.reason,
+    record: death.isCorrected ? undefined : job.record,
+  };
 }
 
 /** Describes a job that is done, or dead but still without a dead letter. */

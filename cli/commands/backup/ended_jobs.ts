@@ -20,6 +20,7 @@ import {
   decodeOutcome,
   type JobEntryKind,
   parseEntryKey,
+  parseReplacedKey,
 } from "../../../net/service/queues/outcomes/job_entries.ts";
 import { findUnresolvedOffset } from "../../../net/service/queues/outcomes/resolved_letters.ts";
 import { REPLACED_REASON } from "../../../net/service/queues/outcomes/superseded_jobs.ts";
@@ -61,6 +62,8 @@ interface JobHistory {
   failure?: EndedJob | undefined;
   /** Its first unresolved dead letter, or else its last resolved one. */
   letter?: EndedJob;
+  /** Whether a later job has taken its ID. */
+  isReplaced?: boolean;
 }
 
 /** The histories of the jobs of each queue, by offset. */
@@ -87,9 +90,10 @@ export async function readEndedJobs(
           queue.finished.has(offset) && !inStore.has(offset)
         )
         .filter(([offset]) => !queue.deadOffsets.has(offset))
-        .flatMap(([offset, job]) =>
-          toEndedJob(offset, job, lacksLetters) ?? []
-        );
+        .flatMap(([offset, history]) => {
+          const job = toEndedJob(offset, history, lacksLetters);
+          return job && history.isReplaced ? forbidRetry(job) : job ?? [];
+        });
       const pending = replaced.get(queue.logId) ?? new Set();
       for (const job of listReplacedJobs(queue, { pending, stored })) {
         ended.push(job);
@@ -97,6 +101,11 @@ export async function readEndedJobs(
       return [queue, ended.sort((a, b) => a.offset - b.offset)];
     }),
   );
+}
+
+/** Resolves a dead job that has been replaced, because the copy will not know its ID. */
+function forbidRetry(job: EndedJob): EndedJob {
+  return job.state === "dead" ? { ...job, state: "resolved" } : job;
 }
 
 /** Yields the open jobs of a queue whose cancellation is `pending` after a replacement. */
@@ -174,6 +183,14 @@ async function readLedgers(
     if (!record.tombstone) {
       replacements.add(partitions.get(logId)!, name, record.value);
     }
+    const replaced = record.tombstone ? undefined : parseReplacedKey(name);
+    if (replaced !== undefined) {
+      const { partition, offset } = replaced;
+      markReplaced(histories, {
+        logId: partitions.get(logId)![partition],
+        offset,
+      });
+    }
     const key = parseEntryKey(name);
     const sourceId = key && partitions.get(logId)![key.partition];
     if (key === undefined || sourceId === undefined) continue;
@@ -184,6 +201,20 @@ async function readLedgers(
     jobs.set(key.offset, { ...jobs.get(key.offset), ...entry });
   }
   return replacements.list();
+}
+
+/** Marks a job as replaced in every queue of its log. */
+function markReplaced(
+  histories: Histories,
+  { logId, offset }: {
+    readonly logId: LogId | undefined;
+    readonly offset: number;
+  },
+): void {
+  for (const [queue, jobs] of histories) {
+    if (queue.logId !== logId) continue;
+    jobs.set(offset, { ...jobs.get(offset), isReplaced: true });
+  }
 }
 
 function decodeEntry(

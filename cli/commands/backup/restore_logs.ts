@@ -47,6 +47,7 @@ import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
 import {
+  type EndedJob,
   type EndedJobs,
   findLetterLogId,
   readEndedJobs,
@@ -175,13 +176,18 @@ export async function addJobs(
     const ended = new Map(queues.map((queue) => [
       queue,
       allEnded.get(queue)!
-        .filter(({ state }) => !keepsLetters || state === "canceled")
+        .filter((job) => !keepsLetters || !isDescribedByLetter(job))
         .map((job) => hasStores ? job : { ...job, record: undefined }),
     ]));
     const expired = listExpiredJobs(queues, { stored, ended, fromOffset });
     return { ...selection, expired, ended };
   };
   return { selections: selections.map(complete), stored };
+}
+
+/** Reports whether a job's letter shows its state. That of a replaced job is unresolved. */
+function isDescribedByLetter({ state, letter }: EndedJob): boolean {
+  return state === "dead" || (state === "resolved" && letter === undefined);
 }
 
 /** Returns the selection that restores the dead-letter log of a log for its new name. */

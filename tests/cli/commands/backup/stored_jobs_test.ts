@@ -220,3 +220,27 @@ Deno.test("restore --topic cancels a job whose replacement the backup has interr
   const jobs = await Array.fromAsync(client.queues.jobs({ ...name, log: "r" }));
   assert.deepEqual(jobs.map(({ offset }) => offset).sort(), [2, 3]);
 });
+
+Deno.test("restore --topic lets no replaced dead job be retried", async () => {
+  await using cluster = await TestCluster.start();
+  const queue = cluster.client.queue("mail");
+  const worker = queue.work((job) => job.data === "new" || job.dead("bounced"));
+  for (const id of ["replaced", "dead"]) {
+    await queue.add(id, { id });
+    await assert.rejects(queue.waitFor(id), { code: "conflict" });
+  }
+  await queue.add("new", { id: "replaced", replace: true });
+  await queue.waitFor("replaced");
+  await worker.close();
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  const restores = [["a", ""], ["b", " --topic mail.dead=b.dead"]];
+  for (const [log, letters] of restores) {
+    await run(cluster, `backup restore ${file} --topic mail=${log}${letters}`);
+    await run(cluster, `queues retry ${log} --all dead --yes`);
+    const open = await Array.fromAsync(
+      cluster.client.queues.jobs({ log, queue: "workers" }),
+    );
+    assert.deepEqual(open.map(({ offset }) => offset), [1], log);
+  }
+});

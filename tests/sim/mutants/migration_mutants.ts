@@ -3,6 +3,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const GENERATED_TEST = "tests/cli/commands/copy/kafka/migration_test.ts";
 const COPY_TEST = "tests/cli/commands/copy/kafka/cluster_copy_test.ts";
+const PARTITION = "cli/commands/copy/kafka/partition_copy.ts";
 const TOPIC = "cli/commands/copy/kafka/topic_copy.ts";
 
 export const MIGRATION_MUTANTS: readonly Mutant[] = [
@@ -30,5 +31,15 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     file: TOPIC,
     find: "if (names.length > 0) {",
     replace: "if (names.length < 0) {",
+  }),
+  mutant("reset_readers_to_the_difference_in_the_tail", COPY_TEST, {
+    file: PARTITION,
+    find: "first: earlier ?? found",
+    replace: "first: found",
+  }),
+  mutant("take_deleted_foreign_records_for_copies", COPY_TEST, {
+    file: PARTITION,
+    find: "const isVouched = sourceCount > 0",
+    replace: "const isVouched = sourceCount >= 0",
   }),
 ];

@@ -272,7 +272,7 @@ export class ClusterCopy {
     return this.#groupsCopied = this.#groupsCopied.then(run, run);
   }
 
-  /** Reads the source's ends, and compares the tails of the unchecked partitions. */
+  /** Reads the source's ends, compares the tails of the unchecked partitions, and locates conflicts. */
   async #check(): Promise<void> {
     const { partitions, clusters } = this;
     const timeMs = Date.now();
@@ -290,6 +290,10 @@ export class ClusterCopy {
       if (tailEnds.get(partition) !== undefined) {
         partition.confirm(rows[index]!);
       }
+    }
+    const heads = this.#listRanges(({ searchEnd }) => searchEnd ?? 0);
+    for (const [index, row] of (await verifyCopy(clusters, heads)).entries()) {
+      partitions[index]!.locateConflict(row);
     }
   }
 

@@ -48,6 +48,8 @@ export class PartitionCopy {
   /** A time at which the source had no record that is not verified now. */
   verifiedMs = -Infinity;
   #sample: Sample | undefined;
+  /** The last offset at which a check has found a conflict, and the first that differs. */
+  #difference: { readonly found: number; readonly first: number } | undefined;
   /** The ID and the epoch of the source's leader. */
   #leader = "";
 
@@ -82,6 +84,25 @@ export class PartitionCopy {
   /** Whether the source has deleted offsets that are not copied. */
   get isOvertaken(): boolean {
     return this.nextOffset < this.ends.startOffset;
+  }
+
+  /** The offset of a conflict, if the offsets before it have yet to be compared. */
+  get searchEnd(): number | undefined {
+    const found = getDifference(this.error);
+    return found === this.#difference?.found ? undefined : found;
+  }
+
+  /** The highest offset at which a reader can continue in a new copy, and skip nothing. */
+  get commonEnd(): number {
+    const { error, verdict, deleted, nextOffset, ends: { startOffset } } = this;
+    if (this.searchEnd !== undefined) return startOffset;
+    const first = Math.min(
+      getDifference(error) === undefined ? Infinity : this.#difference!.first,
+      getDifference(verdict?.error) ?? Infinity,
+    );
+    // The difference may have begun among the records that the target has deleted.
+    if (first <= deleted.endOffset) return startOffset;
+    return Math.max(startOffset, Math.min(first, nextOffset));
   }
 
   /** Takes the state of the target's log, and the source's leader. */
@@ -141,6 +162,26 @@ export class PartitionCopy {
       `${cause}. ${error.message}`,
       Number(error.details["offset"]),
     );
+  }
+
+  /**
+   * Takes the result of comparing the offsets below `searchEnd`. A check compares only
+   * the tail, but a source that was truncated may differ long before that.
+   */
+  locateConflict({ error }: Verdict[number]): void {
+    const found = this.searchEnd;
+    const earlier = getDifference(error);
+    if (found !== undefined && (error === undefined || earlier !== undefined)) {
+      this.#difference = { found, first: earlier ?? found };
+    }
+    const offset = getDifference(this.error);
+    if (offset === undefined || this.searchEnd !== undefined) return;
+    const { first } = this.#difference!;
+    if (first === offset) return;
+    const message = `${
+      this.error!.message
+    }. The first difference is at offset ${first}`;
+    this.fail(new ProglogError("conflict", message, { details: { offset } }));
   }
 
   /** Takes the result of a verification. */
@@ -219,6 +260,14 @@ export class PartitionCopy {
     const message = `In partition ${this.partition}, ${reason}`;
     this.fail(new ProglogError("conflict", message, { details: { offset } }));
   }
+}
+
+/** Returns the offset at which the clusters differ, if an error is such a conflict. */
+function getDifference(error: ProglogError | undefined): number | undefined {
+  const offset = error?.code === "conflict"
+    ? error.details["offset"]
+    : undefined;
+  return offset === undefined ? undefined : Number(offset);
 }
 
 /** Names the agents' limit in the error of a batch that exceeds it. */

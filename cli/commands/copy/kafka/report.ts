@@ -175,7 +175,12 @@ export class Reporter {
   printVerdict(): number {
     const findings = this.copy.listFindings();
     const { event, text, pendingTopics } = judge(this.copy);
-    const rows = this.copy.partitions.flatMap(({ verdict }) => verdict ?? []);
+    // A partition can be equal up to its position, and differ after it.
+    const rows = this.copy.partitions.flatMap(({ verdict, error }) =>
+      verdict && error?.code === "conflict"
+        ? { error, ...verdict }
+        : verdict ?? []
+    );
     const canSwitch = event === "can_switch";
     const facts = { canSwitch, pendingTopics, partitions: toVerdictJson(rows) };
     this.#print({ event: "verdict", ...facts, ...findings }, [

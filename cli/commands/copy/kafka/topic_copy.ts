@@ -192,12 +192,12 @@ export class TopicCopy {
     const hasConflict = this.partitions.some(findConflict);
     for (const partition of hasConflict ? this.partitions : []) {
       if (partition.log === MISSING_LOG) continue;
-      // In a new copy, the offsets from the first difference on have other records.
-      const { nextOffset, ends: { startOffset } } = partition;
-      const difference = findConflict(partition)?.details["offset"];
-      const end = Math.min(nextOffset, Number(difference ?? Infinity));
+      const { commonEnd, ends: { startOffset } } = partition;
       for (const reader of await listReaders(this.target, partition)) {
-        const offset = Math.max(startOffset, Math.min(reader.offset, end));
+        const offset = Math.max(
+          startOffset,
+          Math.min(reader.offset, commonEnd),
+        );
         positions.push({
           ...reader,
           offset,

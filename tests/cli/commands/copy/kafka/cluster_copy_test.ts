@@ -477,6 +477,25 @@ Deno.test("ClusterCopy", async (t) => {
     }
   });
 
+  await t.step("resets a reader to the first difference", async () => {
+    const [partition] = source.add("cut", batches(0, 100));
+    assert.equal(await run("cut", "release"), "can_switch");
+    await client.groups.reset("reader", { topics: ["cut"], offset: 100 });
+    const append = (from: number, end: number) => {
+      for (let offset = from; offset < end; offset++) {
+        partition.batches.push(storedBatch([record(offset, "k", "new")]));
+      }
+    };
+    partition.batches = batches(0, 20);
+    const copy = await start("cut");
+    for (const [from, end] of [[20, 50], [50, 120], [120, 121]]) {
+      append(from, end);
+      for (const result of [await run("cut"), await advance(copy)]) {
+        assert.match(result, /first difference is at offset 20\. .* --to 20`$/);
+      }
+    }
+  });
+
   await t.step("releases retention unless a size limit deletes", async () => {
     const limits = { "r-large": "1000000", "r-small": "10" };
     for (const [name, limit] of Object.entries(limits)) {

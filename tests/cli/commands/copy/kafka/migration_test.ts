@@ -140,6 +140,10 @@ class Migration {
         3,
         () => partition.purgeSource(partition.values.length - random.below(4)),
       ],
+      "truncate the source": [0.5, () => {
+        partition.truncateSource(1 + random.below(3));
+        partition.writeToSource(this.#pick([0, count, 40]));
+      }],
       "purge the target": [0.5, () => this.#purgeTarget(partition)],
       "configure the source": [1, () => this.#configureSource(topic)],
       "configure the target": [1, () => this.#configureTarget(topic)],

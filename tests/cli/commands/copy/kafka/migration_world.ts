@@ -31,6 +31,11 @@ export class Partition {
   /** The offset up to which the operator has let records be deleted on the target. */
   purgedOffset = 0;
   #foreignCount = 0;
+  #sourceCount = 0;
+  /** The length of `values` after each batch. */
+  readonly #batchEnds: number[] = [];
+  /** The offsets that the source has used again after a truncation. */
+  readonly #reusedOffsets = new Set<number>();
 
   constructor(readonly world, readonly topic, readonly index, readonly log) {}
 
@@ -48,11 +53,31 @@ export class Partition {
     const timeMs = Date.now() - (isOld ? OLD_MS : 0);
     const records = Array.from({ length: count }, () => {
       const offset = this.values.length;
-      this.values.push(`source ${offset}`);
+      this.values.push(`source ${this.#sourceCount++}`);
       return { ...record(offset, "k", this.values[offset]), timeMs };
     });
     this.log.batches.push(storedBatch(records));
+    this.#batchEnds.push(this.values.length);
     if (isOld) this.oldCount = this.values.length;
+  }
+
+  /** Loses the last batches, as an unclean election does. Consumers on the source notice it. */
+  truncateSource(batchCount: number): void {
+    const endMin = Math.max(this.oldCount, this.log.startOffset);
+    for (; batchCount > 0 && this.#batchEnds.at(-2) >= endMin; batchCount--) {
+      this.log.batches.pop();
+      this.#batchEnds.pop();
+      while (this.values.length > this.#batchEnds.at(-1)) {
+        this.values.pop();
+        this.#reusedOffsets.add(this.values.length);
+      }
+    }
+    for (const offsets of this.world.source.groups.values()) {
+      offsets.set(
+        this.key,
+        Math.min(offsets.get(this.key), this.values.length),
+      );
+    }
   }
 
   async writeToTarget(count: number): Promise<void> {
@@ -124,6 +149,10 @@ export class Partition {
   /** Deletes records on the source. A group that has not moved loses its position there. */
   purgeSource(offset: number): void {
     this.log.startOffset = Math.max(this.log.startOffset, offset);
+    // Nothing shows any longer that these records have replaced the copied ones.
+    const hidden = this.values.slice(0, this.log.startOffset)
+      .filter((_, offset) => this.#reusedOffsets.has(offset));
+    for (const group of this.seen.keys()) this.markSeen(group, hidden);
   }
 
   /** Asserts that a group on the target will get every record that it still needs. */

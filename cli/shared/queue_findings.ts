@@ -134,6 +134,8 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       `job ${oldest.offset} was first due ${age} ago${describeOldestJob(info)}`,
       workers === 0
         ? "Start a worker"
+        : oldest.attempts > 0
+        ? `See its failure and its next attempt with ${showCommand}`
         : `Inspect it with ${showCommand}; ${
           info.isThrottled ? "raise the queue's limits" : "add workers"
         } if there is a backlog`,

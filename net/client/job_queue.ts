@@ -177,7 +177,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * so once, and again after a failure or after a call has found the queue deleted.
    */
   open(): Promise<void> {
-    return this.#opened ??= this.#queues.open({
+    return this.#opened ??= this.#queues.openThroughRestart({
       ...this.#options,
       topic: this.#topic,
     }).then(() => {

@@ -220,13 +220,19 @@ const JOB_NAME_CHECKS = {
 export class Queues {
   readonly #callLeader: LeaderCall;
   readonly #callLeaderOnce: LeaderCall;
+  readonly #callThroughRestart: LeaderCall;
 
   /**
    * Use `ProglogClient.queues` instead. `callLeaderOnce` makes the calls that
    * must not be retried if their outcome is unknown.
    * @internal
    */
-  constructor(callLeader: LeaderCall, callLeaderOnce: LeaderCall = callLeader) {
+  constructor(
+    callLeader: LeaderCall,
+    callLeaderOnce: LeaderCall = callLeader,
+    callThroughRestart: LeaderCall = callLeader,
+  ) {
+    this.#callThroughRestart = callThroughRestart;
     this.#callLeader = callLeader;
     this.#callLeaderOnce = callLeaderOnce;
   }
@@ -290,8 +296,25 @@ export class Queues {
    * Creates a topic and its queue in every partition if they are missing, and applies
    * the given settings and limits. It needs agents of version 0.8.0 or later.
    */
-  async open(
+  open(
     options: JobQueueOptions & { readonly topic: string },
+  ): Promise<{ readonly partitions: number }> {
+    return this.#open(options, this.#callLeader);
+  }
+
+  /**
+   * Like `open`, but it waits while every agent refuses connections, as an `add` does.
+   * @internal
+   */
+  openThroughRestart(
+    options: JobQueueOptions & { readonly topic: string },
+  ): Promise<{ readonly partitions: number }> {
+    return this.#open(options, this.#callThroughRestart);
+  }
+
+  async #open(
+    options: JobQueueOptions & { readonly topic: string },
+    callLeader: LeaderCall,
   ): Promise<{ readonly partitions: number }> {
     const checks = { topic: nonEmptyText, ...JOB_QUEUE_CHECKS };
     const {
@@ -306,7 +329,7 @@ export class Queues {
       ? undefined
       : BigInt(rest.resultTtlMs);
     const limits = omitUndefined({ ...rest, resultTtlMs });
-    const { partitions } = await this.#callLeader(
+    const { partitions } = await callLeader(
       QueueService.method.putQueue,
       {
         options: {

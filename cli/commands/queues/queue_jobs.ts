@@ -90,8 +90,9 @@ function formatJobTime(job: JobInfo, nowMs: number): string {
   return dueMs > 0 ? `due for ${elapsed}` : `added ${elapsed} ago`;
 }
 
-function formatPreview({ record }: JobInfo): string {
-  return record === undefined ? "(deleted)" : decodeForDisplay(record.value);
+function formatPreview(job: JobInfo): string {
+  if (job.record !== undefined) return decodeForDisplay(job.record.value);
+  return isCorrected(job) ? "(corrected)" : "(deleted)";
 }
 
 function decodeForDisplay(bytes: Uint8Array | undefined): string {
@@ -117,9 +118,17 @@ function describeState({ state, isCanceled, letter }: JobInfo): string {
     : STATE_DESCRIPTIONS[state];
 }
 
-/** Says why a job has no value. A done job has an append time only if its record exists. */
-function explainMissingValue({ state, appendTimeMs }: JobInfo): string {
-  return state === "done" && appendTimeMs > 0
+/**
+ * Reports whether a job without a value was retried with other data. A done job has an
+ * append time only if its record exists.
+ */
+function isCorrected({ state, appendTimeMs }: JobInfo): boolean {
+  return state === "done" && appendTimeMs > 0;
+}
+
+/** Says why a job has no value. */
+function explainMissingValue(job: JobInfo): string {
+  return isCorrected(job)
     ? "(not kept: the job was retried with other data)"
     : "(the record was deleted)";
 }

@@ -1,9 +1,10 @@
 /** Tests `client.queue()` against a real agent. */
 import assert from "node:assert/strict";
-import { Queues } from "../../../net/client/mod.ts";
+import { createClient, Queues } from "../../../net/client/mod.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { setWarningHandler } from "../../../net/os/options.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
+import { freePort } from "../../support/free_port.ts";
 import { until } from "../../e2e/support/process.ts";
 
 /** Runs a worker for the duration of `action`. */
@@ -462,4 +463,18 @@ Deno.test("Queues reports an agent that ignores topics and IDs", async () => {
     new Queues(() => Promise.reject(missing)).open({ topic: "t" }),
     older,
   );
+});
+
+Deno.test("the first add() of a queue retries a refused connection", async () => {
+  const refusals = Promise.withResolvers();
+  let count = 0;
+  const client = createClient({
+    addrs: [`127.0.0.1:${await freePort()}`],
+    onUnreachable: () => ++count === 4 && refusals.resolve("retried"),
+  });
+  const added = client.queue("mail").add("data").catch(() => "failed");
+  const first = await Promise.race([added, refusals.promise]);
+  await client.close();
+  await added;
+  assert.equal(first, "retried");
 });

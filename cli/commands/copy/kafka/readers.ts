@@ -1,5 +1,5 @@
 /** Finds the readers that use a partition on the target, whose positions the copy protects. */
-import type { ProglogClient } from "../../../../net/client/mod.ts";
+import type { GroupInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { parseCursorName } from "../../../../net/group_cursor_names.ts";
 import { quoteForShell } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
@@ -42,6 +42,23 @@ export async function listReaders(
     const [name, isGroup] = [group ?? cursor, group !== undefined];
     return { name, isGroup, topic, partition, offset: nextOffset };
   });
+}
+
+/**
+ * Returns the groups that have offsets or members in a partition's topic on the target,
+ * but no offset in the partition.
+ */
+export async function listUncommittedGroups(
+  target: ProglogClient,
+  { topic, log }: PartitionCopy,
+): Promise<GroupInfo[]> {
+  const groups = await Array.fromAsync(target.groups.list({ topic }));
+  if (groups.length === 0) return [];
+  const committed = await Array.fromAsync(
+    target.cursors.list({ log: log.name }),
+    ({ cursor }) => parseCursorName(cursor),
+  );
+  return groups.filter(({ name }) => !committed.includes(name));
 }
 
 /** Returns the sentences that tell how to keep the positions of readers across a new copy. */

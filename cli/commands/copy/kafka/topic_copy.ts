@@ -30,7 +30,11 @@ import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
-import { listReaders, type Position } from "./readers.ts";
+import {
+  listReaders,
+  listUncommittedGroups,
+  type Position,
+} from "./readers.ts";
 import {
   BOTH_WRITTEN,
   formatConflictRemedy,
@@ -73,6 +77,8 @@ export class TopicCopy {
   #movedTotal = Infinity;
   /** The readers whose positions a new copy must restore, while there is a conflict. */
   #positions: Position[] = [];
+  /** The readers of all partitions, if they were needed since the last `inspect`. */
+  #readerNames: Promise<Set<string>> | undefined;
   /** The description of the first gap of this run. */
   #gapNotice: string | undefined;
 
@@ -175,6 +181,7 @@ export class TopicCopy {
   /** Reads what the target has to lose: its settings, and the positions of its readers. */
   async inspect(): Promise<void> {
     const { name, target, partitions, settings: { configs } } = this;
+    this.#readerNames = undefined;
     const exists = partitions.some(({ log }) => log !== MISSING_LOG);
     if (JSON.stringify(configs) !== this.#comparedConfigs) {
       this.targetConfigs = exists
@@ -259,8 +266,24 @@ export class TopicCopy {
 
   /** Returns the offset up to which a trim to `start` deletes nothing that is unread. */
   async limitTrim(partition: PartitionCopy, start: number): Promise<number> {
+    // A group that reads the topic here may need all of a partition without an offset.
+    for (const group of await listUncommittedGroups(this.target, partition)) {
+      if (group.memberCount > 0) return 0;
+      this.#readerNames ??= this.#listReaderNames();
+      if ((await this.#readerNames).has(group.name)) return 0;
+    }
     const readers = await listReaders(this.target, partition);
     return readers.reduce((min, { offset }) => Math.min(min, offset), start);
+  }
+
+  async #listReaderNames(): Promise<Set<string>> {
+    const names = new Set<string>();
+    await this.#forEach(({ log }) => log !== MISSING_LOG, async (partition) => {
+      for (const { name } of await listReaders(this.target, partition)) {
+        names.add(name);
+      }
+    });
+    return names;
   }
 
   /** Stores the phase "switched", and the positions that its verdict covers. */
@@ -350,7 +373,9 @@ export class TopicCopy {
 
   /** Returns what the target loses by a gap at the end of a partition, if anything. */
   async #describeLoss(partition: PartitionCopy): Promise<string | undefined> {
-    const names = (await listReaders(this.target, partition))
+    const running = (await listUncommittedGroups(this.target, partition))
+      .filter(({ memberCount }) => memberCount > 0);
+    const names = [...await listReaders(this.target, partition), ...running]
       .map(({ name }) => name);
     if (names.length > 0) {
       return `these readers on the target will never get them: ${

@@ -496,6 +496,21 @@ Deno.test("ClusterCopy", async (t) => {
     }
   });
 
+  await t.step("keeps a partition in which a group has no offset", async () => {
+    const partitions = source.add("part", batches(0, 9), batches(0, 9));
+    // A group that only the copy has written holds nothing back.
+    source.groups.set("idle", new Map([["part/0", 9]]));
+    await run("part");
+    for (const partition of partitions) partition.startOffset = 2;
+    await run("part");
+    assert.equal(await ends("part"), "2-9 2-9");
+    const first = { topics: ["part"], partitions: [0], offset: 4 };
+    await client.groups.reset("busy", first);
+    for (const partition of partitions) partition.startOffset = 6;
+    await run("part");
+    assert.equal(await ends("part"), "4-9 2-9");
+  });
+
   await t.step("releases retention unless a size limit deletes", async () => {
     const limits = { "r-large": "1000000", "r-small": "10" };
     for (const [name, limit] of Object.entries(limits)) {

@@ -115,6 +115,8 @@ export interface NodeStatus {
   /** The earliest expiry of the node's certificates. 0 without TLS. */
   readonly certificateEndsMs: number;
   readonly caEndsMs?: number;
+  /** The SHA-256 fingerprint of the CA of the peer certificate, or "" if it is unknown. */
+  readonly peerCaFingerprint?: string;
   readonly settingDigests?: Readonly<Record<string, string>>;
   readonly logs: readonly LogStatus[];
   readonly storage?: Fields<StorageStatus> | undefined;

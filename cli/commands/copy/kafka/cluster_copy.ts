@@ -28,7 +28,9 @@ import {
 } from "./groups.ts";
 import { readLabels } from "./labels.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
+import { listImportedGroups } from "./readers.ts";
 import { readScope, type SourceScope } from "./scope.ts";
+import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
@@ -55,7 +57,12 @@ const INTERNAL_TOPICS = [
   "__remote_log_metadata",
 ];
 const DELETED =
-  "The source has deleted or hidden it. Run `proglog topics delete TOPIC` on the target, or keep it with `proglog topics release TOPIC`";
+  "The source has deleted or hidden it, and the target keeps its records";
+const RESUME_RETENTION =
+  ". `proglog topics release TOPIC` resumes its retention";
+const DELETE_COPY = ", and `proglog topics delete TOPIC` deletes it";
+const STALE_GROUP =
+  "The target has copied offsets of it that the source no longer shows, and its consumers would continue at those. If that is not intended, run `proglog groups delete` on the target";
 
 /** The copy of the topics of a cluster whose names match a pattern. */
 export class ClusterCopy {
@@ -66,6 +73,8 @@ export class ClusterCopy {
   scope: SourceScope = { sizes: new Map(), problems: [] };
   /** The result of the last copy of the groups. */
   groups: CopiedGroups = createCopiedGroups();
+  /** The notices of `findStaleGroups`. */
+  #staleGroups: Problem[] = [];
   #access: CopiedAccess | undefined;
   readonly #history: GroupHistory = new Map();
   /** The partitions that were checked when the groups were copied. */
@@ -124,6 +133,7 @@ export class ClusterCopy {
       ...this.topics.flatMap((topic) => topic.listProblems({ omitsOutages })),
       ...this.deletions,
       ...groupProblems,
+      ...this.#staleGroups,
       ...omitsOutages ? [] : missingGroups,
       ...this.#access?.problems ?? [],
     ];
@@ -134,6 +144,24 @@ export class ClusterCopy {
   async readScope(): Promise<void> {
     const isSelected = (name: string): boolean => this.#isSelected(name);
     this.scope = await readScope(this.clusters, this.metadata, isSelected);
+  }
+
+  /** Finds the groups with copied offsets that the last copy of the groups did not see. */
+  async findStaleGroups(): Promise<void> {
+    const { sourceOffsets, outages } = this.groups;
+    if (outages.length > 0) return;
+    const names = new Set<string>();
+    await this.forEachTopic(async ({ target, partitions }) => {
+      for (const partition of partitions) {
+        if (partition.state === "unchecked") continue;
+        for (const name of await listImportedGroups(target, partition)) {
+          if (!sourceOffsets.get(name)?.has(toKey(partition))) names.add(name);
+        }
+      }
+    });
+    this.#staleGroups = [...names].sort().map((name) => (
+      { kind: "group", name, message: STALE_GROUP, isBlocking: false }
+    ));
   }
 
   /** Opens the target topics, and checks their partitions. No transfer may be running. */
@@ -156,13 +184,16 @@ export class ClusterCopy {
     });
     this.topics = selected;
     this.deletions = [...logs].flatMap(([name, [log]]) => {
-      const { sourceId, isSwitched } = readLabels(log!);
+      const { sourceId, isSwitched, pause } = readLabels(log!);
       const isOurs = sourceId.startsWith(`${clusterId}/`) &&
         this.#isSelected(name);
       if (!isOurs || topics.has(name)) return [];
       // A verdict about no topic would pass for one about this topic.
       const isBlocking = !isSwitched || names.length === 0;
-      return { kind: "topic", name, message: DELETED, isBlocking };
+      // After the switch, the target may have records that the source never had.
+      const message = DELETED + (pause === "" ? "" : RESUME_RETENTION) +
+        (isSwitched ? "" : DELETE_COPY);
+      return { kind: "topic", name, message, isBlocking };
     });
     await this.#check();
     await this.forEachTopic((topic) => topic.inspect());

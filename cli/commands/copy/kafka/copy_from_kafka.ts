@@ -145,6 +145,7 @@ class CopyRun {
     await this.retryToEnd(async () => {
       await copy.verify(this.#reporter.showVerified);
       await copy.copyExtras();
+      await copy.findStaleGroups();
       await copy.readScope();
       // The source may have grown, and the target may have been written to.
       await copy.refresh("do");

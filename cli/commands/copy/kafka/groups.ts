@@ -42,6 +42,8 @@ export interface CopiedGroup {
 export interface CopiedGroups {
   readonly groups: CopiedGroup[];
   readonly problems: Problem[];
+  /** The partitions in which each group of the source has an offset, by `toKey`. */
+  readonly sourceOffsets: Map<string, Set<string>>;
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
   /** The reasons why some groups could not be read. They are expected to pass. */
@@ -91,7 +93,13 @@ const OLD_AGENT =
 
 /** Returns the result of a copy that has found no groups. */
 export function createCopiedGroups(): CopiedGroups {
-  return { groups: [], problems: [], waitingTopics: new Set(), outages: [] };
+  return {
+    groups: [],
+    problems: [],
+    sourceOffsets: new Map(),
+    waitingTopics: new Set(),
+    outages: [],
+  };
 }
 
 /** Copies the offsets that all groups have in `topics`. */
@@ -111,7 +119,8 @@ export async function copyGroups(
       result.outages.push(page);
       continue;
     }
-    for (const { name, error, type } of page) {
+    for (const { name, error, type, offsets } of page) {
+      result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
       addProblem(result, { name, message: error, isBlocking: true });
       addProblem(result, { name, message: NOTICES.get(type) });
     }
@@ -286,7 +295,7 @@ function describeOtherTopics(
 ): string | undefined {
   if (otherTopics.length === 0) return undefined;
   const names = formatNames(otherTopics, otherTopics.length);
-  return `It also uses ${names}, which this run does not copy. Move a consumer only when all of its topics are copied`;
+  return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics are copied`;
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {

@@ -134,8 +134,9 @@ export class PartitionCopy {
     if (tailEnd > ends.startOffset) return tailEnd;
     // The source has deleted the tail, so only the label can vouch for it.
     if (tailEnd > Math.max(copied, this.log.lowestOffset ?? 0)) {
-      const reason =
-        `the target has records from offset ${copied} that another writer may have added, and the source has deleted its own`;
+      const reason = `the target has records from offset ${
+        Math.max(copied, this.log.lowestOffset ?? 0)
+      } that another writer or a killed copy has added, and the source has deleted its own, so they cannot be compared`;
       return this.#diverge(reason, copied);
     }
     this.#resumeAt(tailEnd);

@@ -1,5 +1,9 @@
 /** Finds the readers that use a partition on the target, whose positions the copy protects. */
-import type { GroupInfo, ProglogClient } from "../../../../net/client/mod.ts";
+import type {
+  CursorInfo,
+  GroupInfo,
+  ProglogClient,
+} from "../../../../net/client/mod.ts";
 import { parseCursorName } from "../../../../net/group_cursor_names.ts";
 import { quoteForShell } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
@@ -34,14 +38,29 @@ export async function listReaders(
   const running = new Set(
     groups.filter(({ memberCount }) => memberCount > 0).map(({ name }) => name),
   );
-  return cursors.flatMap(({ cursor, nextOffset, committedMs, epoch }) => {
+  return cursors.flatMap((info) => {
+    const { cursor, nextOffset } = info;
     const group = parseCursorName(cursor);
-    const isImported = group !== undefined && committedMs === undefined &&
-      epoch === 0;
-    if (isImported && !running.has(group)) return [];
+    if (isImported(info) && !running.has(group!)) return [];
     const [name, isGroup] = [group ?? cursor, group !== undefined];
     return { name, isGroup, topic, partition, offset: nextOffset };
   });
+}
+
+/** Returns the groups whose offset in a partition only the copy has written. */
+export async function listImportedGroups(
+  target: ProglogClient,
+  { log }: PartitionCopy,
+): Promise<string[]> {
+  const cursors = await Array.fromAsync(target.cursors.list({ log: log.name }));
+  return cursors.filter(isImported).map(({ cursor }) =>
+    parseCursorName(cursor)!
+  );
+}
+
+function isImported({ cursor, committedMs, epoch }: CursorInfo): boolean {
+  return parseCursorName(cursor) !== undefined && committedMs === undefined &&
+    epoch === 0;
 }
 
 /**

@@ -241,7 +241,7 @@ function describeGroup(
   if (hasMembers) return "can move after their consumers stop on the source";
   if (state === "behind") return "wait for their records";
   if (otherTopics.length > 0) {
-    return "can move once their other topics are copied";
+    return "can move if their other topics are copied too";
   }
   return isStopped
     ? "can move now"

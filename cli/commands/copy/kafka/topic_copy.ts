@@ -341,13 +341,21 @@ export class TopicCopy {
   }
 
   /** Reports whether a reader has less than a day, or half of the retention, to catch up. */
-  async #hasLateReader({ log }: PartitionCopy): Promise<boolean> {
+  async #hasLateReader(partition: PartitionCopy): Promise<boolean> {
     const retentionMs = Number(this.targetConfigs["retention.ms"] ?? -1);
     if (retentionMs < 0) return false;
     const lagMsMax = Math.min(retentionMs / 2, retentionMs - DAY_MS);
-    const cursors = this.target.cursors.list({ log: log.name });
-    return (await Array.fromAsync(cursors))
+    const { target, name } = this;
+    const cursors = target.cursors.list({ log: partition.log.name });
+    const isLate = (await Array.fromAsync(cursors))
       .some(({ lagRecords, lagMs }) => lagRecords > 0 && lagMs >= lagMsMax);
+    if (isLate) return true;
+    return (await listUncommittedGroups(target, partition)).some(
+      ({ topics }) => {
+        const lag = topics.find(({ topic }) => topic === name)?.uncommittedLag;
+        return lag !== undefined && lag.records > 0 && lag.ageMs >= lagMsMax;
+      },
+    );
   }
 
   /** Stops a partition if the target would lose by its gap (invariant 3). */

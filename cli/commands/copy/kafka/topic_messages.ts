@@ -14,7 +14,7 @@ const EXCLUDE =
 const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
 const RESTART_STREAMS =
-  ". If a Kafka Streams application has written it, stop the application, and delete its state directory. Instead of resetting its group, delete that too with `proglog groups delete`, because it must continue at the source's offsets";
+  ". If a Kafka Streams application has already run on the target, stop it, and delete its state directory. Instead of resetting its group there, delete that too with `proglog groups delete`, because it must continue at the source's offsets";
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
   "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";

@@ -187,7 +187,7 @@ Deno.test("ClusterCopy", async (t) => {
         partition.batches.push(...batches(5, 9));
         partition.startOffset = 7;
       },
-      message: /from offset 5 that another writer may have added/,
+      message: /from offset 5 that another writer or a killed copy has added/,
       ends: "0-6",
     },
     "a truncated source": {
@@ -509,6 +509,32 @@ Deno.test("ClusterCopy", async (t) => {
     for (const partition of partitions) partition.startOffset = 6;
     await run("part");
     assert.equal(await ends("part"), "4-9 2-9");
+  });
+
+  await t.step("keeps the pause where a group has no offset", async () => {
+    const create = () => [storedBatch([{ ...record(0), timeMs: Date.now() }])];
+    source.add("half", create(), create());
+    source.configs.set("half", { "retention.ms": "3600000" });
+    source.groups.set("half", new Map([["half/0", 1]]));
+    await run("half", "release");
+    assert.equal(await pauseOf("half"), undefined);
+    assert.equal(await pauseOf("half/1"), "confirmed");
+  });
+
+  await t.step("names a copied group that the source has deleted", async () => {
+    source.add("stale", batches(0, 3));
+    for (const name of ["kept", "dropped"]) {
+      source.groups.set(name, new Map([["stale/0", 2]]));
+    }
+    await run("stale");
+    source.groups.delete("dropped");
+    const copy = await start("stale");
+    await advance(copy);
+    await copy.findStaleGroups();
+    assert.match(
+      await advance(copy),
+      /^can_switch\ndropped: .*no longer shows.*$/,
+    );
   });
 
   await t.step("releases retention unless a size limit deletes", async () => {

@@ -83,7 +83,14 @@ Deno.test("WireCodec agrees with the generated code on a Transact request", () =
       { from: uint64 },
     )),
     jobs: listOf(message(
-      { log: name, queue: name, worker: name, offset: uint64, epoch: uint64 },
+      {
+        log: name,
+        queue: name,
+        worker: name,
+        offset: uint64,
+        epoch: uint64,
+        appendTimeMs: uint64,
+      },
       { result: fc.uint8Array() },
     )),
     producerId,

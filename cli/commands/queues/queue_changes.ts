@@ -9,6 +9,7 @@ import {
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobChanges,
@@ -245,10 +246,10 @@ async function applyChange(
     selection,
     skipped,
   );
-  for (const message of describeSkipped(overtaken, change)) {
+  for (const message of await describeSkipped(client, overtaken, change)) {
     printNotice(message);
   }
-  return describeSkipped(failed, change);
+  return await describeSkipped(client, failed, change);
 }
 
 async function selectJobs(
@@ -354,16 +355,39 @@ function countByState({ changed }: JobChanges) {
 }
 
 /** Returns the messages that say why jobs were skipped. */
-function describeSkipped(
+async function describeSkipped(
+  client: ProglogClient,
   skipped: readonly SkippedJob[],
-  { selection, action }: JobChange,
-): string[] {
-  const noun = selectsLetters(selection) ? "letter" : "job";
-  const messages = skipped.slice(0, SKIPPED_SHOWN_MAX).map((job) =>
-    `Cannot ${action.name} ${noun} ${job.id ?? job.offset}: ${job.reason}`
-  );
+  change: JobChange,
+): Promise<string[]> {
+  const { command, selection, action } = change;
+  const { topic, id } = command.opts();
+  const place = topic === undefined || id ? "" : ` in log ${selection.log}`;
+  const messages: string[] = [];
+  for (const job of skipped.slice(0, SKIPPED_SHOWN_MAX)) {
+    const name = await nameSkipped(client, job, change);
+    messages.push(`Cannot ${action.name} ${name}${place}: ${job.reason}`);
+  }
   if (skipped.length > messages.length) {
-    messages.push(`Skipped ${formatCount(skipped.length, noun)} in total`);
+    messages.push(`Skipped ${formatCount(skipped.length, "job")} in total`);
   }
   return messages;
+}
+
+/** Names a skipped job as the user would. `--all` selects by letter, unknown to the user. */
+async function nameSkipped(
+  { queues }: ProglogClient,
+  { id, offset }: SkippedJob,
+  { command, selection }: JobChange,
+): Promise<string> {
+  if (!selectsLetters(selection)) return `job ${id ?? offset}`;
+  if (command.opts().letter) return `letter ${offset}`;
+  const { log, queue } = selection;
+  try {
+    const job = await queues.job({ log, queue, offset, isLetter: true });
+    return `job ${job.offset}`;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return `the job of \`--letter ${offset}\``;
+  }
 }

@@ -106,7 +106,7 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   running: "running",
   retrying: "retrying: waits for its next attempt",
   dead: "dead",
-  resolved: "resolved: it was dead, and was discarded or retried",
+  resolved: "resolved: it was dead, and can no longer be retried",
   done: "done",
 };
 

@@ -1,7 +1,13 @@
 /** `proglog queues schedule`: lists, sets, runs and deletes schedules. */
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatDuration } from "../../../core/text/units.ts";
-import type { ScheduleChange, ScheduleInfo } from "../../../net/client/mod.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { isRetriable } from "../../../core/outcomes.ts";
+import type {
+  Queues,
+  ScheduleChange,
+  ScheduleInfo,
+} from "../../../net/client/mod.ts";
 import {
   addOptions,
   type AnyCommand,
@@ -16,7 +22,12 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
-import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
+import {
+  printEscaped,
+  printJson,
+  printNotice,
+  toPlainJson,
+} from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { bytesToJson, formatTimeAndDistance } from "./queue_jobs.ts";
@@ -79,12 +90,19 @@ export function scheduleCommand(): AnyCommand {
         }
         const overlap = !skipOverlap;
         const schedule = { cron, timeZone, everyMs, missed, overlap, key };
+        const losesValue = sets && value === undefined &&
+          await hasValue(queues, topic, id);
         const change = isDelete
           ? { changed: await queues.deleteSchedule(topic, id) }
           : await queues.putSchedule(topic, id, {
             ...schedule,
             value: value ?? "",
           });
+        if (losesValue) {
+          printNotice(
+            "the schedule no longer has its value, because a declaration replaces all of it",
+          );
+        }
         if (options.json) {
           return printJson(toPlainJson({ topic, id, ...change }));
         }
@@ -94,6 +112,22 @@ export function scheduleCommand(): AnyCommand {
       });
     },
   );
+}
+
+/** Reports whether a schedule has a value. It is false if the caller cannot list it. */
+async function hasValue(
+  queues: Queues,
+  topic: string,
+  id: string,
+): Promise<boolean> {
+  try {
+    return (await queues.schedules(topic))
+      .some((it) => it.id === id && it.value.length > 0);
+  } catch (error) {
+    // Declaring needs another permission, and reports any other failure itself.
+    if (!isProglogError(error) || isRetriable(error, "client")) throw error;
+    return false;
+  }
 }
 
 /** Describes the result of a request. That of a deletion has no next run. */

@@ -44,11 +44,11 @@ export async function requeue(
       addCount(report, target, count);
     }
     if (skipped > 0) {
-      // These records hold no job, so the requeue is complete without them.
+      // These records hold no job that may run, so the requeue is complete without them.
       printNotice(
         `skipped ${
           formatRecordCount(skipped)
-        }: not a dead letter, or the letter of a deleted or replaced job`,
+        } for good: not a dead letter, or the letter of a deleted or replaced job, which is now resolved`,
       );
     }
   }

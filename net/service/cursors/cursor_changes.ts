@@ -193,6 +193,7 @@ export async function resetCursor(
   const isReplay = position.start === Start.EARLIEST;
   const move = { queue, toOffset: offset, isReplay };
   const dropped = await planDroppedJobs(raftGroup, call, move);
+  const openCount = queue.finished.countOpenBelow(offset);
   const revived = await describeRevivedJobs(raftGroup, call, move);
   const scope = { replica, call };
   if (!skipsJobs(queue, offset)) {
@@ -200,18 +201,25 @@ export async function resetCursor(
   } else if (request.dryRun) previewFeature(scope, FEATURES.jobStores);
   else await withFeature(scope, FEATURES.jobStores, reset);
   const remarks = [...plan.remarks, ...revived];
-  const fullPlan = addDroppedJobs({ ...plan, remarks }, dropped);
+  const fullPlan = addDroppedJobs({ ...plan, remarks }, dropped, openCount);
   return { plan: planReport(fullPlan, request) };
 }
 
-/** Adds the stored jobs that a reset drops to its plan. They count as skipped. */
-function addDroppedJobs(plan: Plan, dropped: DroppedJobs): Plan {
+/**
+ * Adds the stored jobs that a reset drops to its plan. The reset skips them and
+ * `openCount` offsets of the main line, but no job that has ended.
+ */
+function addDroppedJobs(
+  plan: Plan,
+  dropped: DroppedJobs,
+  openCount: number,
+): Plan {
   return {
     ...plan,
     remarks: [...plan.remarks, ...describeDroppedJobs(dropped)],
     cursors: plan.cursors.map((move) => ({
       ...move,
-      skipped: Math.max(move.skipped, dropped.count),
+      skipped: Math.min(move.skipped, openCount) + dropped.count,
     })),
   };
 }

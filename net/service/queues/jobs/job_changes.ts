@@ -3,6 +3,7 @@
  */
 import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { isRetriable } from "../../../../core/outcomes.ts";
 import { readDeath } from "../outcomes/job_entries.ts";
 import { listSupersededJobs } from "../outcomes/superseded_jobs.ts";
 import { changeStoredDeadJobs } from "../dead_letters/stored_dead_jobs.ts";
@@ -71,6 +72,14 @@ export function checkJobCount(
   );
 }
 
+/** Returns the reason why a job that has ended cannot be canceled. */
+function describeEnding({ state, isCanceled }: InspectedJob): string {
+  if (isCanceled) return "it is already canceled";
+  return state === JobState.DEAD
+    ? "it is dead. Discard a dead job without dropping it"
+    : `it is ${JobState[state].toLowerCase()} now`;
+}
+
 /** Reports whether a request cancels jobs by their IDs. */
 export function isCancellation({ action, request }: JobChangeOptions): boolean {
   return action === "discard" && request.drop && request.ids.length > 0;
@@ -117,7 +126,7 @@ export class JobChange {
       ? await this.#authorizeRetry(open)
       : open;
     const changedOpen = await this.#changeOpenJobs(permitted, other);
-    if (this.#isCancellation) this.#skipMissing(other);
+    if (this.#isCancellation) await this.#skipEnded(other);
     else if (other.length > 0) await this.#changeDeadJobs(other);
     return {
       changed: [...this.#changed, ...changedOpen],
@@ -174,15 +183,20 @@ export class JobChange {
     this.#skipped.push({ offset, reason });
   }
 
+  /** Skips the jobs that a cancellation finds ended, and says how they have ended. */
+  async #skipEnded(offsets: readonly number[]): Promise<void> {
+    for (const offset of offsets) {
+      await this.#raftGroup.timeSlicer.yieldIfDue();
+      const job = await this.#inspector.getJob(offset).catch((error) => {
+        // Its record may be deleted, or the caller may not read its dead letter.
+        if (!isProglogError(error) || isRetriable(error, "client")) throw error;
+      });
+      this.#skip(offset, job ? describeEnding(job) : "it has already ended");
+    }
+  }
+
   #skipMissing(offsets: Iterable<number>): void {
     for (const offset of offsets) {
-      if (this.#isCancellation && this.#inspector.queue.finished.has(offset)) {
-        this.#skip(
-          offset,
-          "it has finished, or is dead. Discard a dead job without dropping it",
-        );
-        continue;
-      }
       this.#skip(
         offset,
         this.#options.request.isLetter

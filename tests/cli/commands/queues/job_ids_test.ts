@@ -302,3 +302,42 @@ Deno.test("queues retry and show report only what is known about a job", () =>
     assert.match(err, /record was deleted.*ID is still in use.*--replace/s);
     assert.doesNotMatch(err, /Check the name/);
   }));
+
+Deno.test("refusals and plans name the jobs that they concern", async () => {
+  await using cluster = await TestCluster.start();
+  const run = (line: string) => cluster.run(line.split(" "));
+  const queue = cluster.client.queue("m");
+  const worker = queue.work((job) => job.data === "new" || job.dead("bounced"));
+  const delayed = ["a", "b", "c", "d"].map((id) => ({
+    id,
+    data: 0,
+    delayMs: 1e9,
+  }));
+  await queue.addBulk([...delayed, { id: "r", data: "old" }]);
+  await assert.rejects(queue.waitFor("r"), { code: "conflict" });
+  await queue.add("new", { id: "r", replace: true });
+  await queue.waitFor("r");
+  await worker.close();
+  assert.match(
+    (await run("queues retry m --all dead --yes")).err,
+    /retry job 4: a newer/,
+  );
+  await queue.cancel("a");
+  assert.match(
+    (await run("queues discard m --id a --drop --yes")).err,
+    /already canceled/,
+  );
+  assert.match(
+    (await run("queues discard m --id r --drop --yes")).err,
+    /it is done/,
+  );
+  await queue.addBulk([{ data: 1 }, { data: 2 }]);
+  const { cursors: [{ skipped }] } = await cluster.client.cursors.reset(
+    { log: "m", cursor: "workers", start: "latest" },
+    "dry_run",
+  );
+  assert.equal(skipped, 5);
+  await run("queues schedule m s value --every 1h");
+  assert.match((await run("queues schedule m s --every 2h")).err, /its value/);
+  assert.equal((await run("queues schedule m s --every 3h")).err, "");
+});

@@ -27,20 +27,25 @@ export async function listEnds(
 ): Promise<(kafka.PartitionEnds | ProglogError)[]> {
   const list = (query: OffsetQuery) =>
     listOffsets(client, metadata, partitions, { ...options, ...query });
-  // Offsets only grow, so this order keeps the three results sorted.
+  // Offsets only grow, so the start is not above the others.
   const starts = await list({ timestamp: EARLIEST });
+  const ends = await list({ timestamp: LATEST });
+  // Read last, the stable offset is below the end only if a transaction is open.
   const stables = await list({
     timestamp: LATEST,
     isolationLevel: READ_COMMITTED,
   });
-  const ends = await list({ timestamp: LATEST });
   return ends.map((endOffset, n) => {
     const startOffset = starts[n]!;
     const stableOffset = stables[n]!;
     if (isProglogError(startOffset)) return startOffset;
     if (isProglogError(stableOffset)) return stableOffset;
     if (isProglogError(endOffset)) return endOffset;
-    return { startOffset, stableOffset, endOffset };
+    return {
+      startOffset,
+      stableOffset: Math.min(stableOffset, endOffset),
+      endOffset,
+    };
   });
 }
 

@@ -12,13 +12,14 @@
  *    reader is close to losing records and, without consent, if nothing is deleted at once.
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
  *    consent, it does not make such a reader skip offsets either.
+ * 4. Without consent, it adds no record that the target would compact sooner than the
+ *    source. A pause does not stop compaction.
  */
 import { assert } from "../../../../core/assert.ts";
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
-import { DAY_MS } from "../../../../core/timing/time.ts";
 import type {
   LogInfo,
   Plan,
@@ -37,10 +38,13 @@ import {
 } from "./readers.ts";
 import {
   BOTH_WRITTEN,
+  COMPACTS_SOONER,
   formatConflictRemedy,
   listNotices,
 } from "./topic_messages.ts";
 import {
+  compactsSooner,
+  getSafeLagMs,
   getTombstoneMs,
   listChanges,
   type TopicSettings,
@@ -191,6 +195,18 @@ export class TopicCopy {
     }
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
     await this.#findPositions();
+    this.#checkCompaction();
+  }
+
+  /** Stops the partitions whose new records the target would compact sooner (invariant 4). */
+  #checkCompaction(): void {
+    if (this.follows("settings") || this.includes("deletions")) return;
+    if (!compactsSooner(this.targetConfigs, this.settings.configs)) return;
+    for (const partition of this.partitions) {
+      const { state, nextOffset, ends: { stableOffset } } = partition;
+      if (state !== "copying" || nextOffset >= stableOffset) continue;
+      partition.fail(new ProglogError("invalid_argument", COMPACTS_SOONER));
+    }
   }
 
   /** Reads the positions that the remedy of a conflict must name. */
@@ -340,11 +356,10 @@ export class TopicCopy {
     return isAtRisk ? pauses.CONFIRMED : "";
   }
 
-  /** Reports whether a reader has less than a day, or half of the retention, to catch up. */
+  /** Reports whether a reader has little time to catch up before records are deleted. */
   async #hasLateReader(partition: PartitionCopy): Promise<boolean> {
-    const retentionMs = Number(this.targetConfigs["retention.ms"] ?? -1);
-    if (retentionMs < 0) return false;
-    const lagMsMax = Math.min(retentionMs / 2, retentionMs - DAY_MS);
+    const lagMsMax = getSafeLagMs(this.targetConfigs);
+    if (lagMsMax === Infinity) return false;
     const { target, name } = this;
     const cursors = target.cursors.list({ log: partition.log.name });
     const isLate = (await Array.fromAsync(cursors))

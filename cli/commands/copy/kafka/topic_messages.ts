@@ -8,13 +8,16 @@ export const STREAMS_TOPIC = /-(changelog|repartition)$/;
 /** The problem of a topic that has moved, and still grows on the source. */
 export const BOTH_WRITTEN =
   "Producers write to both clusters; stop those of one, and copy again";
+/** The problem of a topic whose settings on the target would remove new records early. */
+export const COMPACTS_SOONER =
+  "The target would compact its new records sooner than the source does. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
 const EXCLUDE =
   ". To keep the target as it is, leave it out with `--exclude TOPIC`";
 const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
 const RESTART_STREAMS =
-  ". If a Kafka Streams application has already run on the target, stop it, and delete its state directory. Instead of resetting its group there, delete that too with `proglog groups delete`, because it must continue at the source's offsets";
+  ". For Kafka Streams, that is enough unless the application has run on the target. If it has, stop it, and also delete its state directory, its group there (`proglog groups delete`) and every topic that it has written there, so that its state, output and offsets all come from the source";
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
   "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
@@ -34,9 +37,11 @@ export function formatConflictRemedy(
   topic: string,
   positions: readonly Position[],
 ): string {
-  // The state of such an application is valid only with the offsets of its input.
-  const streams = STREAMS_TOPIC.test(topic) ? RESTART_STREAMS : "";
-  return EXCLUDE + START_AGAIN + formatPositions(positions) + streams;
+  const remedy = START_AGAIN + formatPositions(positions);
+  // The state of such an application is valid only with all of its topics and offsets.
+  return STREAMS_TOPIC.test(topic)
+    ? remedy + RESTART_STREAMS
+    : EXCLUDE + remedy;
 }
 
 /** Returns the ways in which the target no longer follows the source. */

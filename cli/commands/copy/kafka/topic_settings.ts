@@ -1,5 +1,6 @@
 /** Reads the effective settings of Kafka topics, and selects those that matter here. */
 import { explainIgnoredConfig } from "../../../../core/cluster/logs/ignored_configs.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { KafkaClient } from "../../../../net/kafka_client/types.ts";
 import { DESCRIBE_CONFIGS } from "../../../../net/protocol/kafka/messages/topics.ts";
@@ -50,10 +51,41 @@ export function listChanges(
 }
 
 /** Returns the time for which a topic keeps its tombstones, or Infinity unless it is compacted. */
-export function getTombstoneMs({ configs }: TopicSettings): number {
+export function getTombstoneMs(
+  { configs }: Pick<TopicSettings, "configs">,
+): number {
   if (!configs["cleanup.policy"]?.includes("compact")) return Infinity;
   const key = "delete.retention.ms";
   return Number(configs[key] ?? CONFIG_KEYS.get(key)!.defaultValue);
+}
+
+/**
+ * Returns the age of unread records from which a reader is at risk: it then has less than
+ * a day, or half of the retention, to catch up. For tombstones, whose default is a day, half
+ * of their time is enough unless that is shorter.
+ */
+export function getSafeLagMs(configs: Record<string, string>): number {
+  const retentionMs = Number(configs["retention.ms"] ?? -1);
+  const tombstoneMs = getTombstoneMs({ configs });
+  return Math.min(
+    retentionMs < 0
+      ? Infinity
+      : Math.min(retentionMs / 2, retentionMs - DAY_MS),
+    tombstoneMs < DAY_MS ? 0 : tombstoneMs / 2,
+  );
+}
+
+/** Reports whether compaction removes records earlier in one topic than in another. */
+export function compactsSooner(
+  configs: Record<string, string>,
+  other: Record<string, string>,
+): boolean {
+  const getLagMs = (it: Record<string, string>): number =>
+    it["cleanup.policy"]?.includes("compact")
+      ? Number(it["min.compaction.lag.ms"] ?? 0)
+      : Infinity;
+  return getLagMs(configs) < getLagMs(other) ||
+    getTombstoneMs({ configs }) < getTombstoneMs({ configs: other });
 }
 
 function select(description: Description): TopicSettings {

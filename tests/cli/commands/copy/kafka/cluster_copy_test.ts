@@ -537,6 +537,39 @@ Deno.test("ClusterCopy", async (t) => {
     );
   });
 
+  await t.step(
+    "keeps the pause while tombstones may expire unread",
+    async () => {
+      source.add("tombs", [
+        storedBatch([{ ...record(0), timeMs: Date.now() }]),
+      ]);
+      const configs = {
+        "cleanup.policy": "compact",
+        "delete.retention.ms": "5000",
+      };
+      source.configs.set("tombs", configs);
+      source.groups.set("tombs", new Map([["tombs/0", 0]]));
+      await run("tombs", "release");
+      assert.equal(await pauseOf("tombs"), "confirmed");
+    },
+  );
+
+  await t.step(
+    "adds nothing that the target would compact sooner",
+    async () => {
+      const [partition] = source.add("sooner", batches(0, 2));
+      source.configs.set("sooner", { "cleanup.policy": "compact" });
+      await run("sooner", "release");
+      source.configs.delete("sooner");
+      assert.match(await run("sooner", "release"), /^can_switch/);
+      partition.batches.push(...batches(2, 4));
+      assert.match(await run("sooner"), /^blocked\n.*would compact/);
+      assert.equal(await ends("sooner"), "0-2");
+      assert.equal(await run("sooner", "keep", ["settings"]), "can_switch");
+      assert.equal(await ends("sooner"), "0-4");
+    },
+  );
+
   await t.step("releases retention unless a size limit deletes", async () => {
     const limits = { "r-large": "1000000", "r-small": "10" };
     for (const [name, limit] of Object.entries(limits)) {

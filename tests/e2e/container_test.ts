@@ -230,6 +230,11 @@ async function confluentService(createProject): Promise<void> {
     ).output(),
     "default\nlarge\n",
   );
+  for (const [pattern, expected] of [["lar", ""], ["none,l.*", "large\n"]]) {
+    const list =
+      `kafka-topics --bootstrap-server :9092 --list --topic '${pattern}'`;
+    assert.equal(await shell(compose, list).output(), expected);
+  }
   await shell(
     compose,
     "cub kafka-ready -b localhost:9092 1 20; kafka-cluster cluster-id --bootstrap-server :9092",

@@ -326,8 +326,10 @@ export function* checkNodeStorage(
   const deadlineMs = Number(storage.erasureDeadlineMs);
   if (deadlineMs > 0 && nowMs > deadlineMs) {
     const overdue = formatDuration(nowMs - deadlineMs);
+    // Only the leader knows which nodes are missing.
+    const nodes = storage.unerasedNodes.join(", ") || "other nodes";
     const state = storage.isErasedLocally
-      ? `waits for ${storage.unerasedNodes.join(", ")} to erase`
+      ? `waits for ${nodes} to erase`
       : "has not erased";
     yield {
       kind: "late_erasure",

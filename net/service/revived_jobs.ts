@@ -4,6 +4,7 @@
  */
 import type { QueueState } from "../../core/cluster/queues/queues.ts";
 import {
+  decodeDeath,
   decodeOutcome,
   locateLog,
   parseEntryKey,
@@ -22,35 +23,51 @@ interface QueueReset {
   readonly toOffset: number;
 }
 
-/** Returns the remark of a plan about the canceled jobs that a reset revives, if any. */
+/** The jobs that a reset runs again against an earlier decision about them. */
+interface RevivedJobs {
+  readonly canceledCount: number;
+  /** The number of jobs that lose the data with which they were retried. */
+  readonly correctedCount: number;
+}
+
+/** Returns the remarks of a plan about the canceled and corrected jobs that a reset revives. */
 export async function describeRevivedJobs(
   raftGroup: RaftGroup,
   call: Call,
   reset: QueueReset,
 ): Promise<string[]> {
   const log = `log "${raftGroup.replica.logs.name(reset.queue.logId)}"`;
-  const count = await countRevivedJobs(raftGroup, call, reset);
-  if (count === 0) return [];
-  if (count === "unknown") {
+  const revived = await countRevivedJobs(raftGroup, call, reset);
+  if (revived === "unknown") {
     return [
       `this runs any canceled or replaced jobs of ${log} from offset ${reset.toOffset} on again; the topic has too many jobs to count them`,
     ];
   }
-  const jobs = count === 1 ? "job" : "jobs";
-  return [`this runs ${count} canceled or replaced ${jobs} of ${log} again`];
+  const { canceledCount, correctedCount } = revived;
+  const noun = (count: number): string => count === 1 ? "job" : "jobs";
+  return [
+    canceledCount > 0 &&
+    `this runs ${canceledCount} canceled or replaced ${
+      noun(canceledCount)
+    } of ${log} again`,
+    correctedCount > 0 &&
+    `this runs ${correctedCount} corrected ${
+      noun(correctedCount)
+    } of ${log} again with the original data`,
+  ].filter((remark) => remark !== false);
 }
 
 async function countRevivedJobs(
   { replica, ledgers }: RaftGroup,
   { signal }: Call,
   { queue, toOffset }: QueueReset,
-): Promise<number | "unknown"> {
+): Promise<RevivedJobs | "unknown"> {
   const superseded = listSupersededJobs(queue)
     .filter((offset) => offset >= toOffset);
   const { ownerId, partition } = locateLog(replica, queue.logId);
   const ledgerId = ledgers.findId(ownerId);
   if (ledgerId === undefined || toOffset >= queue.finished.end) {
-    return superseded.length;
+    return { canceledCount: superseded.length, correctedCount: 0 };
   }
   const from = replica.logs.startOffset(ledgerId)!;
   const end = replica.atomicWrites.getEndOffset(ledgerId)!;
@@ -58,14 +75,18 @@ async function countRevivedJobs(
   if ((end - from) * partitionCount > SCANNED_ENTRIES_MAX) return "unknown";
   const outcomes = new Map<number, { epoch: number; isCanceled: boolean }>();
   const replacedOffsets = new Set<number>();
+  const corrected = new Set<number>();
   for await (const entry of ledgers.scan(ownerId, { from, end }, signal)) {
     // A job that was replaced after its death has no outcome.
     const replaced = parseReplacedKey(entry.key);
     if (replaced?.partition === partition) replacedOffsets.add(replaced.offset);
     const key = parseEntryKey(entry.key);
-    if (key?.kind !== "outcome" || key.partition !== partition) continue;
+    if (key?.partition !== partition) continue;
     const { name, offset, epoch } = key;
     if (name !== queue.name || offset < toOffset) continue;
+    const isDeath = key.kind === "death" && epoch === queue.epoch;
+    if (isDeath && decodeDeath(entry).isCorrected) corrected.add(offset);
+    if (key.kind !== "outcome") continue;
     // An outcome from before an earlier reset holds only if that reset skipped the job.
     if (epoch !== queue.epoch && offset >= queue.store.startOffset) continue;
     if (epoch < (outcomes.get(offset)?.epoch ?? 0)) continue;
@@ -80,5 +101,5 @@ async function countRevivedJobs(
     const hasEnded = offset >= toOffset && queue.finished.has(offset);
     if (hasEnded && !outcomes.has(offset)) revived.add(offset);
   }
-  return revived.size;
+  return { canceledCount: revived.size, correctedCount: corrected.size };
 }

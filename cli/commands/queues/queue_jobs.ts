@@ -106,7 +106,7 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   running: "running",
   retrying: "retrying: waits for its next attempt",
   dead: "dead",
-  resolved: "resolved: it was dead, and can no longer be retried",
+  resolved: "resolved: this dead letter can no longer be retried",
   done: "done",
 };
 

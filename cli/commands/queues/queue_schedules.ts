@@ -122,7 +122,7 @@ async function hasValue(
 ): Promise<boolean> {
   try {
     return (await queues.schedules(topic))
-      .some((it) => it.id === id && it.value.length > 0);
+      .some((it) => it.id === id && Boolean(it.value?.length));
   } catch (error) {
     // Declaring needs another permission, and reports any other failure itself.
     if (!isProglogError(error) || isRetriable(error, "client")) throw error;

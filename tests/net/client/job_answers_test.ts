@@ -125,9 +125,73 @@ Deno.test("a reset knows of corrected data and of dead jobs that were replaced",
     );
   const { remarks } = await reset("earliest", "dry_run");
   assert.match(remarks.join(), /runs 1 canceled or replaced job of/);
+  assert.match(remarks.join(), /runs 1 corrected job of/);
   const before = await settle(queue.get("corrected"));
   await settle(queue.add("backlog"));
   await reset("latest");
   assert.deepEqual(await settle(queue.get("corrected")), before);
   assert.equal(before.data, undefined);
+});
+
+Deno.test("the answers about a job that has died twice keep its deaths apart", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail");
+  const name = { log: "mail", queue: "workers" };
+  const worker = queue.work((job) => job.dead(`bad ${job.data}`), {
+    worker: "w",
+  });
+  const untilDead = () =>
+    assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
+  await settle(queue.add("first", { id: "a" }));
+  await untilDead();
+  await settle(queue.retry("a", { data: "second" }));
+  await untilDead();
+  await settle(worker.close());
+  await runFor(world, 1_000);
+  for (const [offset, reason] of ["bad first", "bad second"].entries()) {
+    const letter = client.queues.job({ ...name, offset, isLetter: true });
+    assert.equal((await settle(letter)).reason, reason);
+  }
+  await settle(client.trim({ log: "mail.dead", before: 2 }));
+  const { error, data } = await settle(queue.get("a"));
+  assert.deepEqual([error, data], ["bad second", undefined]);
+});
+
+Deno.test("a retry that loses a race does not call the job finished", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail");
+  const worker = queue.work((job) => job.dead("bad"), { worker: "w" });
+  await settle(queue.add("data", { id: "a" }));
+  await assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
+  await settle(worker.close());
+  await runFor(world, 1_000);
+  const selection = { log: "mail", queue: "workers", offsets: [0] };
+  const results = await settle(
+    Promise.all([0, 1].map(() => client.queues.retryJobs(selection))),
+  );
+  assert.deepEqual(
+    results.flatMap(({ skipped }) => skipped).map(({ reason }) => reason),
+    ["another request has just retried it"],
+  );
+});
+
+Deno.test("the error of a job that has succeeded expires with its result", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { resultTtlMs: 5_000, retryMs: 1 });
+  const worker = queue.work(({ attempt }) => {
+    if (attempt === 1) throw new Error("bad");
+    return "sent";
+  }, { worker: "w" });
+  await settle(queue.add("data", { id: "a" }));
+  await settle(queue.waitFor("a"));
+  await settle(worker.close());
+  const read = async () => {
+    const lookup = { log: "mail", queue: "workers", offset: 0 };
+    const { reason, stack } = await settle(client.queues.job(lookup));
+    return [reason, stack !== undefined];
+  };
+  assert.deepEqual(await read(), ["bad", true]);
+  await runFor(world, 10_000);
+  await settle(client.produce("advances the ledger's clock"));
+  assert.deepEqual(await read(), [undefined, false]);
 });

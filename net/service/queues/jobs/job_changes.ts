@@ -292,6 +292,11 @@ export class JobChange {
         () => this.#changeLetters(deadLetterLog, missing),
       );
     }
+    for (const offset of request.isLetter ? [] : missing) {
+      if (await inspector.findOpenJob(offset) === undefined) continue;
+      missing.delete(offset);
+      this.#skip(offset, "another request has just retried it");
+    }
     this.#skipMissing(missing);
   }
 

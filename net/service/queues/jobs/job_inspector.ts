@@ -449,7 +449,9 @@ export class JobInspector {
       return { ...job, ...history, id, earlierAttempts };
     }
     const entry = await this.#readEntry(offset, "failure");
-    const stored = entry && decodeFailure(entry);
+    // An expired entry stays in the ledger until it is swept.
+    const isForgotten = entry?.isExpired && state === JobState.DONE;
+    const stored = entry && !isForgotten ? decodeFailure(entry) : undefined;
     const isDead = state === JobState.DEAD || state === JobState.RESOLVED;
     const earlierAttempts = death?.isRetried && job.letter === undefined
       ? death.attempts
@@ -461,16 +463,19 @@ export class JobInspector {
     const isLastFailure = isLastDeath || job.attempts === 0
       ? stored?.isDead
       : stored?.attempts === job.attempts && !isBeforeRetry;
-    const failure = isLastFailure ? stored : undefined;
+    // The entry describes the job's last failure, which may follow this letter.
+    const isEarlierLetter = job.letter !== undefined && death !== undefined &&
+      !isLastDeath && !(death.isRetried && stored?.isDead);
+    const failure = isLastFailure && !isEarlierLetter ? stored : undefined;
+    const hasOwnRecord = job.letter !== undefined ||
+      (state !== JobState.DONE && state !== JobState.RESOLVED);
     const attempts = (history?.attempts ?? 0) +
       (isLastDeath ? death.attempts : job.attempts + earlierAttempts);
     return {
       ...job,
       id,
       // Corrected data is deleted when its job ends, and the log has the earlier data.
-      record: state === JobState.DONE && death?.isCorrected
-        ? undefined
-        : job.record,
+      record: death?.isCorrected && !hasOwnRecord ? undefined : job.record,
       attempts,
       earlierAttempts: Math.max(0, attempts - job.attempts),
       reason: (job.isCanceled && job.reason) ||
@@ -666,15 +671,16 @@ export async function describeDeadJob(
   };
 }
 
-/** Adds the outcome entry to a job that is done. An expired result is omitted. */
+/** Adds the outcome entry to a job that is done. An expired success has no result or reason. */
 export function addOutcome(
   job: InspectedJob,
   entry: LedgerEntry,
 ): InspectedJob {
   const { result, ...outcome } = decodeOutcome(entry);
   const isCanceled = result === undefined;
-  const kept = entry.isExpired ? undefined : result;
-  return { ...job, ...outcome, isCanceled, result: kept };
+  return entry.isExpired && !isCanceled
+    ? { ...job, ...outcome, isCanceled, reason: "", result: undefined }
+    : { ...job, ...outcome, isCanceled, result };
 }
 
 /** Adds to a job that ended before a reset the death from which it was retried, if any. */

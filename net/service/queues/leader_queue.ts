@@ -386,12 +386,14 @@ export class LeaderQueue {
     }
     const recall = this.#claims.recall(holding);
     if (recall !== undefined) await recall;
+    const lookup = this.#claims.findOverruled(holding);
+    const overruled = lookup && await lookup;
     this.#ended.signal.throwIfAborted();
     if (call !== undefined) this.#checkNotSuperseded(name, call.link);
     if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
     if (call?.link.kind === "stream") this.#requeueUnclaimedJobs(name, holding);
-    const claims = this.#claims.resolve(name, holding);
+    const claims = this.#claims.resolve(name, holding, overruled);
     if (call?.link.kind === "poll") this.#dispatcher.grant(name, call.capacity);
     else if (call !== undefined) this.#dispatcher.join(name, call.capacity);
     // Assignment is deferred, so that the caller can first send the worker the

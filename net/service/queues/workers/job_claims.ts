@@ -22,11 +22,17 @@ import type { ServedLog } from "../../replica.ts";
 import type { JobPump } from "../dispatch/job_pump.ts";
 import type { Takeover } from "../dispatch/takeover.ts";
 import type { WorkerLeases } from "../dispatch/worker_leases.ts";
+import {
+  decodeOutcome,
+  type JobLedger,
+  readDeath,
+  readEntry,
+} from "../outcomes/job_entries.ts";
 import type { StoreWriter } from "../store/store_writer.ts";
 import type { HeldJob, JobResult } from "../worker_link.ts";
 
 /** The dependencies of `JobClaims`. */
-export interface JobClaimsOptions {
+export interface JobClaimsOptions extends JobLedger {
   readonly state: QueueState;
   readonly log: ServedLog;
   readonly dispatcher: JobDispatcher;
@@ -34,6 +40,8 @@ export interface JobClaimsOptions {
   readonly leases: WorkerLeases;
   readonly takeover: Takeover;
   readonly storeWriter: StoreWriter;
+  /** Aborted when the queue has ended. */
+  readonly signal: AbortSignal;
   /** Takes a job from its worker, and tells that worker. */
   readonly revoke: (offset: number) => void;
 }
@@ -83,10 +91,42 @@ export class JobClaims {
     });
   }
 
-  /** Grants the claims that hold, and returns the offsets of the others. */
+  /**
+   * Returns the jobs for which a claim reports a success, but that were canceled or are
+   * dead. The result is undefined if no claim reports the success of a job that has ended.
+   */
+  findOverruled(claims: readonly HeldJob[]): Promise<Set<number>> | undefined {
+    const offsets = claims
+      .filter(({ outcome, epoch }) =>
+        outcome === "done" && epoch === this.#options.state.epoch
+      )
+      .map(({ offset }) => offset).filter((offset) => !this.#isActive(offset));
+    return offsets.length === 0 ? undefined : this.#selectFailed(offsets);
+  }
+
+  async #selectFailed(offsets: readonly number[]): Promise<Set<number>> {
+    const { state: queue, signal } = this.#options;
+    const failed = new Set<number>();
+    for (const offset of offsets) {
+      const job = { queue, offset, kind: "outcome" } as const;
+      const outcome = await readEntry(this.#options, job, signal);
+      const hasFailed = outcome === undefined
+        ? queue.deadOffsets.has(offset) ||
+          (await readDeath(this.#options, job, signal))?.isRetried === false
+        : decodeOutcome(outcome).result === undefined;
+      if (hasFailed) failed.add(offset);
+    }
+    return failed;
+  }
+
+  /**
+   * Grants the claims that hold, and returns the offsets of the others. `overruled` is the
+   * result of `findOverruled`.
+   */
   resolve(
     name: string,
     claims: readonly HeldJob[],
+    overruled?: ReadonlySet<number>,
   ): { lost: number[]; settled: number[] } {
     const verdicts = {
       granted: [] as number[],
@@ -94,7 +134,10 @@ export class JobClaims {
       settled: [] as number[],
     };
     for (const claim of claims) {
-      verdicts[this.#check(name, claim)].push(claim.offset);
+      const isOverruled = overruled?.has(claim.offset);
+      verdicts[isOverruled ? "lost" : this.#check(name, claim)].push(
+        claim.offset,
+      );
     }
     this.#options.leases.extend(name, verdicts.granted);
     return { lost: verdicts.lost, settled: verdicts.settled };

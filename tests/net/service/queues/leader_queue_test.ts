@@ -460,3 +460,23 @@ testQueue(
     assert.deepEqual(flags, [true, false]);
   },
 );
+
+testQueue(
+  "a claimed success is settled only if the job was neither canceled nor dead",
+  async (f) => {
+    await f.time.settled(f.queue.storeWriter.enable());
+    await f.add(3);
+    const { jobs } = await f.join("w", { capacity: 3 });
+    await f.time.run(100);
+    await f.settle("w", jobs.slice(0, 1), "done");
+    const decision = { attempt: 0, epoch: 0 };
+    await f.time.settled(f.queue.applyOperatorResults([
+      { ...decision, offset: 1, outcome: "done", isCanceled: true },
+      { ...decision, offset: 2, outcome: "dead", reason: "discarded" },
+    ]));
+    await f.time.run(100);
+    const holding = jobs.map((job) => ({ ...job, outcome: "done" }));
+    const { claims: { settled, lost } } = await f.join("w", { holding });
+    assert.deepEqual([settled, lost], [[0], [1, 2]]);
+  },
+);

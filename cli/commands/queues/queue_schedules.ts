@@ -90,17 +90,25 @@ export function scheduleCommand(): AnyCommand {
         }
         const overlap = !skipOverlap;
         const schedule = { cron, timeZone, everyMs, missed, overlap, key };
-        const losesValue = sets && value === undefined &&
-          await hasValue(queues, topic, id);
+        const former = sets ? await findSchedule(queues, topic, id) : undefined;
+        const dropped = [
+          value === undefined && former?.value?.length && "value",
+          cron && !timeZone && (former?.timeZone ?? "UTC") !== "UTC" &&
+          "time zone",
+          !missed && (former?.missed ?? "once") !== "once" && "--missed",
+          overlap && former?.overlap === false && "--skip-overlap",
+        ].filter(Boolean);
         const change = isDelete
           ? { changed: await queues.deleteSchedule(topic, id) }
           : await queues.putSchedule(topic, id, {
             ...schedule,
             value: value ?? "",
           });
-        if (losesValue) {
+        if (dropped.length > 0) {
           printNotice(
-            "the schedule no longer has its value, because a declaration replaces all of it",
+            `a declaration replaces the whole schedule, which no longer has its ${
+              dropped.join(", ")
+            }`,
           );
         }
         if (options.json) {
@@ -114,19 +122,18 @@ export function scheduleCommand(): AnyCommand {
   );
 }
 
-/** Reports whether a schedule has a value. It is false if the caller cannot list it. */
-async function hasValue(
+/** Returns a schedule, unless it is missing or the caller cannot list it. */
+async function findSchedule(
   queues: Queues,
   topic: string,
   id: string,
-): Promise<boolean> {
+): Promise<ScheduleInfo | undefined> {
   try {
-    return (await queues.schedules(topic))
-      .some((it) => it.id === id && Boolean(it.value?.length));
+    return (await queues.schedules(topic)).find((it) => it.id === id);
   } catch (error) {
     // Declaring needs another permission, and reports any other failure itself.
     if (!isProglogError(error) || isRetriable(error, "client")) throw error;
-    return false;
+    return undefined;
   }
 }
 

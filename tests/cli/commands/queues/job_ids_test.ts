@@ -337,7 +337,10 @@ Deno.test("refusals and plans name the jobs that they concern", async () => {
     "dry_run",
   );
   assert.equal(skipped, 5);
-  await run("queues schedule m s value --every 1h");
-  assert.match((await run("queues schedule m s --every 2h")).err, /its value/);
+  await run("queues schedule m s value --every 1h --skip-overlap");
+  assert.match(
+    (await run("queues schedule m s --every 2h")).err,
+    /its value, --skip-overlap$/m,
+  );
   assert.equal((await run("queues schedule m s --every 3h")).err, "");
 });

@@ -263,8 +263,8 @@ export function findChainProblem(
 }
 
 /**
- * Like `findChainProblem`, but it also checks that every CA allows a server's purpose
- * and, if it is given, its host.
+ * Returns the reason why a client would reject the chain of a server, if any. It checks
+ * that every CA allows the purpose of a server and, if it is given, the host.
  */
 export function findServerProblem(
   material: Pick<CertificateMaterial, "cert" | "ca">,

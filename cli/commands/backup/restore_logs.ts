@@ -185,7 +185,10 @@ export async function addJobs(
   return { selections: selections.map(complete), stored };
 }
 
-/** Reports whether a job's letter shows its state. That of a replaced job is unresolved. */
+/**
+ * Reports whether a copied dead letter gives a job its restored state. It does not for a
+ * replaced job, which becomes resolved although its letter is not.
+ */
 function isDescribedByLetter({ state, letter }: EndedJob): boolean {
   return state === "dead" || (state === "resolved" && letter === undefined);
 }

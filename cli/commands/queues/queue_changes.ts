@@ -374,7 +374,10 @@ async function describeSkipped(
   return messages;
 }
 
-/** Names a skipped job as the user would. `--all` selects by letter, unknown to the user. */
+/**
+ * Returns the name of a skipped job for a message. `--all` may select jobs by their dead
+ * letters, but other commands expect the job's own offset.
+ */
 async function nameSkipped(
   { queues }: ProglogClient,
   { id, offset }: SkippedJob,

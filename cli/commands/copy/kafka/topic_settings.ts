@@ -60,9 +60,9 @@ export function getTombstoneMs(
 }
 
 /**
- * Returns the age of unread records from which a reader is at risk: it then has less than
- * a day, or half of the retention, to catch up. For tombstones, whose default is a day, half
- * of their time is enough unless that is shorter.
+ * Returns the age of unread records at which a reader is at risk. That is when less than a
+ * day, or less than half of the retention, remains. In a compacted topic, it is also half
+ * of the time for which tombstones are kept, or any age if they are kept for under a day.
  */
 export function getSafeLagMs(configs: Record<string, string>): number {
   const retentionMs = Number(configs["retention.ms"] ?? -1);

@@ -119,11 +119,11 @@ function describeState({ state, isCanceled, letter }: JobInfo): string {
 }
 
 /**
- * Reports whether a job without a value was retried with other data. A done job has an
- * append time only if its record exists.
+ * Reports whether a job without a value was retried with other data. A job that has
+ * ended has an append time only if its record exists.
  */
 function isCorrected({ state, appendTimeMs }: JobInfo): boolean {
-  return state === "done" && appendTimeMs > 0;
+  return (state === "done" || state === "resolved") && appendTimeMs > 0;
 }
 
 /** Says why a job has no value. */

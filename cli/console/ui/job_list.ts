@@ -147,7 +147,7 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
 }
 
 function describeJob(job: Job, nowMs: number): string {
-  const { attempts, worker } = job;
+  const { attempts, earlierAttempts = 0, worker } = job;
   const hasDied = ["dead", "resolved"].includes(formatJobState(job));
   const dueMs = Number(job.dueMs);
   const finishedMs = Number(job.finishedMs);
@@ -161,6 +161,7 @@ function describeJob(job: Job, nowMs: number): string {
     timeText,
     job.log !== "" && `in log ${job.log}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
+    earlierAttempts > 0 && `${earlierAttempts} before it was retried`,
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");
 }

@@ -50,7 +50,9 @@ export function settingOptions() {
 
 /** Converts the values of `settingOptions` to the options of the client. */
 export function toSettings(
-  { byKey, maxAttempts, retryAfter }: OptionsOf<typeof settingOptions>,
+  { byKey, maxAttempts, retryAfter }:
+    & Omit<OptionsOf<typeof settingOptions>, "byKey">
+    & { readonly byKey?: boolean },
 ) {
   return {
     ...(byKey !== undefined && { byKey }),
@@ -69,6 +71,7 @@ export function setCommand(): AnyCommand {
     "the topic of the queue; it is created if it is missing",
   );
   const settings = settingOptions()
+    .option("--no-by-key", "stop ordering jobs by their record key")
     .addOption(valueOption(
       "--rate <n/duration>",
       "maximum number of attempts that all workers start in a period, such as 10/s or 100/5m; 0 for no limit",

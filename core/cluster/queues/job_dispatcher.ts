@@ -49,6 +49,8 @@ export interface UnfinishedJob {
   readonly isInherited?: boolean;
   /** The append time of a job that has returned from the store, or else 0. */
   readonly appendTimeMs?: number;
+  /** The number of failed attempts in the entry of a job that has returned, or else 0. */
+  readonly storedAttempts?: number;
 }
 
 /** The store of a queue, as its dispatcher sees it. */
@@ -325,6 +327,7 @@ export class JobDispatcher {
       origin: unfinished.origin ?? "log",
       isInherited: unfinished.isInherited ?? false,
       appendTimeMs: unfinished.appendTimeMs ?? 0,
+      storedAttempts: unfinished.storedAttempts ?? 0,
       state: "settling",
       worker: undefined,
       lease: undefined,
@@ -593,6 +596,8 @@ export class JobDispatcher {
     const successor = job.list?.first === job ? job.next : undefined;
     this.#jobsByKey.remove(job);
     if (successor?.state === "blocked") this.#markDue(successor);
+    // Only the first job of a key can be parked.
+    if (successor?.state === "retrying") this.#noteLongWait(successor);
     if (this.#findSuspension(job)?.blocker === offset) this.resumeKey(job.key!);
   }
 
@@ -681,8 +686,12 @@ export class JobDispatcher {
     } else if (state === "ready") {
       if (job.origin !== "log") this.#returnedReadyCount += 1;
     } else if (state === "delayed" || state === "retrying") {
-      if (this.#getStore().isLongWait(job)) this.#longWaits.add(job);
+      this.#noteLongWait(job);
     }
+  }
+
+  #noteLongWait(job: Job): void {
+    if (this.#getStore().isLongWait(job)) this.#longWaits.add(job);
   }
 
   #leaveState(job: Job, next: JobState): void {

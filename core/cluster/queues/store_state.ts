@@ -8,13 +8,12 @@
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { readList, writeList } from "../../bytes/byte_steps.ts";
 import {
-  convert,
+  bool,
   list,
   optional,
   optionalVarint,
   struct,
   text,
-  u8,
   type ValueOf,
   varint,
 } from "../../bytes/layout.ts";
@@ -58,6 +57,8 @@ const SUMMARY = struct({
   dead: varint,
   /** The number of keys that have a chain. */
   chainCount: varint,
+  /** Whether a job was stored while nothing ordered its key, so that it may lack a chain. */
+  hasUnchainedJobs: bool,
   runs: list(TIMER_RUN),
   lastRunId: varint,
   /** The start of the store's log when its timers and totals were last complete. */
@@ -130,6 +131,7 @@ export const EMPTY_SUMMARY: StoreSummary = {
   blocked: 0,
   dead: 0,
   chainCount: 0,
+  hasUnchainedJobs: false,
   runs: [],
   lastRunId: 0,
   firstPosition: 0,
@@ -203,10 +205,7 @@ const ROW = struct({
   firstIndexedLetter: optionalVarint,
 });
 
-const RETURNED_ROW = struct({
-  ...PLACED_JOB_FIELDS,
-  isOpen: convert(u8, { toStored: Number, fromStored: (code) => code === 1 }),
-});
+const RETURNED_ROW = struct({ ...PLACED_JOB_FIELDS, isOpen: bool });
 
 /**
  * The section that encodes the `StoreState` of each queue. It is separate from that of

@@ -227,7 +227,11 @@ export class LeaderQueue {
       isPaused: () => replica.queues.pauses.has(state) || this.#isBacklogged,
       mayTake: (job) => this.transient.limitTake(job, 1) > 0,
     });
-    this.#claims = new JobClaims({ ...parts, pump: this.#pump });
+    this.#claims = new JobClaims({
+      ...parts,
+      pump: this.#pump,
+      isPinned: (offset) => this.#operator.isPinned(offset),
+    });
     this.#operator = new OperatorResults(parts);
     this.transient = new TransientWorkers({
       ...{ ...parts, pump: this.#pump, proxyName: this.#proxyName },

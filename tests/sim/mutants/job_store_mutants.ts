@@ -69,8 +69,18 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("load_a_postponed_job_as_delayed", MOVER_TEST, {
     file: MOVER,
-    find: "failure.dueMs > clock.wallMs()",
-    replace: "false",
+    find: " || failed.has(offset)",
+    replace: "",
+  }),
+  mutant("load_every_job_below_a_claimed_one", SIMULATOR, {
+    file: `${QUEUES}/dispatch/job_pump.ts`,
+    find: "mover.placeClaimedJobs(offsets);",
+    replace: "mover.placeJobsBefore(last + 1);",
+  }),
+  mutant("order_by_key_without_chains", MOVER_TEST, {
+    file: MOVER,
+    find: "if (store.needsChains)",
+    replace: "if (false)",
   }),
   mutant("load_a_queue_during_the_writes_of_its_predecessor", MOVER_TEST, {
     file: MOVER,
@@ -79,8 +89,8 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("restore_an_ended_job_as_open", MOVER_TEST, {
     file: "core/cluster/queues/store_state.ts",
-    find: "(code) => code === 1",
-    replace: "() => true",
+    find: "store.returned.set(offset, job);",
+    replace: "store.returned.set(offset, { ...job, isOpen: true });",
   }),
   mutant("store_timers_unsorted", TIMERS_TEST, {
     file: TIMERS,

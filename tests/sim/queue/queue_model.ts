@@ -23,9 +23,13 @@ class ModelJob {
   isDueTimeUnknown = false;
   /** Whether the operator has asked to make it due. */
   isReleased = false;
+  /** The key by which the queue orders it, if any. */
+  key;
+  /** Whether it was added before the queue ordered by key, so that it may pass other jobs. */
+  isUnordered = false;
 
-  constructor({ offset, key, dueMs }) {
-    Object.assign(this, { offset, key, firstDueMs: dueMs, dueMs });
+  constructor({ offset, recordKey, dueMs }) {
+    Object.assign(this, { offset, recordKey, firstDueMs: dueMs, dueMs });
   }
 
   get mayBeDead() {
@@ -46,14 +50,26 @@ export class QueueModel {
   readonly #clock;
   /** The jobs that workers are running, by "worker offset". */
   readonly #running = new Map();
+  #isByKey = false;
 
   constructor(clock) {
     this.#clock = clock;
   }
 
-  /** Adds a job. `key` is undefined if nothing orders it, and `dueMs` is 0 without a delay. */
+  /** Adds a job. `dueMs` is 0 without a delay. */
   add({ key, dueMs }) {
-    this.jobs.push(new ModelJob({ offset: this.jobs.length, key, dueMs }));
+    const offset = this.jobs.length;
+    this.jobs.push(new ModelJob({ offset, recordKey: key, dueMs }));
+    if (this.#isByKey) this.jobs[offset].key = key;
+  }
+
+  /** Records that the queue orders by key from now on. */
+  startKeyOrder() {
+    this.#isByKey = true;
+    for (const job of this.jobs) {
+      job.key = job.recordKey;
+      job.isUnordered = true;
+    }
   }
 
   /** Checks that the queue may assign a job now. */
@@ -64,7 +80,7 @@ export class QueueModel {
     if (job.isReleased || job.requestedEndings.includes("done")) return;
     const earlyMs = job.dueMs - this.#clock.wallMs();
     assert.ok(earlyMs <= 0, `job ${offset} runs ${earlyMs} ms early`);
-    if (job.key === undefined) return;
+    if (job.key === undefined || job.isUnordered) return;
     const passed = this.jobs.slice(0, offset).find((other) =>
       other.key === job.key && other.firstDueMs <= job.firstDueMs &&
       !other.mayHaveEnded && !other.isReleased
@@ -82,7 +98,7 @@ export class QueueModel {
       const mayBeRevoked = other.requestedEndings.length > 0 ||
         other.isReleased;
       const conflicts = other === job ||
-        (job.key !== undefined && other.key === job.key);
+        (job.key !== undefined && other.key === job.key && !other.isUnordered);
       assert.ok(
         !conflicts || mayBeRevoked,
         `"${name}" and "${worker} ${offset}" run at the same time`,
@@ -154,16 +170,19 @@ export class QueueModel {
         later.some((other) => other.key === key && other.hasRetry);
       assert.ok(isBlocked, `job ${offset} is due, but does not run`);
     }
-    // After an election, a delayed job can start ahead of a later one that has failed.
-    const retries = later.filter((job) =>
+    // A job that has started can be blocked too, and counts as retrying if it has failed.
+    const started = later.filter((job) =>
       job.hasRetry && job.key !== undefined
     );
-    const keyCount = new Set(retries.map(({ key }) => key)).size;
-    const blockedCount = due.length + retries.length - keyCount;
-    assert.deepEqual({ withTimer: delayed + retrying, blocked }, {
-      withTimer: open.length - blockedCount,
-      blocked: blockedCount,
-    });
+    const keyCount = new Set(started.map(({ key }) => key)).size;
+    const blockedMax = due.length + started.length - keyCount;
+    const blockedMin = due
+      .filter((job) => job.failureCount === 0 && job.lossCount < 2).length;
+    assert.equal(delayed + retrying + blocked, open.length);
+    assert.ok(
+      blocked >= blockedMin && blocked <= blockedMax,
+      `${blocked} jobs are blocked, not ${blockedMin} to ${blockedMax}`,
+    );
     return open.length;
   }
 

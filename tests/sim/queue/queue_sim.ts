@@ -1,9 +1,10 @@
 /**
  * A deterministic simulator for one work queue and its store. Jobs are delayed, fail and are
  * postponed for up to weeks, and the wall clock skips those waits. Workers crash, hang, and
- * report results late or twice. An operator pauses the queue and changes any job, retention
- * deletes the records that the cursor has passed, and sim_leader.ts injects its faults.
- * The queue, its replicated state and the logs are production code.
+ * report results late or twice. An operator pauses the queue, turns on order by key and
+ * changes any job, retention deletes the records that the cursor has passed, and
+ * sim_leader.ts injects its faults. The queue, its replicated state and the logs are
+ * production code.
  *
  * A run has three phases: faults, a calm in which the queue becomes idle with its waiting
  * jobs in the store, and a liveness phase in which all jobs must end.
@@ -95,7 +96,7 @@ export class QueueSim {
   readonly events = [];
   readonly #log;
   readonly #model;
-  readonly #isByKey;
+  #isByKey;
   readonly #keyCount;
   /** The probability that a handler succeeds during the faults. */
   readonly #successRate;
@@ -114,7 +115,8 @@ export class QueueSim {
     this.time = time;
     this.random = random;
     this.#model = new QueueModel(time);
-    this.#isByKey = random.chance(0.85);
+    this.#isByKey = random.chance(0.65);
+    if (this.#isByKey) this.#model.startKeyOrder();
     this.#keyCount = random.pick([2, 6, 40]);
     this.#successRate = random.pick([0.4, 0.7, 0.9]);
     this.leader = new SimLeader(log, this);
@@ -163,6 +165,7 @@ export class QueueSim {
       () => this.#changeRandomJobs(),
       () => this.#changeRandomJobs(),
       () => this.#applyRetention(),
+      () => random.chance(0.2) && this.#startKeyOrder(),
       () => leader.change(),
       () => leader.writeFailureRate = random.pick([0, 0, 0.1, 0.4]),
       () => this.#replaceWorker(),
@@ -225,6 +228,17 @@ export class QueueSim {
     assert.ok((await this.time.settled(this.#log.execute(command))).ok);
   }
 
+  async #startKeyOrder() {
+    if (this.#isByKey) return;
+    this.addTrace("the queue begins to order by key");
+    const open = { kind: "open", ...QUEUE, offset: 0, createdBy: "" };
+    const bytes = encodeQueueCommand({ ...open, isByKey: true });
+    await this.#execute({ section: QUEUES, bytes });
+    this.leader.queues.restart(QUEUE);
+    this.#isByKey = true;
+    this.#model.startKeyOrder();
+  }
+
   /** Appends jobs. Half of those with a key have the same one. */
   async #addJobs(count) {
     const { random, time } = this;
@@ -233,7 +247,7 @@ export class QueueSim {
       const key = random.chance(0.85) ? `k${number}` : undefined;
       const dueMs = random.chance(0.4) ? time.wallMs() + this.#drawWaitMs() : 0;
       const offset = this.#model.jobs.length;
-      this.#model.add({ key: this.#isByKey ? key : undefined, dueMs });
+      this.#model.add({ key, dueMs });
       return {
         value: encoder.encode(`${offset}`),
         key: key && encoder.encode(key),

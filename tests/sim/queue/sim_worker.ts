@@ -182,6 +182,8 @@ export class SimWorker {
     const job: HeldJob = { attempt, epoch, result: undefined };
     this.#sim.begin(this.#name, offset);
     this.#jobs.set(offset, job);
+    const isExpired = this.#isJoined && time.monotonicMs() >= this.#leaseEndMs;
+    if (isExpired) this.#loseAll();
     time.after(random.below(random.chance(0.03) ? 3_000 : 300), () => {
       if (this.#isDead) return;
       const result = {

@@ -251,7 +251,7 @@ export class JobPump implements ThrottledPartition {
       if (result === "at_end" || this.#scanner.nextOffset > last) break;
       await this.#pauseAfter(result);
     }
-    mover.placeJobsBefore(last + 1);
+    mover.placeClaimedJobs(offsets);
     // An earlier leader may have had more memory or a faster clock, so a job may be
     // deferred or ahead of the scan.
     let readCount = 0;

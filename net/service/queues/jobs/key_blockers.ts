@@ -73,10 +73,11 @@ export class KeyBlockers {
     }
     const stored = (this.#firstStored ??= await this.#searchStore()).get(key);
     // A job that has left the main line is ordered by the store. One that has not can
-    // still start before a stored job that has not returned.
+    // still start before a stored job that has neither started nor returned.
     if (store.queue.finished.has(offset)) {
       return stored !== undefined && stored.offset !== offset;
     }
+    if (stored?.state === "retrying") return true;
     if (stored && store.queue.store.returned.has(stored.offset)) return true;
     await this.#search(key, offset);
     this.#remember(key, offset);

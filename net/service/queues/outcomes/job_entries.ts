@@ -13,6 +13,7 @@
  */
 import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
 import {
+  bool,
   convert,
   decode,
   encode,
@@ -22,7 +23,6 @@ import {
   struct,
   text,
   trailing,
-  u8,
   type ValueOf,
   varint,
 } from "../../../../core/bytes/layout.ts";
@@ -67,13 +67,9 @@ const LONG_TEXT = convert(BYTES, {
 });
 
 const FAILURE_FIELDS = { attempts: varint, reason: text, stack: LONG_TEXT };
-const BOOLEAN = convert(u8, {
-  toStored: Number,
-  fromStored: (code): boolean => code === 1,
-});
 
 /** The layout of the value of a failure entry. */
-export const FAILURE = struct({ ...FAILURE_FIELDS, isDead: BOOLEAN });
+export const FAILURE = struct({ ...FAILURE_FIELDS, isDead: bool });
 
 /** The layout of the value of a death entry. It requires feature level 15. */
 const DEATH = struct({
@@ -81,9 +77,9 @@ const DEATH = struct({
   attempts: varint,
   reason: text,
   /** Whether the job has been retried since. */
-  isRetried: BOOLEAN,
+  isRetried: bool,
   /** Whether any retry has given it other data than its record in the log has. */
-  isCorrected: BOOLEAN,
+  isCorrected: bool,
 });
 
 /** The characters that follow `ENTRY_KINDS.outcome` in a key. */

@@ -12,6 +12,7 @@ import {
 import { countWaitingJobs } from "../../../../core/cluster/queues/store_state.ts";
 import type { Clock } from "../../../../core/env.ts";
 import type { ServedLog } from "../../replica.ts";
+import type { JobMover } from "../store/job_mover.ts";
 import type { PlacedJob } from "../store/store_format.ts";
 import type { StoreWrite } from "../store/store_write.ts";
 import type { Draft, StoreWriter } from "../store/store_writer.ts";
@@ -28,6 +29,7 @@ export interface OperatorResultsOptions {
   readonly writer: OutcomeWriter;
   readonly resultWriter: ResultWriter;
   readonly storeWriter: StoreWriter;
+  readonly mover: Pick<JobMover, "isLoaded" | "wake">;
   readonly clock: Clock;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
@@ -41,8 +43,8 @@ type Place = "active" | "passing" | "store" | "ended";
 /** The decisions of operators on one queue. */
 export class OperatorResults {
   readonly #options: OperatorResultsOptions;
-  /** The number of outcomes in flight for each active job. */
-  readonly #pins = new Map<number, number>();
+  /** The active jobs with an outcome in flight. */
+  readonly #pins = new Set<number>();
   /** Resolves at the next call of `jobsChanged`, if anybody waits for it. */
   #change: PromiseWithResolvers<void> | undefined;
 
@@ -50,7 +52,7 @@ export class OperatorResults {
     this.#options = options;
   }
 
-  /** Reports whether a job must not be parked, because its outcome would miss it. */
+  /** Reports whether a decision is being committed, so that its job must neither move nor end. */
   isPinned(offset: number): boolean {
     return this.#pins.has(offset);
   }
@@ -64,6 +66,7 @@ export class OperatorResults {
   /** Applies the decisions, and returns the offsets of the jobs that are not open. */
   async apply(results: readonly JobResult[]): Promise<number[]> {
     const lost: number[] = [];
+    if (!this.#options.mover.isLoaded) this.#options.mover.wake();
     for (let pending = results; pending.length > 0;) {
       this.#options.signal.throwIfAborted();
       const { active = [], passing = [], store = [], ended = [] } = Object
@@ -81,9 +84,12 @@ export class OperatorResults {
   }
 
   #locate({ offset, isCanceled }: JobResult): Place {
-    const { state, log, dispatcher } = this.#options;
+    const { state, log, dispatcher, mover } = this.#options;
     if (state.deadOffsets.has(offset)) return "ended";
     if (isPassing(dispatcher.get(offset)?.state)) return "passing";
+    if (this.isPinned(offset)) return "passing";
+    // Until then, a write may move a job that the dispatcher does not have.
+    if (!mover.isLoaded) return "passing";
     if (isJobActive(state, offset)) {
       // A job can be canceled while an open transaction withholds it.
       return isCanceled || offset < log.stableOffset ? "active" : "ended";
@@ -95,6 +101,7 @@ export class OperatorResults {
 
   /** Commits decisions on active jobs. Returns the offsets of those that ended first. */
   async #changeActiveJobs(results: readonly JobResult[]): Promise<number[]> {
+    if (results.length === 0) return [];
     const { state, dispatcher, writer, revoke } = this.#options;
     const outcomes = results.map((result) => {
       const isRunning = dispatcher.get(result.offset)?.state === "running";
@@ -103,11 +110,12 @@ export class OperatorResults {
         {};
       return this.#toOutcome(result, { attempts, reason, isRunning });
     });
-    this.#pin(results, 1);
+    for (const { offset } of results) this.#pins.add(offset);
     try {
       await writer.write(outcomes);
     } finally {
-      this.#pin(results, -1);
+      for (const { offset } of results) this.#pins.delete(offset);
+      this.jobsChanged();
     }
     return outcomes.filter(({ isLate }) => isLate).map(({ offset }) => offset);
   }
@@ -177,13 +185,5 @@ export class OperatorResults {
     }
     const dueMs = Math.floor(this.#options.clock.wallMs());
     return { kind: "retry", offset: result.offset, attempts, dueMs, reason };
-  }
-
-  #pin(results: readonly JobResult[], change: 1 | -1): void {
-    for (const { offset } of results) {
-      const count = (this.#pins.get(offset) ?? 0) + change;
-      if (count === 0) this.#pins.delete(offset);
-      else this.#pins.set(offset, count);
-    }
   }
 }

@@ -21,6 +21,7 @@ import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { GroupReplica } from "../../replica.ts";
+import { buildChains } from "./chain_building.ts";
 import { releaseChains } from "./chain_release.ts";
 import { JobParking, type JobParkingOptions } from "./job_parking.ts";
 import { OldestRetries } from "./oldest_retries.ts";
@@ -139,7 +140,8 @@ export class JobMover implements StoreView {
     this.#hadChains = store.queue.store.summary.chainCount > 0;
     this.#hasInheritedJobs = store.queue.workers.size > 0;
     this.#isLoaded = store.queue.store.returned.size === 0 &&
-      !store.needsRepair && options.waitForEarlierWrites === undefined;
+      !store.needsRepair && !store.needsChains &&
+      options.waitForEarlierWrites === undefined;
     this.#tasks = this.#listTasks();
     options.signal.addEventListener("abort", () => this.#cancelTimer());
   }
@@ -256,6 +258,23 @@ export class JobMover implements StoreView {
     while ((jobs.at(-1)?.offset ?? Infinity) < endOffset) {
       this.#activate(jobs.pop()!, { isInherited: this.#hasInheritedJobs });
       dispatcher.activateDueJobs(clock.wallMs(), MOVED_JOBS_MAX);
+    }
+  }
+
+  /**
+   * Like `placeJobsBefore`, but for jobs that a worker claims. They have started, so no
+   * job of their keys precedes them, even if the scan has not reached them.
+   */
+  placeClaimedJobs(offsets: readonly number[]): void {
+    if (this.#unplacedJobs.length === 0) return;
+    const claimed = new Set(offsets);
+    const { placed = [], left = [] } = Object.groupBy(
+      this.#unplacedJobs,
+      ({ offset }) => claimed.has(offset) ? "placed" : "left",
+    );
+    this.#unplacedJobs = left;
+    for (const job of placed) {
+      this.#activate(job, { isInherited: this.#hasInheritedJobs });
     }
   }
 
@@ -396,7 +415,7 @@ export class JobMover implements StoreView {
     onChange();
   }
 
-  /** Repairs the store if necessary, and adds the returned jobs to the dispatcher. */
+  /** Repairs and orders the store if necessary, and adds the returned jobs to the dispatcher. */
   async #load(): Promise<void> {
     const { replica, writer, signal, warn } = this.#options;
     const { store } = writer;
@@ -410,6 +429,7 @@ export class JobMover implements StoreView {
         lostJobs,
       });
     }
+    if (store.needsChains) await buildChains(writer, this.#options.isPinned);
     await writer.run(async ({ timeSlicer }) => {
       const isInherited = this.#hasInheritedJobs;
       const unplaced: PlacedJob[] = [];
@@ -449,21 +469,17 @@ export class JobMover implements StoreView {
         key: queue.isByKey ? job.key : undefined,
         reason: failure?.reason || job.reason,
         appendTimeMs: job.appendTimeMs,
+        storedAttempts: job.attempts,
       },
       // A delayed job must not pass the jobs in memory that were due earlier.
       state === "delayed" && !isRetry ? 0 : clock.wallMs(),
     );
   }
 
-  /** Reports whether a returned job has started before, and so has a place in its key. */
-  #isRetry({ offset, state, attempts }: PlacedJob): boolean {
-    const { clock, writer: { store: { queue } } } = this.#options;
-    const failure = queue.failed.get(offset);
-    if (state === "retrying") return true;
-    if (failure === undefined) return false;
-    // Without a failed attempt, it was postponed, or an operator has made it due.
-    return state === "blocked" || failure.attempts > attempts ||
-      failure.dueMs > clock.wallMs();
+  /** Reports whether a returned job has a place in its key, because it has started or was in turn. */
+  #isRetry({ offset, state }: PlacedJob): boolean {
+    const { failed } = this.#options.writer.store.queue;
+    return state !== "delayed" || failed.has(offset);
   }
 
   #getReturnDelayMs(): number {

@@ -142,7 +142,10 @@ export class JobParking {
       if (dispatcher.get(offset) !== job || isPinned(offset)) continue;
       if (!dispatcher.isAdmitted(offset)) {
         const state = job.isRetry ? "retrying" : "delayed";
-        if (waitsForTime(job)) this.#store(draft, job, { ...content, state });
+        if (!waitsForTime(job)) continue;
+        this.#store(draft, job, { ...content, state });
+        // The queue may have begun to order by key since the job was read.
+        write.summary.hasUnchainedJobs ||= key !== content.key;
       } else if (dispatcher.findFirstOfKey(key!) !== job) {
         dispatcher.keepInMemory(offset);
       } else if (loadedKeys.has(key!)) {
@@ -165,15 +168,14 @@ export class JobParking {
     if (isChanging || (!isTimed && followers.length === 0)) return [];
     if (isTimed) this.#store(draft, first, { ...content, state: "retrying" });
     else this.#copy(draft, first, content);
-    const newIndex = followers.findIndex(({ origin, state }) =>
-      origin !== "chain" || state !== "blocked"
-    );
+    const newIndex = followers.findIndex(({ origin }) => origin !== "chain");
     const known = followers.splice(0, newIndex === -1 ? Infinity : newIndex);
     // Their entries are unchanged since they returned.
     for (const job of known) {
       dispatcher.beginMove(job.offset);
       write.parked.push(job.offset);
-      write.countWaiting({ ...job, state: "blocked" });
+      const attempts = job.storedAttempts;
+      write.countWaiting({ ...job, state: "blocked", attempts });
     }
     chains.prepend(first.key!, first.offset, known.map(({ offset }) => offset));
     this.isCreatingChain = true;

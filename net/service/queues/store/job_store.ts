@@ -94,6 +94,11 @@ export class JobStore {
       this.#replica.findLostEnd(log.id!) > log.lowestOffset;
   }
 
+  /** Whether the queue orders by key, but its store may have failed jobs from before that. */
+  get needsChains(): boolean {
+    return this.queue.isByKey && this.queue.store.summary.hasUnchainedJobs;
+  }
+
   /** Resolves to the end of the store's log when every decided write can be scanned. */
   async waitForEnd(scheduler: Scheduler): Promise<number> {
     const { log } = this;

@@ -106,6 +106,7 @@ export class KeyChains {
     const { store, signal } = write;
     const chain = { ...this.#chains.get(key)! };
     const released = new Set<number>();
+    write.summary.hasUnchainedJobs = true;
     while (chain.firstLink < chain.endLink && !write.isFull) {
       const linkKey = toLinkKey(key, chain.firstLink);
       const offset = await store.find(linkKey, varint, signal);

@@ -38,7 +38,8 @@ export async function repairStore(
   await writer.run(({ write, timers }) => {
     timers.clear();
     const totals = { delayed: 0, retrying: 0, blocked: 0, dead: 0 };
-    Object.assign(write.summary, totals, { chainCount: 0, deadPosition: 0 });
+    const chains = { chainCount: 0, hasUnchainedJobs: true };
+    Object.assign(write.summary, totals, chains, { deadPosition: 0 });
     return Promise.resolve();
   });
   for (let next: number | undefined = 0; next !== undefined;) {

@@ -182,6 +182,8 @@ export class StoreWrite {
   add(job: StoredJob): void {
     this.put(toJobKey(job.offset), STORED_JOB, job);
     this.countWaiting(job);
+    this.summary.hasUnchainedJobs ||= job.key !== undefined &&
+      !this.store.queue.isByKey;
     if (job.attempts > 0) this.retries.push(job);
   }
 
@@ -286,6 +288,6 @@ export class StoreWrite {
 function toCountName(
   { state, attempts }: Pick<StoredJob, "state" | "attempts">,
 ): "delayed" | "retrying" | "blocked" {
-  if (state === "blocked") return state;
-  return attempts > 0 ? "retrying" : "delayed";
+  if (attempts > 0) return "retrying";
+  return state === "blocked" ? state : "delayed";
 }

@@ -7,6 +7,8 @@
  *    worker loses the job.
  * 3. A run from before the job's death counts for nothing after its retry, which may have
  *    changed its data. The retry gives the job a new append time.
+ * 4. A job that started before its queue ordered by key is lost if the store has an
+ *    earlier job of that key, unless it has succeeded.
  */
 import type {
   JobDispatcher,
@@ -28,6 +30,7 @@ import {
   readDeath,
   readEntry,
 } from "../outcomes/job_entries.ts";
+import { CHAIN, toChainKey } from "../store/store_format.ts";
 import type { StoreWriter } from "../store/store_writer.ts";
 import type { HeldJob, JobResult } from "../worker_link.ts";
 
@@ -42,6 +45,8 @@ export interface JobClaimsOptions extends JobLedger {
   readonly storeWriter: StoreWriter;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
+  /** Reports whether an operator's change of a job is being committed. */
+  readonly isPinned: (offset: number) => boolean;
   /** Takes a job from its worker, and tells that worker. */
   readonly revoke: (offset: number) => void;
 }
@@ -75,46 +80,71 @@ export class JobClaims {
       dispatcher.get(offset)?.state === "moving" ||
       (countWaitingJobs(state.store.summary) > 0 &&
         !isJobActive(state, offset));
-    const offsets = claims
-      .filter(({ outcome, epoch }) =>
-        outcome === "done" && epoch === state.epoch
-      )
-      .map(({ offset }) => offset).filter(mayWait);
-    if (offsets.length === 0) return undefined;
+    const successes = claims.filter(({ outcome, epoch, offset }) =>
+      outcome === "done" && epoch === state.epoch && mayWait(offset)
+    );
+    if (successes.length === 0) return undefined;
+    const byOffset = new Map(successes.map((claim) => [claim.offset, claim]));
     return storeWriter.run(async ({ write, timeSlicer }) => {
-      for (const offset of new Set(offsets)) {
+      for (const [offset, { appendTimeMs }] of byOffset) {
         await timeSlicer.yieldIfDue();
         const job = await write.store.findWaiting(offset, write.signal);
-        // Any other job has not started yet.
-        if (job?.state === "retrying") write.takeBack(job);
+        // A blocked job may have started before its queue ordered by key.
+        const mayHaveStarted = job?.state === "retrying" ||
+          (job?.state === "blocked" && job.appendTimeMs === appendTimeMs);
+        if (mayHaveStarted) write.takeBack(job);
       }
     });
   }
 
   /**
-   * Returns the jobs for which a claim reports a success, but that were canceled or are
-   * dead. The result is undefined if no claim reports the success of a job that has ended.
+   * Returns the claimed jobs that are lost for a reason that only a lookup shows. The
+   * result is undefined if no claim needs one.
    */
   findOverruled(claims: readonly HeldJob[]): Promise<Set<number>> | undefined {
-    const offsets = claims
-      .filter(({ outcome, epoch }) =>
-        outcome === "done" && epoch === this.#options.state.epoch
-      )
-      .map(({ offset }) => offset).filter((offset) => !this.#isActive(offset));
-    return offsets.length === 0 ? undefined : this.#selectFailed(offsets);
+    const { state, dispatcher } = this.#options;
+    const { ended = [], unchecked = [] } = Object.groupBy(claims, (claim) => {
+      const { offset, outcome, epoch } = claim;
+      if (outcome === "done") {
+        const hasEnded = epoch === state.epoch && !this.#isActive(offset);
+        return hasEnded ? "ended" : "other";
+      }
+      const mayFollowChain = state.store.summary.chainCount > 0 &&
+        dispatcher.get(offset)?.key !== undefined &&
+        !dispatcher.isAdmitted(offset);
+      return mayFollowChain ? "unchecked" : "other";
+    });
+    if (ended.length + unchecked.length === 0) return undefined;
+    return Promise.all([
+      this.#selectFailed(ended),
+      this.#selectChained(unchecked),
+    ]).then((offsets) => new Set(offsets.flat()));
   }
 
-  async #selectFailed(offsets: readonly number[]): Promise<Set<number>> {
+  /** Returns the offsets of the active jobs whose keys have a chain (rule 4). */
+  async #selectChained(claims: readonly HeldJob[]): Promise<number[]> {
+    const { dispatcher, storeWriter: { store }, signal } = this.#options;
+    const chained: number[] = [];
+    for (const { offset } of claims) {
+      const key = dispatcher.get(offset)?.key;
+      const chain = key && await store.find(toChainKey(key), CHAIN, signal);
+      if (chain && !dispatcher.isAdmitted(offset)) chained.push(offset);
+    }
+    return chained;
+  }
+
+  /** Returns the offsets of the ended jobs that were canceled or are dead. */
+  async #selectFailed(claims: readonly HeldJob[]): Promise<number[]> {
     const { state: queue, signal } = this.#options;
-    const failed = new Set<number>();
-    for (const offset of offsets) {
+    const failed: number[] = [];
+    for (const { offset } of claims) {
       const job = { queue, offset, kind: "outcome" } as const;
       const outcome = await readEntry(this.#options, job, signal);
       const hasFailed = outcome === undefined
         ? queue.deadOffsets.has(offset) ||
           (await readDeath(this.#options, job, signal))?.isRetried === false
         : decodeOutcome(outcome).result === undefined;
-      if (hasFailed) failed.add(offset);
+      if (hasFailed) failed.push(offset);
     }
     return failed;
   }
@@ -158,6 +188,8 @@ export class JobClaims {
   /** Reports whether a worker's result for a job is accepted. */
   acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
     if (!this.#isCurrent(result) || isPassing(job.state)) return false;
+    // The dispatcher may have got the job after the operator's decision.
+    if (this.#options.isPinned(job.offset)) return false;
     if (result.outcome !== "done") {
       return job.worker === name && job.attempt === result.attempt;
     }

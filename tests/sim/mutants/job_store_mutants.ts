@@ -10,6 +10,7 @@ const REPAIR = `${QUEUES}/store/store_repair.ts`;
 
 const SIMULATOR = "tests/sim/queue/queue_sim_test.ts";
 const MOVER_TEST = `tests/${QUEUES}/store/job_mover_test.ts`;
+const CHAINS_TEST = `tests/${QUEUES}/store/chain_building_test.ts`;
 const TIMERS_TEST = `tests/${QUEUES}/store/timers_test.ts`;
 const CLEANUP_TEST = `tests/${QUEUES}/store/store_cleanup_test.ts`;
 const FULL_DISK_TEST = `tests/${QUEUES}/store/full_disk_test.ts`;
@@ -72,12 +73,12 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
     find: " || failed.has(offset)",
     replace: "",
   }),
-  mutant("load_every_job_below_a_claimed_one", SIMULATOR, {
+  mutant("load_every_job_below_a_claimed_one", MOVER_TEST, {
     file: `${QUEUES}/dispatch/job_pump.ts`,
     find: "mover.placeClaimedJobs(offsets);",
     replace: "mover.placeJobsBefore(last + 1);",
   }),
-  mutant("order_by_key_without_chains", MOVER_TEST, {
+  mutant("order_by_key_without_chains", CHAINS_TEST, {
     file: MOVER,
     find: "if (store.needsChains)",
     replace: "if (false)",

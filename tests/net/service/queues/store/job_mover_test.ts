@@ -1,15 +1,14 @@
 /** Tests the moves of jobs into and out of a queue's store. */
 import assert from "node:assert/strict";
-import { encodeQueueCommand } from "../../../../../core/cluster/queues/queue_commands.ts";
-import { QUEUES } from "../../../../../core/cluster/section_tags.ts";
 import { Sections } from "../../../../../core/cluster/sections.ts";
-import { MOVED_JOBS_MAX } from "../../../../../net/service/queues/store/store_write.ts";
+import { NodeBudget } from "../../../../../core/node_budget.ts";
 import { DAY_MS, QUEUE, testQueue } from "../queue_fixture.ts";
 import {
   addOversizedJob,
   assertStoreIsEmpty,
   countWaiting,
   drain,
+  listOffsets,
   MOVE_MS,
   park,
   skip,
@@ -212,129 +211,40 @@ testQueue(
 );
 
 testQueue(
-  "the blocked jobs in the store run when the queue no longer orders by key",
+  "a claim does not admit a delayed job ahead of an earlier one that the leader has not read",
   async (f) => {
-    const first = await f.join("a", { capacity: 2 });
-    await f.add(MOVED_JOBS_MAX + 2, { key: "k" });
-    await f.add(2, { key: "other" });
-    await f.time.until(() => first.jobs.length === 2);
-    await f.settle("a", first.jobs, "retry", { retryAfterMs: DAY_MS });
-    await f.time.until(() => countWaiting(f) === MOVED_JOBS_MAX + 4);
-    await first.leave("done");
-    await setKeyOrder(f, false);
-    const worker = await f.join("b", { capacity: 1_000 });
-    await f.time.run(MOVE_MS);
-    assert.equal((await drain(f, worker)).length, MOVED_JOBS_MAX + 2);
+    const first = await f.join("a", { capacity: 3 });
+    await f.add(200, { key: "filler" });
+    await f.add(1, { key: "k" });
+    await park(f, 1, { key: "k", delayMs: DAY_MS });
+    await f.add(1, { key: "other" });
     await skip(f, DAY_MS);
-    assert.deepEqual(await drain(f, worker), [0, MOVED_JOBS_MAX + 2]);
-    assertStoreIsEmpty(f);
+    assert.deepEqual(listOffsets(first), [0, 200, 202]);
+    // The new leader has no memory to read as far as the claimed job.
+    f.lead(new NodeBudget(undefined, { jobs: 8_000 }));
+    const holding = first.jobs.slice(2);
+    const second = await f.join("a", { capacity: 3, holding });
+    const offsets = await drain(f, second);
+    assert.deepEqual(offsets.filter((offset) => offset >= 200), [200, 201]);
   },
   BY_KEY,
 );
 
 testQueue(
-  "the count of delayed jobs is exact or marked as partial while they move",
-  async (f) => {
-    await f.join("a");
-    await f.add(5, { delayMs: DAY_MS });
-    const writer = f.queues.open(f.state).storeWriter;
-    const run = writer.run.bind(writer);
-    const seen = [];
-    writer.run = (plan) =>
-      run(async (draft) => {
-        const result = await plan(draft);
-        if (draft.write.parked.length > 0) seen.push(f.stats);
-        return result;
-      });
-    await f.time.run(MOVE_MS);
-    assert.equal(seen.length, 1);
-    assert.ok(seen[0].isDelayedPartial || seen[0].delayed === 5);
-    assert.deepEqual([f.stats.delayed, f.stats.isDelayedPartial], [
-      5,
-      undefined,
-    ]);
-  },
-);
-
-/** Turns the order by key on or off, and opens the queue again. */
-async function setKeyOrder(fixture, isByKey) {
-  const open = { kind: "open", ...QUEUE, offset: 0, createdBy: "" };
-  const bytes = encodeQueueCommand({ ...open, isByKey });
-  await fixture.time.settled(fixture.group.execute({ section: QUEUES, bytes }));
-  fixture.lead();
-}
-
-for (const outcome of ["retry", "postponed"]) {
-  testQueue(
-    `stored jobs with the outcome ${outcome} block their key once the queue orders by key`,
-    async (f) => {
-      const first = await f.join("a", { capacity: 3 });
-      await f.add(3, { key: "k" });
-      await f.time.until(() => first.jobs.length === 3);
-      for (const [index, days] of [2, 3, 1].entries()) {
-        const retryAfterMs = days * DAY_MS;
-        await f.settle("a", [first.jobs[index]], outcome, { retryAfterMs });
-      }
-      await f.time.until(() => countWaiting(f) === 3);
-      await first.leave("done");
-      await setKeyOrder(f, true);
-      await f.add(1, { key: "k" });
-      await f.add(1, { key: "other" });
-      const worker = await f.join("b", { capacity: 10 });
-      const offsetsByDay = [];
-      for (const byMs of [0, DAY_MS, DAY_MS, DAY_MS]) {
-        await skip(f, byMs);
-        offsetsByDay.push(await drain(f, worker));
-      }
-      assert.deepEqual(offsetsByDay, [[4], [], [0], [1, 2, 3]]);
-      assertStoreIsEmpty(f);
-    },
-  );
-}
-
-testQueue(
-  "a failed job blocks its key again after the order by key was off",
+  "a postponed job keeps its place if it becomes due during an election",
   async (f) => {
     const first = await f.join("a");
-    await f.add(1, { key: "k" });
-    await f.time.until(() => first.jobs.length === 1);
-    await f.settle("a", first.jobs, "retry", { retryAfterMs: DAY_MS });
-    await f.time.until(() => countWaiting(f) === 1);
-    await first.leave("done");
-    await setKeyOrder(f, false);
-    await (await f.join("b")).leave("done");
-    assert.equal(f.state.store.summary.chainCount, 0);
-    await setKeyOrder(f, true);
-    await f.add(1, { key: "k" });
-    const worker = await f.join("c");
-    await f.time.run(MOVE_MS);
-    assert.deepEqual(worker.jobs, []);
+    await park(f, 2, { key: "k", delayMs: DAY_MS });
+    // This timer precedes the end of the postponement.
+    await park(f, 1, { key: "other", delayMs: DAY_MS + 20_000 });
     await skip(f, DAY_MS);
-    assert.deepEqual(await drain(f, worker), [0, 1]);
-    assertStoreIsEmpty(f);
+    await f.settle("a", first.jobs, "postponed", { retryAfterMs: 30_000 });
+    await first.leave("done");
+    f.queues.close();
+    f.time.stepWallClock(30_000);
+    f.lead();
+    const offsets = await drain(f, await f.join("b"));
+    assert.deepEqual(offsets.filter((offset) => offset < 2), [0, 1]);
   },
   BY_KEY,
-);
-
-testQueue(
-  "the success of a running job counts after a new order by key has blocked it",
-  async (f) => {
-    const first = await f.join("a", { capacity: 2 });
-    await f.add(2, { key: "k" });
-    await f.time.until(() => first.jobs.length === 2);
-    await f.settle("a", [first.jobs[0]], "retry", { retryAfterMs: DAY_MS });
-    await f.time.until(() => countWaiting(f) === 1);
-    await setKeyOrder(f, true);
-    const other = await f.join("b");
-    await f.time.until(() => countWaiting(f) === 2);
-    const holding = [{ ...first.jobs[1], outcome: "done" }];
-    const again = await f.join("a", { holding });
-    assert.deepEqual([again.claims.lost, again.claims.settled], [[], []]);
-    assert.deepEqual(await f.settle("a", holding, "done"), []);
-    await again.leave("done");
-    other.jobs.length = 0;
-    await skip(f, DAY_MS);
-    assert.deepEqual(await drain(f, other), [0]);
-    assertStoreIsEmpty(f);
-  },
 );

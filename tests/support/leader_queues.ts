@@ -6,7 +6,10 @@ import { Ledgers } from "../../net/service/ledger/ledgers.ts";
 import { LeaderQueues } from "../../net/service/queues/leader_queues.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 
-/** Returns the queues of a new leader. `log` finds a log by its name. */
+/**
+ * Returns the queues of a new leader. `log` finds a log by its name.
+ * Their property `host` has the parts of a Raft group that they use.
+ */
 export function createLeaderQueues(
   { replica, log, time, nodeBudget = undefined },
 ) {
@@ -18,5 +21,6 @@ export function createLeaderQueues(
     random: new SeededRandom(1),
     nodeBudget: new NodeBudget(),
   });
-  return new LeaderQueues({ ...host, ledgers, nodeBudget });
+  const queues = new LeaderQueues({ ...host, ledgers, nodeBudget });
+  return Object.assign(queues, { host: { ...host, ledgers } });
 }

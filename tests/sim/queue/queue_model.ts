@@ -27,6 +27,8 @@ class ModelJob {
   key;
   /** Whether it was added before the queue ordered by key, so that it may pass other jobs. */
   isUnordered = false;
+  /** The number of times that the operator has retried it after its death. */
+  generation = 0;
 
   constructor({ offset, recordKey, dueMs }) {
     Object.assign(this, { offset, recordKey, firstDueMs: dueMs, dueMs });
@@ -70,6 +72,20 @@ export class QueueModel {
       job.key = job.recordKey;
       job.isUnordered = true;
     }
+  }
+
+  /** Records that the operator retries a dead job. What was said about it no longer counts. */
+  reopen(offset) {
+    const previous = this.jobs[offset];
+    assert.ok(
+      previous.mayBeDead,
+      `job ${offset} is dead, but has attempts left`,
+    );
+    const { recordKey, key, generation } = previous;
+    const job = new ModelJob({ offset, recordKey, dueMs: 0 });
+    // It follows the jobs of its key that are due, whatever their offsets.
+    const state = { key, isReleased: true, generation: generation + 1 };
+    this.jobs[offset] = Object.assign(job, state);
   }
 
   /** Checks that the queue may assign a job now. */
@@ -190,7 +206,8 @@ export class QueueModel {
   checkEndings(letters) {
     for (const job of this.jobs) {
       const { offset, ending, requestedEndings } = job;
-      const count = letters.filter((letter) => letter === offset).length;
+      const count = letters.filter((letter) => letter === offset).length -
+        job.generation;
       assert.ok(count <= 1, `job ${offset} has ${count} dead letters`);
       if (count === 1) {
         assert.ok(

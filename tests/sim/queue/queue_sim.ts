@@ -1,9 +1,9 @@
 /**
  * A deterministic simulator for one work queue and its store. Jobs are delayed, fail and are
  * postponed for up to weeks, and the wall clock skips those waits. Workers crash, hang, and
- * report results late or twice. An operator pauses the queue, turns on order by key and
- * changes any job, retention deletes the records that the cursor has passed, and
- * sim_leader.ts injects its faults. The queue, its replicated state and the logs are
+ * report results late or twice. An operator pauses the queue, turns on order by key, changes
+ * any job and corrects dead ones. Retention deletes the records that the cursor has passed,
+ * and sim_leader.ts injects its faults. The queue, its replicated state and the logs are
  * production code.
  *
  * A run has three phases: faults, a calm in which the queue becomes idle with its waiting
@@ -25,6 +25,7 @@ import {
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
+import { retryLetters } from "../../../net/service/queues/dead_letters/dead_job_retry.ts";
 import { listLiveKeys, readAllRecords } from "../../support/log_contents.ts";
 import { makeLogService } from "../../support/log_service.ts";
 import { SeededRandom } from "../world/random.ts";
@@ -51,6 +52,11 @@ const LIVENESS_MS = 600_000;
 const EVENTS_MAX = Number(Deno.env.get("QUEUE_SIM_EVENTS") ?? 40);
 
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
+
+/** Returns the value of a job's record. Each retry of a dead job corrects it. */
+function formatValue({ offset, generation }) {
+  return `${offset}/${generation}`;
+}
 
 /**
  * Runs the simulator with one seed and returns its coverage. Throws if an
@@ -88,6 +94,7 @@ export class QueueSim {
     rejectedWrites: 0,
     lateCommits: 0,
     cancellations: 0,
+    correctedRuns: 0,
     storedJobs: 0,
     blockedJobs: 0,
     runsAfterRetention: 0,
@@ -106,6 +113,8 @@ export class QueueSim {
   #lastAssignmentMs = 0;
   /** The number of the operator's requests that have no response yet. */
   #requestCount = 0;
+  /** Whether the operator is retrying dead jobs, and so changes no others. */
+  #isRetrying = false;
   /** Whether a pause was confirmed, and no resumption has been requested since. */
   #isPaused = false;
   #violation;
@@ -164,6 +173,7 @@ export class QueueSim {
       () => this.#stepClock(random.pick(WAIT_HOURS)),
       () => this.#changeRandomJobs(),
       () => this.#changeRandomJobs(),
+      () => this.#correctDeadJobs(),
       () => this.#applyRetention(),
       () => random.chance(0.2) && this.#startKeyOrder(),
       () => leader.change(),
@@ -249,7 +259,7 @@ export class QueueSim {
       const offset = this.#model.jobs.length;
       this.#model.add({ key, dueMs });
       return {
-        value: encoder.encode(`${offset}`),
+        value: encoder.encode(formatValue(this.#model.jobs[offset])),
         key: key && encoder.encode(key),
         headers: dueMs ? withNotBefore([], dueMs) : [],
       };
@@ -308,7 +318,40 @@ export class QueueSim {
     if (isPaused) this.coverage.pauses += 1;
   }
 
+  /** Retries some dead jobs with new values, in the background, until that succeeds. */
+  #correctDeadJobs() {
+    if (this.#requestCount > 0 || !this.queue.storeWriter.isEnabled) return;
+    const { jobs } = this.#model;
+    const letters = this.#readLetters()
+      .filter(({ offset, value }) => value === formatValue(jobs[offset]))
+      .slice(-4).map(({ job, ...letter }) => {
+        this.#model.reopen(letter.offset);
+        const value = encoder.encode(formatValue(jobs[letter.offset]));
+        const record = encodeRecords([{ key: job.key, value }]);
+        return { letter, job, record };
+      });
+    if (letters.length === 0) return;
+    const offsets = letters.map(({ letter }) => letter.offset);
+    const attempt = () =>
+      retryLetters(this.leader.queues.host, this.queue, { letters }).then(
+        () => {
+          this.addTrace(`${offsets} are corrected`);
+          this.#requestCount -= 1;
+          this.#isRetrying = false;
+        },
+        (error) => {
+          if (isProglogError(error)) this.time.after(100, attempt);
+          else this.#violation ??= error;
+        },
+      );
+    this.addTrace(`the operator corrects ${offsets}`);
+    this.#requestCount += 1;
+    this.#isRetrying = true;
+    attempt();
+  }
+
   #changeRandomJobs() {
+    if (this.#isRetrying) return;
     const { random } = this;
     const offsets = Array.from(
       { length: 1 + random.below(8) },
@@ -367,18 +410,21 @@ export class QueueSim {
       assert.ok(!this.#isPaused, "a paused queue assigned a job");
       for (const { offset, record } of jobs) {
         const [{ value }] = decodeRecords(record);
-        assert.equal(decoder.decode(value), `${offset}`);
+        const job = this.#model.jobs[offset];
+        assert.equal(decoder.decode(value), formatValue(job));
+        if (job.generation > 0) this.coverage.correctedRuns++;
         this.#model.checkAssignment(offset);
         if (offset < this.#log.lowestOffset) this.coverage.runsAfterRetention++;
       }
     });
   }
 
-  /** Records that a worker starts a job. */
+  /** Records that a worker starts a job, and returns the job's generation. */
   begin(worker, offset) {
-    const { key } = this.#model.jobs[offset];
+    const { key, generation } = this.#model.jobs[offset];
     this.addTrace(`${worker} begins ${offset} of key ${key}`);
     this.#check(() => this.#model.begin(worker, offset));
+    return generation;
   }
 
   /** Records that a worker has stopped running a job. */
@@ -392,11 +438,13 @@ export class QueueSim {
   }
 
   /** Returns the result of an attempt. One job in 20 always fails. */
-  runHandler(offset) {
+  runHandler(offset, generation) {
     const result = offset % 20 === 3
       ? { outcome: "retry" }
       : this.#drawResult();
-    this.#model.request(offset, result.outcome);
+    // A run from before a retry must have no effect.
+    const isCurrent = generation === this.#model.jobs[offset].generation;
+    if (isCurrent) this.#model.request(offset, result.outcome);
     return result;
   }
 
@@ -411,20 +459,29 @@ export class QueueSim {
   }
 
   /** Records that the queue has committed a result that a worker sent at `sentMs`. */
-  confirm({ offset, outcome, retryAfterMs = 0 }, sentMs) {
+  confirm({ offset, generation, outcome, retryAfterMs = 0 }, sentMs) {
+    if (generation !== this.#model.jobs[offset].generation) return;
     this.addTrace(`${offset} is confirmed as ${outcome}`);
     this.#check(() =>
       this.#model.confirm(offset, outcome, sentMs + retryAfterMs)
     );
   }
 
-  #checkLetters() {
+  #readLetters() {
     const log = this.#log.findLog("default.dead");
-    const letters = readAllRecords(log).map(({ headers, value }) => {
-      const header = headers.find(({ name }) => name === DEAD_HEADERS.offset);
-      assert.equal(decoder.decode(value), decoder.decode(header.value));
-      return Number(decoder.decode(value));
+    return readAllRecords(log).map((job, letterOffset) => {
+      const read = (header) =>
+        decoder.decode(job.headers.find(({ name }) => name === header).value);
+      const offset = Number(read(DEAD_HEADERS.offset));
+      const attempts = Number(read(DEAD_HEADERS.attempts));
+      const value = decoder.decode(job.value);
+      assert.equal(parseInt(value), offset);
+      return { offset, letterOffset, attempts, reason: "", value, job };
     });
+  }
+
+  #checkLetters() {
+    const letters = this.#readLetters().map(({ offset }) => offset);
     this.coverage.letters = letters.length;
     this.#model.checkEndings(letters);
   }

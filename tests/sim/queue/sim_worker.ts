@@ -16,6 +16,7 @@ const LEASE_DEFAULT_MS = 1_000;
 interface HeldJob {
   readonly attempt: number;
   readonly epoch: number;
+  readonly appendTimeMs: number;
   /** The job's result; undefined while it is running. */
   result: JobResult | undefined;
 }
@@ -121,9 +122,9 @@ export class SimWorker {
     };
     [this.#link, this.#queue] = [link, queue];
     const holding = [...this.#jobs].map((
-      [offset, { attempt, epoch, result }],
+      [offset, { attempt, epoch, appendTimeMs, result }],
     ) => ({
-      ...{ offset, attempt, epoch, outcome: result?.outcome },
+      ...{ offset, attempt, epoch, appendTimeMs, outcome: result?.outcome },
     }));
     try {
       const { lost, settled } = await queue.join(this.#name, {
@@ -175,22 +176,21 @@ export class SimWorker {
     this.#reconnect(link);
   }
 
-  #begin(link: WorkerLink, { offset, attempt, epoch }: AssignedJob): void {
+  #begin(link: WorkerLink, assigned: AssignedJob): void {
+    const { offset, attempt, epoch, appendTimeMs } = assigned;
     // A job that is sent to a dead worker or over an old connection is lost.
     if (this.#isDead || this.#link !== link) return this.#sim.lost(offset);
     const { time, random } = this.#sim;
-    const job: HeldJob = { attempt, epoch, result: undefined };
-    this.#sim.begin(this.#name, offset);
+    const job: HeldJob = { attempt, epoch, appendTimeMs, result: undefined };
+    const generation = this.#sim.begin(this.#name, offset);
     this.#jobs.set(offset, job);
     const isExpired = this.#isJoined && time.monotonicMs() >= this.#leaseEndMs;
     if (isExpired) this.#loseAll();
     time.after(random.below(random.chance(0.03) ? 3_000 : 300), () => {
       if (this.#isDead) return;
       const result = {
-        offset,
-        attempt,
-        epoch,
-        ...this.#sim.runHandler(offset),
+        ...{ offset, attempt, epoch, appendTimeMs, generation },
+        ...this.#sim.runHandler(offset, generation),
       };
       if (this.#jobs.get(offset) !== job) {
         // The job was revoked. Sometimes report the late result anyway, unless

@@ -48,7 +48,10 @@ export class PartitionCopy {
   /** A time at which the source had no record that is not verified now. */
   verifiedMs = -Infinity;
   #sample: Sample | undefined;
-  /** The last offset at which a check has found a conflict, and the first that differs. */
+  /**
+   * The last offset at which a check has found a conflict, and the first that differs.
+   * It holds until the source may have been truncated again.
+   */
   #difference: { readonly found: number; readonly first: number } | undefined;
   /** The ID and the epoch of the source's leader. */
   #leader = "";
@@ -107,7 +110,10 @@ export class PartitionCopy {
 
   /** Takes the state of the target's log, and the source's leader. */
   update(log: LogInfo, leader: string): this {
-    if (leader !== this.#leader) this.fail(this.error);
+    if (leader !== this.#leader) {
+      this.fail(this.error);
+      this.#difference = undefined;
+    }
     this.log = log;
     this.#leader = leader;
     return this;
@@ -119,6 +125,7 @@ export class PartitionCopy {
    */
   observe(ends: PartitionEnds | ProglogError, timeMs: number): number | void {
     if (isProglogError(ends)) return this.fail(ends);
+    if (ends.endOffset < this.ends.endOffset) this.#difference = undefined;
     this.ends = ends;
     this.goalOffset ??= ends.stableOffset;
     this.#sample ??= { offset: ends.stableOffset, timeMs };

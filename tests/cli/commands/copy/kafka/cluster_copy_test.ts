@@ -494,6 +494,13 @@ Deno.test("ClusterCopy", async (t) => {
         assert.match(result, /first difference is at offset 20\. .* --to 20`$/);
       }
     }
+    // The source loses more, and the running copy sees only a new leader or a lower end.
+    for (const [from, end, leaderId] of [[10, 121, 2], [5, 120, 2]]) {
+      partition.batches = batches(0, from);
+      partition.leaderId = leaderId;
+      append(from, end);
+      assert.match(await advance(copy), new RegExp(`--to ${from}\`$`));
+    }
   });
 
   await t.step("keeps a partition in which a group has no offset", async () => {

@@ -194,6 +194,22 @@ Deno.test("listEnds() returns the ends or the error of each partition", async ()
   assert.deepEqual([second.code, unknown.code], ["unavailable", "unavailable"]);
 });
 
+Deno.test("listEnds() takes no append during the call for an open transaction", async () => {
+  const { source, partitions: [log] } = setUp([plain(0)]);
+  const send = source.send.bind(source);
+  source.send = (...args) => {
+    log.batches.push(plain(log.batches.length));
+    return send(...args);
+  };
+  const partitions = [{ topic: "t", partition: 0 }];
+  const [ends] = await listEnds(
+    source,
+    await source.fetchMetadata(),
+    partitions,
+  );
+  assert.equal(ends.stableOffset, ends.endOffset);
+});
+
 Deno.test("a deposed leader supplies neither records nor ends", async () => {
   const { source, partitions: [log], fetch } = setUp([plain(0)]);
   log.leaderEpoch = 2;

@@ -350,6 +350,7 @@ export class ClusterCopy {
         nextOffsets,
         unchecked,
         deleted,
+        expiredOffsets: partitions.map((it) => it.verdict?.expiredOffset ?? -1),
         isCompacted,
       };
     });

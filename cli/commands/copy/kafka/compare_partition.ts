@@ -19,6 +19,8 @@ export const NO_TOTALS = {
   targetChecksum: 0,
   /** The number of records that retention or compaction has removed on one side. */
   removedCount: 0,
+  /** The offset of the last tombstone that only the source still has, or -1. */
+  expiredOffset: -1,
 };
 
 type Totals = typeof NO_TOTALS;
@@ -97,6 +99,10 @@ async function compareWindow(
   }
   await dropSuperseded(sides, orphans, totals.nextOffset);
   await checkOrphans(sides, orphans, totals.nextOffset);
+  for (const { side, offset, isTombstone } of orphans.values()) {
+    if (side !== "source" || !isTombstone) continue;
+    totals.expiredOffset = Math.max(totals.expiredOffset, offset);
+  }
   Object.assign(row, totals);
   if (reason !== undefined) throw differ(sides, totals.nextOffset, reason);
 }

@@ -64,8 +64,16 @@ interface Sighting {
 interface PlannedOffset extends SourceOffset {
   /** The offset for the target, or undefined if none is known to be safe. */
   readonly stored: number | undefined;
-  /** The target's start, if it has deleted records that the group has yet to read. */
-  readonly deletedEnd: number | undefined;
+  /** The records that the group has yet to read and that the target has deleted, if any. */
+  readonly loss: Loss | undefined;
+}
+
+/** Records that only the source still has. */
+interface Loss {
+  /** The phrase that names them. */
+  readonly records: string;
+  /** The position to which a reset accepts their loss. */
+  readonly resetTo: string;
 }
 
 /** A group of the source, with its offsets in the copied topics. */
@@ -164,12 +172,6 @@ async function planOffsets(
     // The end of an unchecked partition may be lower than its start.
     return copied.get(topic)!.unchecked?.has(partition) ? undefined : copiedEnd;
   };
-  const findDeletedEnd = (item: SourceOffset): number | undefined => {
-    const range = copied.get(item.topic)!.deleted?.[item.partition];
-    const isDeleted = range !== undefined && item.offset >= range.fromOffset &&
-      item.offset < range.endOffset;
-    return isDeleted ? range.endOffset : undefined;
-  };
   const omittedStates = [...metadata.topics.keys()].filter((name) =>
     STREAMS_TOPIC.test(name) && !copied.has(name)
   );
@@ -182,10 +184,26 @@ async function planOffsets(
       .map((item) => ({
         ...item,
         stored: findStored(item),
-        deletedEnd: findDeletedEnd(item),
+        loss: findLoss(copied.get(item.topic)!, item),
       }));
     return { ...group, planned, otherTopics: [...others].sort() };
   }).filter(({ planned }) => planned.length > 0);
+}
+
+/** Returns what a group would miss if it continued on the target. */
+function findLoss(
+  { deleted, expiredOffsets }: CopiedTopic,
+  { partition, offset }: SourceOffset,
+): Loss | undefined {
+  const { fromOffset = 0, endOffset = 0 } = deleted?.[partition] ?? {};
+  if (offset >= fromOffset && offset < endOffset) {
+    return { records: `the records before ${endOffset}`, resetTo: "earliest" };
+  }
+  const expiredOffset = expiredOffsets?.[partition] ?? -1;
+  // A group that has read nothing has no value that a tombstone must delete.
+  if (offset <= 0 || offset > expiredOffset) return undefined;
+  const records = `records up to the tombstone at offset ${expiredOffset}`;
+  return { records, resetTo: `${offset}` };
 }
 
 /** Imports groups. A denial rejects a whole request, so it then tries each group alone. */
@@ -267,7 +285,7 @@ function addGroup(
   for (const { topic } of waiting) result.waitingTopics.add(topic);
   addProblem(result, { name, message: error, isBlocking: true });
   const overtaken = planned.find((item) =>
-    !moved.has(item) && item.deletedEnd !== undefined
+    !moved.has(item) && item.loss !== undefined
   );
   const message = overtaken && describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });
@@ -299,13 +317,15 @@ function describeOtherTopics(
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {
-  const { topic, partition, offset, deletedEnd } = item;
+  const { topic, partition, offset, loss } = item;
   const reset = `proglog groups reset ${
     quoteForShell(name)
-  } --topic ${topic} --partition ${partition} --to earliest`;
+  } --topic ${topic} --partition ${partition} --to ${loss!.resetTo}`;
   return `It is at offset ${offset} of ${
     toKey(item)
-  }, but the target has deleted the records before ${deletedEnd}. Let it read them on the source, or skip them with \`${reset}\``;
+  }, but the target has deleted ${
+    loss!.records
+  }. Let it read them on the source, or skip them with \`${reset}\``;
 }
 
 /** Adds a group to the history, and returns the offsets that have changed since the last call. */

@@ -92,7 +92,7 @@ export class Reporter {
   /** Creates the output of a copy. `output` replaces the terminal. */
   constructor(
     readonly copy: ClusterCopy,
-    readonly output?: (facts: object) => void,
+    readonly output?: (facts: object, lines: readonly string[]) => void,
   ) {}
 
   /** Shows how far the copy is from catching up. */
@@ -195,7 +195,7 @@ export class Reporter {
   }
 
   #print(facts: object, lines: readonly string[]): void {
-    if (this.output !== undefined) return this.output(facts);
+    if (this.output !== undefined) return this.output(facts, lines);
     this.#status.clear();
     if (this.copy.options.json) printJson(toPlainJson(facts));
     else lines.forEach(printEscaped);

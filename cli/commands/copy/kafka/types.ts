@@ -51,6 +51,8 @@ export interface CopiedTopic {
   readonly unchecked?: ReadonlySet<number>;
   /** The range of source offsets that the target has deleted, by partition. */
   readonly deleted?: readonly OffsetRange[];
+  /** The offset of the last tombstone that has expired only on the target, by partition. */
+  readonly expiredOffsets?: readonly number[];
   /** Whether the source is compacted. After the switch, the target may differ. */
   readonly isCompacted?: boolean;
 }

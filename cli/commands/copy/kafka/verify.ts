@@ -121,7 +121,7 @@ export function formatVerdict(verdict: Verdict): string {
 
 /** Returns the rows of a verdict for `--json`. */
 export function toVerdictJson(verdict: Verdict): unknown {
-  return verdict.map((row) =>
+  return verdict.map(({ expiredOffset: _, ...row }) =>
     toPlainJson({ ...row, error: row.error?.message })
   );
 }

@@ -562,6 +562,64 @@ Deno.test("ClusterCopy", async (t) => {
   );
 
   await t.step(
+    "blocks a group whose unread tombstone has expired on the target",
+    async () => {
+      const [partition] = source.add("expired", [
+        ...batches(0, 1),
+        ...batches(3, 4),
+      ]);
+      source.configs.set("expired", { "cleanup.policy": "compact" });
+      assert.equal(await run("expired", "release"), "can_switch");
+      // The sides now differ as if only the target had removed a tombstone.
+      partition.batches.splice(1, 0, storedBatch([record(2, "gone", null)]));
+      for (
+        const [offset, expected] of [[0, /^can_switch$/], [3, /^can_switch$/], [
+          2,
+          /^blocked\nlate: .* tombstone at offset 2\. .* --to 2`$/,
+        ]]
+      ) {
+        source.groups.set("late", new Map([["expired/0", offset]]));
+        assert.match(await run("expired"), expected);
+      }
+      const reset = { topics: ["expired"], offset: 2 };
+      await client.groups.reset("late", reset);
+      assert.equal(await run("expired"), "can_switch");
+      source.groups.delete("late");
+    },
+  );
+
+  await t.step(
+    "says in a verdict where retention runs, and counts no conflict as equal",
+    async () => {
+      const [first] = source.add("told1", batches(0, 2));
+      const [second] = source.add("told2", batches(0, 2));
+      const printVerdict = async () => {
+        const copy = await start("told*");
+        await advance(copy);
+        let text;
+        new Reporter(copy, (_, lines) => text = lines.join("\n"))
+          .printVerdict();
+        return text;
+      };
+      first.batches.push(
+        storedBatch([record(2)], { attributes: 0x10, producerId: 7 }),
+      );
+      first.openOffset = 2;
+      assert.match(
+        await printVerdict(),
+        /2 of 2 .*retention is paused on the target$/s,
+      );
+      await run("told2", "release");
+      await write("told2");
+      second.batches.push(...batches(2, 3));
+      assert.match(
+        await printVerdict(),
+        /1 of 2 .*retention runs on the target in the topic told2$/s,
+      );
+    },
+  );
+
+  await t.step(
     "adds nothing that the target would compact sooner",
     async () => {
       const [partition] = source.add("sooner", batches(0, 2));

@@ -305,7 +305,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * Runs a dead job again with new attempts, and reports whether the job was dead.
    *
    * @throws {ProglogError} `conflict` if the job is dead but cannot run again, for example
-   *   because its record was deleted.
+   *   because its dead letter was discarded or deleted.
    */
   async retry(
     id: JobId,
@@ -326,7 +326,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return await this.#changeJob(id, {
       action: "retry",
       send: () => this.#queues.retryJobs(selection),
-      appliesTo: ({ state }) => state === "dead",
+      appliesTo: (job) => toState(job) === "dead",
     });
   }
 

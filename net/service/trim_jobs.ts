@@ -106,9 +106,8 @@ export function addStoredJobs(
     .flatMap(({ logId }) => queues.listByLog(logId))
     .reduce((sum, { store }) => sum + countStoredJobs(store), 0);
   if (count === 0) return plan;
-  const remark =
-    `this also deletes up to ${count} delayed, retrying or blocked ${
-      count === 1 ? "job" : "jobs"
-    }, if added before that point`;
+  const remark = `this also deletes up to ${count} ${
+    count === 1 ? "job" : "jobs"
+  } in a queue's store, if added before that point`;
   return { ...plan, remarks: [...plan.remarks, remark] };
 }

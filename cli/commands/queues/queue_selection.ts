@@ -130,7 +130,8 @@ export function listLogQueues(
   const advice = {
     log,
     command: `proglog queues --topic ${log}`,
-    purpose: "each has its own queue and offsets; to list their logs",
+    purpose:
+      "each has its own queue and offsets, and only --topic covers the jobs of all; to list their logs",
   };
   const list = () => client.queues.list(log === undefined ? {} : { log });
   return withTopicWarning(client, advice, () => Array.fromAsync(list()));

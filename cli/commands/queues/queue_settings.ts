@@ -42,7 +42,7 @@ export function settingOptions() {
     .addOption(
       valueOption(
         "--retry-after <duration>",
-        "delay before the second attempt, doubled for each further one (default: the queue's setting; 1s for a new queue)",
+        "delay before the second attempt, doubled for each further one up to 1h (default: the queue's setting; 1s for a new queue)",
         parseDurationMs,
       ),
     );

@@ -6,7 +6,8 @@
  * 1. A job is held by at most one worker at a time.
  * 2. Jobs with the same key run sequentially. A job becomes ready only after
  *    its predecessor has finished, including all retries. A delayed job does
- *    not block other jobs.
+ *    not block other jobs. Jobs that ran together before the queue ordered by key
+ *    may finish their attempts.
  * 3. Workers are served round-robin, each up to its capacity.
  * 4. A job is "lost" if its worker disconnects while running it. It then
  *    becomes a "suspect", because it may have crashed the worker. A worker runs
@@ -492,8 +493,8 @@ export class JobDispatcher {
 
   /**
    * Reassigns a job to a worker that reports it is still running the job.
-   * Returns false if the job is unknown or in a passing state, or if it or another job
-   * with the same key has started elsewhere.
+   * Returns false if the job is unknown or in a passing state, or if it has started
+   * elsewhere. Unless it is inherited, no other job of its key may have started either.
    */
   claim(
     name: string,
@@ -507,8 +508,9 @@ export class JobDispatcher {
     const first = job.key === undefined ? job : this.#jobsByKey.first(job.key);
     if (job.key !== undefined && first !== job) {
       const isIdle = first?.state === "ready" || first?.state === "held";
-      if (first !== undefined && !isIdle) return false;
-      if (first !== undefined) this.#setState(first, "blocked");
+      const isProtected = job.isInherited && this.#isHolding;
+      if (first !== undefined && !isIdle && !isProtected) return false;
+      if (isIdle) this.#setState(first, "blocked");
       this.#jobsByKey.remove(job);
       this.#jobsByKey.prepend(job.key, job);
     }

@@ -219,14 +219,13 @@ function describeStoredJobs(queues: readonly QueueState[]): string[] {
   return describeDroppedJobs({ count });
 }
 
-/** Returns a remark on the waiting jobs that a change drops, unless there are none. */
+/** Returns a remark on the stored jobs that a change drops, unless there are none. */
 export function describeDroppedJobs(
   { count, isBound }: { readonly count: number; readonly isBound?: boolean },
 ): string[] {
   if (count === 0) return [];
-  const jobs = count === 1 ? "job" : "jobs";
   const amount = isBound ? `up to ${count}` : count;
-  return [`this drops ${amount} delayed, retrying or blocked ${jobs}`];
+  return [`the open jobs that this drops include ${amount} in a queue's store`];
 }
 
 function summarizeDeletedRecords(log: LogState, records: number) {

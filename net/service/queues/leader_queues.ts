@@ -14,6 +14,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Ledgers } from "../ledger/ledgers.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
@@ -22,6 +23,10 @@ import { LeaderQueue, type LeaderQueueOptions } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letters/dead_letter_writer.ts";
 import type { JobMemory } from "./dispatch/job_memory.ts";
 import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
+
+/** The time after an election within which live workers reconnect, and how often to check. */
+const RECONNECT_MS = 2_000;
+const RECONNECT_POLL_MS = 20;
 
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
@@ -154,6 +159,29 @@ export class LeaderQueues {
     this.#queues.set(key, queue);
     this.#queuesByLog.set(state.logId, logQueues.add(queue));
     return queue;
+  }
+
+  /**
+   * Resolves when the workers of a queue have reconnected after an election, or have had
+   * the time to. Only they know which jobs are running. Reports whether that time had
+   * not passed at the call.
+   */
+  async waitForWorkers(
+    state: QueueState,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { clock, scheduler } = this.#options;
+    const endMs = this.#takeoverMs + RECONNECT_MS;
+    if (clock.monotonicMs() >= endMs) return false;
+    const isAbsent = (name: string): boolean =>
+      !this.get(state)?.hasWorker(name);
+    while (
+      state.workers.keys().some(isAbsent) && clock.monotonicMs() < endMs &&
+      !signal.aborted
+    ) {
+      await sleep(scheduler, RECONNECT_POLL_MS, signal);
+    }
+    return true;
   }
 
   #getTakeoverPoint(logId: LogId): TakeoverPoint {

@@ -1,6 +1,7 @@
 /** Tests the answers about jobs through elections, on a simulated cluster. */
 import assert from "node:assert/strict";
 import { outcomeOf, ProglogError } from "../../../core/errors.ts";
+import { HOUR_MS } from "../../../core/timing/time.ts";
 import { withChangedJobs } from "../../../net/client/jobs.ts";
 import {
   runFor,
@@ -194,4 +195,88 @@ Deno.test("the error of a job that has succeeded expires with its result", async
   await runFor(world, 10_000);
   await settle(client.produce("advances the ledger's clock"));
   assert.deepEqual(await read(), [undefined, false]);
+});
+
+Deno.test("retry() rejects a dead job whose letter was discarded", async () => {
+  const { client, settle } = await start();
+  const queue = client.queue("mail");
+  const worker = queue.work((job) => job.dead("bad"), { worker: "w" });
+  await settle(queue.add("data", { id: "a" }));
+  await assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
+  await settle(worker.close());
+  const selection = { log: "mail", queue: "workers", offsets: [0] };
+  await settle(client.queues.discardJobs(selection));
+  await assert.rejects(settle(queue.retry("a")), {
+    code: "conflict",
+    message: /no unresolved dead letter/,
+  });
+});
+
+Deno.test("the ID and the error of a job that was once dead expire with its result", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { attemptsMax: 1 });
+  const worker = queue.work(({ data }) => {
+    if (data === "bad") throw new Error("bad");
+    return "sent";
+  }, { worker: "w" });
+  await settle(queue.add("bad", { id: "a" }));
+  await assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
+  await settle(queue.retry("a", { data: "good" }));
+  assert.equal(await settle(queue.waitFor("a")), "sent");
+  await settle(worker.close());
+  for (let hour = 0; hour < 26; hour++) {
+    for (const host of world.hosts.values()) host.wallOffsetMs += HOUR_MS;
+    await settle(client.produce("advances the ledger's clock"));
+  }
+  assert.equal(await settle(queue.get("a")), undefined);
+  await assert.rejects(settle(queue.waitFor("a")), { code: "not_found" });
+  const lookup = { log: "mail", queue: "workers", offset: 0 };
+  const { reason, stack } = await settle(client.queues.job(lookup));
+  assert.deepEqual([reason, stack], [undefined, undefined]);
+  assert.ok((await settle(queue.tryAdd("again", { id: "a" }))).added);
+});
+
+Deno.test("the reason of a failure names its causes, and the backoff is not below retryMs", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { retryMs: 2 * HOUR_MS });
+  const errors = [
+    new Error("fetch failed", { cause: new Error("connect ECONNREFUSED") }),
+    new Error("cannot send: timeout", { cause: new Error("timeout") }),
+    { status: 503 },
+  ];
+  const worker = queue.work(({ data }) => {
+    throw errors[data];
+  }, { worker: "w" });
+  for (const id of errors.keys()) await settle(queue.add(id, { id }));
+  await runFor(world, 1_000);
+  await settle(worker.close());
+  const jobs = await settle(Promise.all([0, 1, 2].map((id) => queue.get(id))));
+  assert.deepEqual(jobs.map(({ error }) => error), [
+    "fetch failed: connect ECONNREFUSED",
+    "cannot send: timeout",
+    '{"status":503}',
+  ]);
+  const lookup = { log: "mail", queue: "workers", offset: 0 };
+  const { dueMs, appendTimeMs } = await settle(client.queues.job(lookup));
+  assert.equal(Math.round((dueMs - appendTimeMs) / HOUR_MS), 2);
+});
+
+Deno.test("a running job is not reported as ready during an election", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail");
+  const ending = Promise.withResolvers();
+  const worker = queue.work(() => ending.promise, { worker: "w" });
+  await settle(queue.add("data", { id: "a" }));
+  await runFor(world, 1_000);
+  const states = new Set();
+  for (let round = 0; round < 5; round++) {
+    await settle(client.transferLeader());
+    for (let count = 0; count < 20; count++) {
+      states.add((await settle(queue.get("a"))).state);
+    }
+    await runFor(world, 3_000);
+  }
+  assert.deepEqual([...states], ["running"]);
+  ending.resolve();
+  await settle(worker.close());
 });

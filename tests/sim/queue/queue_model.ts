@@ -194,6 +194,11 @@ export class QueueModel {
     const blockedMax = due.length + started.length - keyCount;
     const blockedMin = due
       .filter((job) => job.failureCount === 0 && job.lossCount < 2).length;
+    // A job that was running when the order began can keep its key in memory.
+    if (started.some((job) => job.isUnordered)) {
+      assert.ok(delayed + retrying + blocked <= open.length);
+      return open.length;
+    }
     assert.equal(delayed + retrying + blocked, open.length);
     assert.ok(
       blocked >= blockedMin && blocked <= blockedMax,

@@ -39,10 +39,15 @@ export async function waitForJob(
 ): Promise<InspectedJob> {
   const { clock, consumers: { queues } } = raftGroup;
   const endMs = clock.monotonicMs() + Math.min(request.waitMs, WAIT_MAX_MS);
-  for (;;) {
+  for (let hasWaited = false;;) {
     const { inspector, job } = await findJob(raftGroup, call, request);
-    const waitMs = endMs - clock.monotonicMs();
     const state = inspector.currentQueue();
+    const mayRun = job.state < JobState.DEAD && job.state !== JobState.RUNNING;
+    if (mayRun && !hasWaited) {
+      hasWaited = await queues.waitForWorkers(state, call.signal);
+      if (hasWaited) continue;
+    }
+    const waitMs = endMs - clock.monotonicMs();
     // The wait includes the writing of a dead letter, so that the caller can retry it.
     const isUnwritten = state.deadOffsets.has(job.offset);
     const isFinal = job.state >= JobState.DEAD && !isUnwritten;

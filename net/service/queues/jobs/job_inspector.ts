@@ -469,6 +469,9 @@ export class JobInspector {
     const failure = isLastFailure && !isEarlierLetter ? stored : undefined;
     const hasOwnRecord = job.letter !== undefined ||
       (state !== JobState.DONE && state !== JobState.RESOLVED);
+    const hasExpired = job.finishedMs !== undefined && !job.isCanceled &&
+      job.result === undefined;
+    const lastReason = failure?.reason ?? (job.reason || (death?.reason ?? ""));
     const attempts = (history?.attempts ?? 0) +
       (isLastDeath ? death.attempts : job.attempts + earlierAttempts);
     return {
@@ -478,9 +481,8 @@ export class JobInspector {
       record: death?.isCorrected && !hasOwnRecord ? undefined : job.record,
       attempts,
       earlierAttempts: Math.max(0, attempts - job.attempts),
-      reason: (job.isCanceled && job.reason) ||
-        (failure?.reason ?? (job.reason || (death?.reason ?? ""))),
-      stack: failure?.stack,
+      reason: hasExpired ? "" : (job.isCanceled && job.reason) || lastReason,
+      stack: hasExpired ? undefined : failure?.stack,
     };
   }
 

@@ -69,6 +69,10 @@ export class JobListing {
     ) {
       await this.#raftGroup.consumers.queues.open(queue).waitForLetters();
     }
+    if (state !== JobState.DEAD) {
+      const { queues } = this.#raftGroup.consumers;
+      await queues.waitForWorkers(queue, inspector.context.signal);
+    }
     const jobs: Summary[] = [];
     let readBytes = 0;
     let next: PageRange | undefined;

@@ -8,6 +8,7 @@ import {
   truncateStack,
 } from "./outcome_writer.ts";
 
+/** The limit of the backoff, unless the first delay is longer. */
 const BACKOFF_MAX_MS = 3_600_000;
 
 /**
@@ -51,7 +52,7 @@ export function toOutcome(
   // The exponent is bounded, because a `retryMs` of 0 times Infinity would be NaN.
   const backoffMs = Math.min(
     retryMs * 2 ** Math.min(attemptsBefore, 32),
-    BACKOFF_MAX_MS,
+    Math.max(retryMs, BACKOFF_MAX_MS),
   );
   const dueMs = Math.ceil(clock.wallMs() + (retryAfterMs ?? backoffMs));
   return {

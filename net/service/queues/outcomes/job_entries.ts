@@ -341,17 +341,24 @@ export async function findLiveJob(
 }
 
 /**
- * Like `findLiveJob`, but also returns a job whose ID has expired and is not swept yet.
- * The ID of an old job expires when the job ends, and a caller that waits must see that.
+ * Like `findLiveJob`, but also returns a job that may have just ended. The ID of an old job
+ * expires when the job ends without an outcome entry, and a caller that waits must see that.
  */
 export async function findLastJob(
-  { replica, ledgers }: JobLedger,
+  source: JobLedger,
   { ownerId, id }: { readonly ownerId: LogId; readonly id: string },
   signal: AbortSignal,
 ): Promise<RegisteredJob | undefined> {
+  const { replica, ledgers } = source;
   if (!ledgers.has(ownerId)) return undefined;
   const entry = await ledgers.get(toIdKey(ownerId, id), signal);
-  return entry && decodeIdEntry(replica, entry);
+  const job = entry && decodeIdEntry(replica, entry);
+  if (!job || await resolveIdEntry(source, entry, signal)) return job;
+  for (const queue of listQueues(replica, job.logId)) {
+    const ended = { queue, offset: job.offset, kind: "outcome" } as const;
+    if ((await readEntry(source, ended, signal))?.isExpired) return undefined;
+  }
+  return job;
 }
 
 /** Returns the job of an ID entry, even if it has expired, unless its log is deleted. */
@@ -368,7 +375,7 @@ export function decodeIdEntry(
 
 /**
  * Returns the job of an ID entry if the ID is still known: until the entry expires, while
- * the job is open or dead, and while its outcome, last failure or death is kept.
+ * the job is open or dead, and while its outcome or last failure is kept.
  */
 export async function resolveIdEntry(
   source: JobLedger,
@@ -386,11 +393,17 @@ export async function resolveIdEntry(
     .filter((epoch) => !queues.some((queue) => queue.epoch === epoch));
   let hasEntry = false;
   for (const queue of queues) {
-    for (const kind of ["outcome", "failure", "death"] as const) {
-      const entry = await readEntry(source, { queue, offset, kind }, signal);
-      if (entry?.isExpired === false) return job;
-      hasEntry ||= entry !== undefined;
-    }
+    const read = (kind: JobEntryKind): Promise<LedgerEntry | undefined> =>
+      readEntry(source, { queue, offset, kind }, signal);
+    const outcome = await read("outcome");
+    const failure = await read("failure");
+    const death = await read("death");
+    // The entries of a death have a long life, which the job no longer needs after a retry.
+    const isRetried = death !== undefined && decodeDeath(death).isRetried;
+    const isSuperseded = isRetried && failure && decodeFailure(failure).isDead;
+    const kept = [outcome, !isSuperseded && failure, !isRetried && death];
+    if (kept.some((entry) => entry && !entry.isExpired)) return job;
+    hasEntry ||= Boolean(outcome ?? failure ?? death);
     for (const epoch of [...hasEntry ? [queue.epoch] : [], ...endedEpochs]) {
       if (await mayBeDead(source, { queue, offset, epoch }, signal)) return job;
     }

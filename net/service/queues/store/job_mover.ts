@@ -238,7 +238,7 @@ export class JobMover implements StoreView {
     this.oldestRetries.update(write);
     for (const offset of write.parked) dispatcher.finish(offset);
     for (const job of write.returned) {
-      this.#activate(job, { isInherited: false });
+      this.#activate(job, { isInherited: write.areJobsClaimed });
     }
     for (const key of write.endedChains) dispatcher.resumeKey(key);
     this.#hadChains = write.summary.chainCount > 0;
@@ -276,6 +276,11 @@ export class JobMover implements StoreView {
     for (const job of placed) {
       this.#activate(job, { isInherited: this.#hasInheritedJobs });
     }
+  }
+
+  /** Adds `JobParking.copyJobs` to a write. */
+  copyJobs(draft: Draft, jobs: readonly JobStatus[]): Promise<void> {
+    return this.#parking.copyJobs(draft, jobs);
   }
 
   /** Deletes the entries of the ended jobs among some offsets, and releases their keys. */

@@ -65,6 +65,16 @@ export class JobParking {
     }
   }
 
+  /** Stores active jobs as if their chains had released them, so that no later leader chains them. */
+  async copyJobs(draft: Draft, jobs: readonly JobStatus[]): Promise<void> {
+    const contents = await this.#readContents(draft, jobs);
+    for (const job of jobs) {
+      const content = contents.get(job.offset);
+      if (!content || !draft.write.fits(content.record.length)) continue;
+      this.#copy(draft, job, content);
+    }
+  }
+
   /** Suspends the followers of the first job of a key until that job has ended. */
   #suspendFollowers(first: JobStatus): void {
     const { dispatcher } = this.#options;
@@ -166,6 +176,10 @@ export class JobParking {
     const isChanging = followers.some((job) => this.#isChanging(job));
     const isTimed = waitsForTime(first);
     if (isChanging || (!isTimed && followers.length === 0)) return [];
+    if (this.#hasOtherGuard(draft, first)) {
+      dispatcher.keepInMemory(first.offset);
+      return [];
+    }
     if (isTimed) this.#store(draft, first, { ...content, state: "retrying" });
     else this.#copy(draft, first, content);
     const newIndex = followers.findIndex(({ origin }) => origin !== "chain");
@@ -180,6 +194,18 @@ export class JobParking {
     chains.prepend(first.key!, first.offset, known.map(({ offset }) => offset));
     this.isCreatingChain = true;
     return followers.map(({ offset }) => offset);
+  }
+
+  /**
+   * Reports whether a job has passed an open guard, as one that a worker claims can. It
+   * must not replace that guard, which is in no chain and would lose its place.
+   */
+  #hasOtherGuard({ write, chains }: Draft, first: JobStatus): boolean {
+    const guard = chains.findGuard(first.key!) ?? first.offset;
+    if (guard === first.offset) return false;
+    const row = write.store.queue.store.returned.get(guard);
+    return row?.isOpen !== false &&
+      this.#options.dispatcher.get(guard)?.origin !== "chain";
   }
 
   /** Parks a waiting job. Reports false if it ends instead, because its record is gone. */

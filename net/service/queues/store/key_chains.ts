@@ -53,6 +53,11 @@ export class KeyChains {
     return this.#chains.get(key) !== undefined;
   }
 
+  /** Returns the guard of a key's chain, if it has one. */
+  findGuard(key: string): number | undefined {
+    return this.#chains.get(key)?.guard;
+  }
+
   /** Adds a job to the end of an existing chain. */
   append(key: string, offset: number): void {
     const chain = this.#chains.get(key)!;

@@ -97,6 +97,8 @@ export class StoreWrite {
   readonly ledgerEntries: NewEntry[] = [];
   /** The jobs of other queues that the write completes. */
   readonly completed: AtomicWrite["jobs"][number][] = [];
+  /** Whether a worker may be running the jobs that return. */
+  areJobsClaimed = false;
   /** The number of pending dead letters that the write stores. */
   letterCount = 0;
   /** The records for the dead-letter log. They are the first append. */

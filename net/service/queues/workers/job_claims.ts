@@ -7,8 +7,8 @@
  *    worker loses the job.
  * 3. A run from before the job's death counts for nothing after its retry, which may have
  *    changed its data. The retry gives the job a new append time.
- * 4. A job that started before its queue ordered by key is lost if the store has an
- *    earlier job of that key, unless it has succeeded.
+ * 4. A job that started before its queue ordered by key may finish its attempt, even if
+ *    the store has an earlier job of that key. It then precedes the chain.
  */
 import type {
   JobDispatcher,
@@ -30,8 +30,9 @@ import {
   readDeath,
   readEntry,
 } from "../outcomes/job_entries.ts";
-import { CHAIN, toChainKey } from "../store/store_format.ts";
-import type { StoreWriter } from "../store/store_writer.ts";
+import type { JobMover } from "../store/job_mover.ts";
+import type { StoredJob } from "../store/store_format.ts";
+import type { Draft, StoreWriter } from "../store/store_writer.ts";
 import type { HeldJob, JobResult } from "../worker_link.ts";
 
 /** The dependencies of `JobClaims`. */
@@ -45,6 +46,7 @@ export interface JobClaimsOptions extends JobLedger {
   readonly storeWriter: StoreWriter;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
+  readonly mover: Pick<JobMover, "copyJobs">;
   /** Reports whether an operator's change of a job is being committed. */
   readonly isPinned: (offset: number) => boolean;
   /** Takes a job from its worker, and tells that worker. */
@@ -71,80 +73,80 @@ export class JobClaims {
   }
 
   /**
-   * Returns the jobs from the store for which a claim reports a success (rule 2). The
-   * result is undefined if none can be there.
+   * Makes claimed jobs active that are in the store, or would move there (rules 2 and 4).
+   * The result is undefined if there can be none.
    */
   recall(claims: readonly HeldJob[]): Promise<void> | undefined {
     const { state, dispatcher, storeWriter } = this.#options;
-    const mayWait = (offset: number): boolean =>
-      dispatcher.get(offset)?.state === "moving" ||
-      (countWaitingJobs(state.store.summary) > 0 &&
-        !isJobActive(state, offset));
-    const successes = claims.filter(({ outcome, epoch, offset }) =>
-      outcome === "done" && epoch === state.epoch && mayWait(offset)
-    );
-    if (successes.length === 0) return undefined;
-    const byOffset = new Map(successes.map((claim) => [claim.offset, claim]));
-    return storeWriter.run(async ({ write, timeSlicer }) => {
-      for (const [offset, { appendTimeMs }] of byOffset) {
-        await timeSlicer.yieldIfDue();
-        const job = await write.store.findWaiting(offset, write.signal);
-        // A blocked job may have started before its queue ordered by key.
-        const mayHaveStarted = job?.state === "retrying" ||
-          (job?.state === "blocked" && job.appendTimeMs === appendTimeMs);
-        if (mayHaveStarted) write.takeBack(job);
-      }
+    const { summary } = state.store;
+    const wanted = claims.filter(({ offset, outcome, epoch }) => {
+      if (epoch !== state.epoch) return false;
+      const job = dispatcher.get(offset);
+      const mayWait = job?.state === "moving" ||
+        (countWaitingJobs(summary) > 0 && !isJobActive(state, offset));
+      if (outcome === "done") return mayWait;
+      const mayJoinChain = job?.key !== undefined &&
+        !dispatcher.isAdmitted(offset);
+      return summary.chainCount > 0 && (mayWait || mayJoinChain);
     });
+    if (wanted.length === 0) return undefined;
+    const byOffset = new Map(wanted.map((claim) => [claim.offset, claim]));
+    return storeWriter.run((draft) =>
+      this.#planRecall(draft, byOffset.values())
+    );
+  }
+
+  async #planRecall(draft: Draft, claims: Iterable<HeldJob>): Promise<void> {
+    const { dispatcher, mover } = this.#options;
+    const { write, chains, timeSlicer } = draft;
+    const chained: JobStatus[] = [];
+    write.areJobsClaimed = true;
+    for (const claim of claims) {
+      await timeSlicer.yieldIfDue();
+      const active = dispatcher.get(claim.offset);
+      if (active === undefined) {
+        const job = await write.store.findWaiting(claim.offset, write.signal);
+        if (job && this.#mayBeHeld(job, claim)) write.takeBack(job);
+      } else if (active.key !== undefined && await chains.load(active.key)) {
+        if (!dispatcher.isAdmitted(claim.offset)) chained.push(active);
+      }
+    }
+    await mover.copyJobs(draft, chained);
+  }
+
+  /** Reports whether a claim entitles its worker to a job that waits in the store. */
+  #mayBeHeld(job: StoredJob, claim: HeldJob): boolean {
+    const isSuccess = claim.outcome === "done";
+    if (job.state !== "blocked") return job.state === "retrying" && isSuccess;
+    if (job.appendTimeMs !== claim.appendTimeMs) return false;
+    return isSuccess ||
+      (!this.#options.takeover.isOver && claim.attempt > job.attempts);
   }
 
   /**
-   * Returns the claimed jobs that are lost for a reason that only a lookup shows. The
-   * result is undefined if no claim needs one.
+   * Returns the jobs for which a claim reports a success, but that were canceled or are
+   * dead. The result is undefined if no claim reports the success of a job that has ended.
    */
   findOverruled(claims: readonly HeldJob[]): Promise<Set<number>> | undefined {
-    const { state, dispatcher } = this.#options;
-    const { ended = [], unchecked = [] } = Object.groupBy(claims, (claim) => {
-      const { offset, outcome, epoch } = claim;
-      if (outcome === "done") {
-        const hasEnded = epoch === state.epoch && !this.#isActive(offset);
-        return hasEnded ? "ended" : "other";
-      }
-      const mayFollowChain = state.store.summary.chainCount > 0 &&
-        dispatcher.get(offset)?.key !== undefined &&
-        !dispatcher.isAdmitted(offset);
-      return mayFollowChain ? "unchecked" : "other";
-    });
-    if (ended.length + unchecked.length === 0) return undefined;
-    return Promise.all([
-      this.#selectFailed(ended),
-      this.#selectChained(unchecked),
-    ]).then((offsets) => new Set(offsets.flat()));
+    const offsets = claims
+      .filter(({ outcome, epoch }) =>
+        outcome === "done" && epoch === this.#options.state.epoch
+      )
+      .map(({ offset }) => offset).filter((offset) => !this.#isActive(offset));
+    return offsets.length === 0 ? undefined : this.#selectFailed(offsets);
   }
 
-  /** Returns the offsets of the active jobs whose keys have a chain (rule 4). */
-  async #selectChained(claims: readonly HeldJob[]): Promise<number[]> {
-    const { dispatcher, storeWriter: { store }, signal } = this.#options;
-    const chained: number[] = [];
-    for (const { offset } of claims) {
-      const key = dispatcher.get(offset)?.key;
-      const chain = key && await store.find(toChainKey(key), CHAIN, signal);
-      if (chain && !dispatcher.isAdmitted(offset)) chained.push(offset);
-    }
-    return chained;
-  }
-
-  /** Returns the offsets of the ended jobs that were canceled or are dead. */
-  async #selectFailed(claims: readonly HeldJob[]): Promise<number[]> {
+  async #selectFailed(offsets: readonly number[]): Promise<Set<number>> {
     const { state: queue, signal } = this.#options;
-    const failed: number[] = [];
-    for (const { offset } of claims) {
+    const failed = new Set<number>();
+    for (const offset of offsets) {
       const job = { queue, offset, kind: "outcome" } as const;
       const outcome = await readEntry(this.#options, job, signal);
       const hasFailed = outcome === undefined
         ? queue.deadOffsets.has(offset) ||
           (await readDeath(this.#options, job, signal))?.isRetried === false
         : decodeOutcome(outcome).result === undefined;
-      if (hasFailed) failed.push(offset);
+      if (hasFailed) failed.add(offset);
     }
     return failed;
   }

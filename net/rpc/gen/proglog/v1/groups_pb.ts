@@ -729,7 +729,7 @@ export type DeleteGroupsResponse = Message<"proglog.v1.DeleteGroupsResponse"> & 
   active: string[];
 
   /**
-   * The number of delayed, retrying or blocked records that the deleted share groups drop.
+   * The number of open records that the deleted share groups drop from their stores.
    *
    * @generated from field: uint64 waiting_count = 5;
    */

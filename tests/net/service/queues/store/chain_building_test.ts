@@ -143,21 +143,41 @@ testQueue(
   },
 );
 
-testQueue(
-  "a running job is lost if a new order by key puts it behind a stored one",
-  async (f) => {
-    const first = await f.join("a", { capacity: 2 });
-    await f.add(2, { key: "k" });
-    await f.time.until(() => first.jobs.length === 2);
-    await f.settle("a", [first.jobs[0]], "retry", { retryAfterMs: DAY_MS });
-    await f.time.until(() => countWaiting(f) === 1);
-    await setKeyOrder(f, true);
-    const again = await f.join("a", { holding: [first.jobs[1]] });
-    assert.deepEqual(again.claims.lost, [1]);
-    await skip(f, DAY_MS);
-    assert.deepEqual(await drain(f, again), [0, 1]);
-  },
-);
+for (const isParked of [false, true]) {
+  testQueue(
+    `running jobs continue when the queue begins to order by key, ${
+      isParked ? "after" : "before"
+    } they are parked`,
+    async (f) => {
+      const first = await f.join("a", { capacity: 4 });
+      await f.add(4, { key: "k" });
+      await f.time.until(() => first.jobs.length === 4);
+      const [stored, ...holding] = first.jobs;
+      await f.settle("a", [stored], "retry", { retryAfterMs: DAY_MS });
+      await f.time.until(() => countWaiting(f) === 1);
+      await setKeyOrder(f, true);
+      await f.add(1, { key: "k" });
+      if (isParked) {
+        const other = await f.join("b");
+        await f.time.until(() => countWaiting(f) === 5);
+        await other.leave("done");
+      }
+      const again = await f.join("a", { capacity: 4, holding });
+      assert.deepEqual([again.claims.lost, again.jobs], [[], []]);
+      assert.deepEqual(await f.settle("a", holding.slice(1), "done"), []);
+      await f.settle("a", [holding[0]], "retry", { retryAfterMs: DAY_MS / 2 });
+      await f.time.run(MOVE_MS);
+      // The failed job keeps its place ahead of the new one under another leader.
+      f.lead();
+      const last = await f.join("a", { capacity: 4 });
+      await skip(f, DAY_MS / 2);
+      assert.deepEqual(await drain(f, last), [1]);
+      await skip(f, DAY_MS / 2);
+      assert.deepEqual(await drain(f, last), [0, 4]);
+      assertStoreIsEmpty(f);
+    },
+  );
+}
 
 testQueue(
   "failed jobs count as failed while a new order by key blocks them",

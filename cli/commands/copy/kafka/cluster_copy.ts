@@ -32,6 +32,7 @@ import { listImportedGroups } from "./readers.ts";
 import { readScope, type SourceScope } from "./scope.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
+import { isStateOf } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";
@@ -61,6 +62,8 @@ const DELETED =
 const RESUME_RETENTION =
   ". `proglog topics release TOPIC` resumes its retention";
 const DELETE_COPY = ", and `proglog topics delete TOPIC` deletes it";
+const COPY_NO_MORE =
+  ". No topic is left to copy, so this run can give no verdict";
 const STALE_GROUP =
   "The target has copied offsets of it that the source no longer shows, and its consumers would continue at those. If that is not intended, run `proglog groups delete` on the target";
 
@@ -128,9 +131,13 @@ export class ClusterCopy {
     const missingGroups = outages.map(({ message }): Problem => (
       { kind: "source", name: "", message, isBlocking: true }
     ));
+    const hasState = (group: string): boolean =>
+      this.metadata.topics.keys().some((topic) => isStateOf(group, topic));
     const problems = [
       ...this.scope.problems,
-      ...this.topics.flatMap((topic) => topic.listProblems({ omitsOutages })),
+      ...this.topics.flatMap((it) =>
+        it.listProblems({ omitsOutages, hasState })
+      ),
       ...this.deletions,
       ...groupProblems,
       ...this.#staleGroups,
@@ -192,7 +199,8 @@ export class ClusterCopy {
       const isBlocking = !isSwitched || names.length === 0;
       // After the switch, the target may have records that the source never had.
       const message = DELETED + (pause === "" ? "" : RESUME_RETENTION) +
-        (isSwitched ? "" : DELETE_COPY);
+        (isSwitched ? "" : DELETE_COPY) +
+        (names.length === 0 ? COPY_NO_MORE : "");
       return { kind: "topic", name, message, isBlocking };
     });
     await this.#check();
@@ -348,6 +356,7 @@ export class ClusterCopy {
         name,
         fromOffsets,
         nextOffsets,
+        copiedEnds: partitions.map((partition) => partition.nextOffset),
         unchecked,
         deleted,
         expiredOffsets: partitions.map((it) => it.verdict?.expiredOffset ?? -1),

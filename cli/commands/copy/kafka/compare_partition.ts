@@ -5,6 +5,9 @@
  * 1. It is below the source's start, or below the target's and expired there.
  * 2. The topic is compacted, and either side has a later record of its key.
  * 3. It is a tombstone of such a topic, and the other side has no value for its key.
+ *
+ * The target may have its own records from `copiedEnd` on. A record of the source that it
+ * lacks there is _uncopied_, and only a later record of the source explains it.
  */
 import { ProglogError } from "../../../../core/errors.ts";
 import { RecordScan, type Sides } from "./record_scan.ts";
@@ -25,7 +28,12 @@ export const NO_TOTALS = {
 
 type Totals = typeof NO_TOTALS;
 type Side = RecordScan["side"];
-type Orphan = { side: Side; offset: number; isTombstone: boolean };
+type Orphan = {
+  side: Side;
+  offset: number;
+  isTombstone: boolean;
+  isUncopied: boolean;
+};
 /** The orphans that are not explained yet, by the hash of their key. */
 type Orphans = Map<number, Orphan>;
 
@@ -78,7 +86,11 @@ async function compareWindow(
       totals.removedCount++;
     } else if (isOrphan && isCompacted && hasKey) {
       totals.removedCount++;
-      orphans.set(first.hashKey(), { side, offset, isTombstone });
+      const isUncopied = side === "source" && offset >= sides.copiedEnd;
+      const key = first.hashKey();
+      if (canSupersede(side, orphans.get(key))) {
+        orphans.set(key, { side, offset, isTombstone, isUncopied });
+      }
     } else {
       if (orphans.size > 0) orphans.delete(first.hashKey());
       if (source.offset === offset) {
@@ -119,14 +131,20 @@ async function dropSuperseded(
     while (orphans.size > 0) {
       if (!scan.step()) await scan.load();
       if (scan.offset === Infinity) break;
-      orphans.delete(scan.hashKey());
+      const key = scan.hashKey();
+      if (canSupersede(side, orphans.get(key))) orphans.delete(key);
     }
   }
 }
 
+/** Reports whether a later record of one side can explain an orphan of its key. */
+function canSupersede(side: Side, orphan: Orphan | undefined): boolean {
+  return side === "source" || !orphan?.isUncopied;
+}
+
 /**
- * Reads both sides again up to `end`, and throws if an orphan is a difference: a value
- * that compaction has not removed since, or a tombstone that breaks rule 3.
+ * Throws if an orphan is a difference: an uncopied record, a value that compaction has
+ * not removed since, or a tombstone that breaks rule 3. It reads both sides up to `end`.
  */
 async function checkOrphans(
   sides: Sides,
@@ -134,6 +152,11 @@ async function checkOrphans(
   end: number,
 ): Promise<void> {
   if (orphans.size === 0) return;
+  const uncopiedOffset = orphans.values().filter((it) => it.isUncopied)
+    .reduce((min, { offset }) => Math.min(min, offset), Infinity);
+  if (uncopiedOffset < Infinity) {
+    throw differ(sides, uncopiedOffset, "only the source has a record");
+  }
   const from = sides.ends.startOffset;
   let first: Orphan | undefined;
   for (const side of SIDES) {

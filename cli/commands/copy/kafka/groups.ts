@@ -14,15 +14,19 @@
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
-import { quoteForShell } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
+import { formatReset, type Position } from "./positions.ts";
 import {
   readGroups,
   type SourceGroup,
   type SourceOffset,
   toKey,
 } from "./source_groups.ts";
-import { STREAMS_TOPIC } from "./topic_messages.ts";
+import {
+  isStateOf,
+  STREAMS_DIVERGED,
+  STREAMS_TOPIC,
+} from "./topic_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
 /** A consumer group that has offsets in the copied topics. */
@@ -73,12 +77,14 @@ interface Loss {
   /** The phrase that names them. */
   readonly records: string;
   /** The position to which a reset accepts their loss. */
-  readonly resetTo: string;
+  readonly resetTo: Position["resetTo"];
 }
 
 /** A group of the source, with its offsets in the copied topics. */
 interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
   readonly planned: readonly PlannedOffset[];
+  /** Whether it is a Streams application with state. */
+  readonly hasState: boolean;
 }
 
 /** The target's response for one group. */
@@ -172,13 +178,14 @@ async function planOffsets(
     // The end of an unchecked partition may be lower than its start.
     return copied.get(topic)!.unchecked?.has(partition) ? undefined : copiedEnd;
   };
-  const omittedStates = [...metadata.topics.keys()].filter((name) =>
-    STREAMS_TOPIC.test(name) && !copied.has(name)
+  const names = [...metadata.topics.keys()].filter((it) =>
+    STREAMS_TOPIC.test(it)
   );
   return groups.map((group) => {
+    const states = names.filter((name) => isStateOf(group.name, name));
     const others = new Set([
       ...group.offsets.filter((it) => !isSelected(it)).map((it) => it.topic),
-      ...omittedStates.filter((name) => name.startsWith(`${group.name}-`)),
+      ...states.filter((name) => !copied.has(name)),
     ]);
     const planned = group.offsets.filter(isSelected)
       .map((item) => ({
@@ -186,7 +193,8 @@ async function planOffsets(
         stored: findStored(item),
         loss: findLoss(copied.get(item.topic)!, item),
       }));
-    return { ...group, planned, otherTopics: [...others].sort() };
+    const hasState = states.length > 0;
+    return { ...group, planned, hasState, otherTopics: [...others].sort() };
   }).filter(({ planned }) => planned.length > 0);
 }
 
@@ -197,13 +205,16 @@ function findLoss(
 ): Loss | undefined {
   const { fromOffset = 0, endOffset = 0 } = deleted?.[partition] ?? {};
   if (offset >= fromOffset && offset < endOffset) {
-    return { records: `the records before ${endOffset}`, resetTo: "earliest" };
+    return {
+      records: `the source's records before ${endOffset}`,
+      resetTo: "earliest",
+    };
   }
   const expiredOffset = expiredOffsets?.[partition] ?? -1;
   // A group that has read nothing has no value that a tombstone must delete.
   if (offset <= 0 || offset > expiredOffset) return undefined;
   const records = `records up to the tombstone at offset ${expiredOffset}`;
-  return { records, resetTo: `${offset}` };
+  return { records, resetTo: offset };
 }
 
 /** Imports groups. A denial rejects a whole request, so it then tries each group alone. */
@@ -293,9 +304,12 @@ function addGroup(
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
-  const hasDiverged = wasBehind || (hasMembers && isWhollyMoved) ||
-    changed.some((item) => moved.has(item));
-  if (hasDiverged) addProblem(result, { name, message: DIVERGED });
+  const hasRun = wasBehind || changed.some((item) => moved.has(item));
+  if (hasRun && group.hasState) {
+    addProblem(result, { name, message: STREAMS_DIVERGED, isBlocking: true });
+  } else if (hasRun || (hasMembers && isWhollyMoved)) {
+    addProblem(result, { name, message: DIVERGED });
+  }
   let state: CopiedGroup["state"] = moved.size > 0 ? "moved" : "current";
   if (error !== "" || waiting.length > 0 || overtaken) state = "behind";
   result.groups.push({
@@ -317,15 +331,11 @@ function describeOtherTopics(
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {
-  const { topic, partition, offset, loss } = item;
-  const reset = `proglog groups reset ${
-    quoteForShell(name)
-  } --topic ${topic} --partition ${partition} --to ${loss!.resetTo}`;
-  return `It is at offset ${offset} of ${
+  const { records, resetTo } = item.loss!;
+  const reset = formatReset({ ...item, name, resetTo });
+  return `It is at offset ${item.offset} of ${
     toKey(item)
-  }, but the target has deleted ${
-    loss!.records
-  }. Let it read them on the source, or skip them with \`${reset}\``;
+  }, but the target has deleted ${records}. Let it read them on the source, or skip all that the target has deleted with ${reset}`;
 }
 
 /** Adds a group to the history, and returns the offsets that have changed since the last call. */

@@ -5,8 +5,6 @@ import type {
   ProglogClient,
 } from "../../../../net/client/mod.ts";
 import { parseCursorName } from "../../../../net/group_cursor_names.ts";
-import { quoteForShell } from "../../../text/command_line.ts";
-import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 
 /** A group, cursor or queue, and its position in one partition. */
@@ -18,19 +16,20 @@ export interface Reader {
   readonly offset: number;
 }
 
-/** A reader, with the offset from which it continues in a new copy. */
-export interface Position extends Reader {
-  /** Whether it has yet to read records that the source no longer has. */
-  readonly skipsRecords: boolean;
-}
+/** A partition of the target. */
+export type TargetPartition = Pick<
+  PartitionCopy,
+  "topic" | "partition" | "log"
+>;
 
-/** Maximum number of positions that a remedy lists. */
-const POSITIONS_MAX = 8;
-
-/** Returns the readers of a partition, except the idle groups that only the copy has moved. */
+/**
+ * Returns the readers of a partition. It omits the idle groups that only the copy has
+ * moved, unless their offset is below `idleEnd`.
+ */
 export async function listReaders(
   target: ProglogClient,
-  { topic, partition, log }: PartitionCopy,
+  { topic, partition, log }: TargetPartition,
+  idleEnd = 0,
 ): Promise<Reader[]> {
   const cursors = await Array.fromAsync(target.cursors.list({ log: log.name }));
   if (cursors.length === 0) return [];
@@ -41,7 +40,8 @@ export async function listReaders(
   return cursors.flatMap((info) => {
     const { cursor, nextOffset } = info;
     const group = parseCursorName(cursor);
-    if (isImported(info) && !running.has(group!)) return [];
+    const isIdle = isImported(info) && !running.has(group!);
+    if (isIdle && nextOffset >= idleEnd) return [];
     const [name, isGroup] = [group ?? cursor, group !== undefined];
     return { name, isGroup, topic, partition, offset: nextOffset };
   });
@@ -78,28 +78,4 @@ export async function listUncommittedGroups(
     ({ cursor }) => parseCursorName(cursor),
   );
   return groups.filter(({ name }) => !committed.includes(name));
-}
-
-/** Returns the sentences that tell how to keep the positions of readers across a new copy. */
-export function formatPositions(readers: readonly Position[]): string {
-  if (readers.length === 0) return "";
-  const late = new Set(
-    readers.filter((it) => it.skipsRecords).map((it) => it.name),
-  );
-  const warning = late.size === 0
-    ? ""
-    : `. Only the target has records that are unread by ${
-      formatNames([...late], late.size)
-    }, so let them catch up first`;
-  const advice =
-    `${warning}. The deletion also removes the positions of its readers, so stop them first`;
-  if (readers.length > POSITIONS_MAX || readers.some((it) => !it.isGroup)) {
-    return `${advice}, and save the output of \`proglog groups describe NAME\` for each. After the copy, restore them with \`proglog groups reset\`, but not beyond the offset above`;
-  }
-  const commands = readers.map(({ name, topic, partition, offset }) =>
-    `\`proglog groups reset ${
-      quoteForShell(name)
-    } --topic ${topic} --partition ${partition} --to ${offset}\``
-  );
-  return `${advice}. After the copy, run ${commands.join(" and ")}`;
 }

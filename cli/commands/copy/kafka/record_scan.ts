@@ -20,6 +20,8 @@ export interface Sides extends Clusters, kafka.TopicPartition {
   readonly metadata: kafka.ClusterMetadata;
   readonly ends: kafka.PartitionEnds;
   readonly info: TopicInfo;
+  /** The end of the offsets that the target is known to have got from the source. */
+  readonly copiedEnd: number;
   /** Whether the source is compacted. */
   readonly isCompacted?: boolean | undefined;
 }

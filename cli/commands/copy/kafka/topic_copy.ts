@@ -32,10 +32,11 @@ import { growTarget } from "../topic_target.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
 import {
-  listReaders,
-  listUncommittedGroups,
+  listForeignPositions,
+  listPositions,
   type Position,
-} from "./readers.ts";
+} from "./positions.ts";
+import { listReaders, listUncommittedGroups } from "./readers.ts";
 import {
   BOTH_WRITTEN,
   COMPACTS_SOONER,
@@ -64,6 +65,13 @@ export async function listLogs(
   const logs = await Array.fromAsync(target.logs.list({ prefix }));
   logs.sort((a, b) => (a.partition ?? 0) - (b.partition ?? 0));
   return Map.groupBy(logs, (log) => log.topic ?? log.name);
+}
+
+/** The selection of the problems of a topic. */
+interface ProblemOptions {
+  readonly omitsOutages: boolean;
+  /** Reports whether a group is a Streams application with state. */
+  readonly hasState: (group: string) => boolean;
 }
 
 /** The copy of one topic. */
@@ -123,10 +131,10 @@ export class TopicCopy {
   }
 
   /** Returns the notices of the topic, and its first failure. */
-  listProblems({ omitsOutages }: { omitsOutages: boolean }): Problem[] {
+  listProblems(options: ProblemOptions): Problem[] {
     const { name, settings } = this;
     const notices = settings.problems.filter(({ isBlocking }) => !isBlocking);
-    const failure = this.#findFailure({ omitsOutages });
+    const failure = this.#findFailure(options);
     const isBlocking = failure !== undefined;
     const messages = isBlocking
       ? [failure]
@@ -156,7 +164,15 @@ export class TopicCopy {
     if (errorCode !== 0) throw toSourceError(errorCode, "describe the topic");
     const problem = problems.find(({ isBlocking }) => isBlocking);
     if (problem) throw new ProglogError("invalid_argument", problem.message);
-    checkOwner(logs, { sourceId, partitionCount });
+    const conflict = findOtherOwner(logs, { sourceId, partitionCount });
+    if (conflict !== undefined) {
+      this.#positions = await listForeignPositions(
+        target,
+        name,
+        logs.slice(0, partitionCount),
+      );
+      throw new ProglogError("conflict", conflict);
+    }
     if (logs.length < partitionCount) {
       const settings = { partitionCount, configs };
       const topic = await target.topics.ensure(name, settings, mode);
@@ -215,18 +231,7 @@ export class TopicCopy {
     const hasConflict = this.partitions.some(findConflict);
     for (const partition of hasConflict ? this.partitions : []) {
       if (partition.log === MISSING_LOG) continue;
-      const { commonEnd, ends: { startOffset } } = partition;
-      for (const reader of await listReaders(this.target, partition)) {
-        const offset = Math.max(
-          startOffset,
-          Math.min(reader.offset, commonEnd),
-        );
-        positions.push({
-          ...reader,
-          offset,
-          skipsRecords: offset > reader.offset,
-        });
-      }
+      positions.push(...await listPositions(this.target, partition));
     }
     this.#positions = positions;
   }
@@ -447,34 +452,34 @@ export class TopicCopy {
 
   /** Returns the message of the topic's first failure, if it has one. */
   #findFailure(
-    { omitsOutages }: { omitsOutages: boolean },
+    { omitsOutages, hasState }: ProblemOptions,
   ): string | undefined {
     const errors = this.partitions.flatMap((p) => [p.error, p.verdict?.error]);
     for (const error of [this.error, ...errors]) {
       if (error === undefined || (omitsOutages && isOutage(error))) continue;
       if (error.code !== "conflict") return error.message;
-      const positions = error === this.error ? [] : this.#positions;
-      return error.message + formatConflictRemedy(this.name, positions);
+      return error.message +
+        formatConflictRemedy(this.name, this.#positions, hasState);
     }
     return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : undefined;
   }
 }
 
-/** Throws `conflict` unless each log is a copy of the source, or is empty. */
-function checkOwner(
+/** Returns the reason for a conflict, unless each log is a copy of the source or is empty. */
+function findOtherOwner(
   logs: readonly LogInfo[],
   source: { readonly sourceId: string; readonly partitionCount: number },
-): void {
+): string | undefined {
   const fits = logs.length <= source.partitionCount;
   for (const log of logs.slice(0, source.partitionCount)) {
     const { sourceId } = readLabels(log);
     if (sourceId === source.sourceId) continue;
     if (sourceId === "" && log.nextOffset === 0 && fits) continue;
-    const reason = sourceId === ""
+    return sourceId === ""
       ? "The target has a topic or log of this name with other records or more partitions"
       : "The target is a copy of another cluster's topic, or the source has recreated it";
-    throw new ProglogError("conflict", reason);
   }
+  return undefined;
 }
 
 /** Returns the error of a partition whose clusters differ, if they do. */

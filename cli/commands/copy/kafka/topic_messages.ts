@@ -1,7 +1,8 @@
 /** Formats the remedies and the notices of one topic of a copy from Kafka. */
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
+import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { formatPositions, type Position } from "./readers.ts";
+import { formatPositions, type Position } from "./positions.ts";
 
 /** The end of the names of the topics in which Kafka Streams keeps its state. */
 export const STREAMS_TOPIC = /-(changelog|repartition)$/;
@@ -16,11 +17,17 @@ const EXCLUDE =
   ". To keep the target as it is, leave it out with `--exclude TOPIC`";
 const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
+/** The steps that give a Streams application the state, output and offsets of the source. */
+const RESET_STREAMS =
+  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. After the copy, give each group that the source lacks a position with `proglog groups reset NAME --topic OUTPUT --to earliest`";
 const RESTART_STREAMS =
-  ". For Kafka Streams, that is enough unless the application has run on the target. If it has, stop it, and also delete its state directory, its group there (`proglog groups delete`) and every topic that it has written there, so that its state, output and offsets all come from the source";
+  `. For Kafka Streams, that is enough unless the application has run on the target. If it has, ${RESET_STREAMS}`;
+/** The problem of a Streams application whose offsets on the target may not match its state. */
+export const STREAMS_DIVERGED =
+  `It has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
-  "Its retention stays paused, because it would delete records at once, or soon some that a group has not read: Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+  "Its retention stays paused, because it would delete records at once, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
@@ -32,16 +39,32 @@ export interface NoticedTopic {
   follows(kind: "settings" | "deletions"): boolean;
 }
 
+/** Reports whether a topic holds the state of the Streams application that has a group. */
+export function isStateOf(group: string, topic: string): boolean {
+  return topic.startsWith(`${group}-`) && STREAMS_TOPIC.test(topic);
+}
+
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
   topic: string,
   positions: readonly Position[],
+  hasState: (group: string) => boolean,
 ): string {
-  const remedy = START_AGAIN + formatPositions(positions);
-  // The state of such an application is valid only with all of its topics and offsets.
-  return STREAMS_TOPIC.test(topic)
-    ? remedy + RESTART_STREAMS
-    : EXCLUDE + remedy;
+  // The state of an application is valid only with all of its topics and offsets.
+  const { applications = [], others = [] } = Object.groupBy(
+    positions,
+    ({ name, isGroup }) =>
+      isGroup && hasState(name) ? "applications" : "others",
+  );
+  const remedy = START_AGAIN + formatPositions(others);
+  if (STREAMS_TOPIC.test(topic)) return remedy + RESTART_STREAMS;
+  const names = [...new Set(applications.map(({ name }) => name))];
+  const restart = names.length === 0
+    ? ""
+    : `. The state of the Streams application ${
+      formatNames(names, names.length)
+    } depends on these records, so ${RESET_STREAMS}`;
+  return EXCLUDE + remedy + restart;
 }
 
 /** Returns the ways in which the target no longer follows the source. */

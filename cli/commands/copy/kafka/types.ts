@@ -45,6 +45,8 @@ export interface CopiedTopic {
   readonly name: string;
   /** The first offset that is not copied yet, for each partition. */
   readonly nextOffsets: readonly number[];
+  /** The ends of the offsets that are known to be from the source. The default is `nextOffsets`. */
+  readonly copiedEnds?: readonly number[];
   /** The offset from which each partition is verified. The default is its start. */
   readonly fromOffsets?: readonly number[];
   /** The partitions whose ends on the target have not been checked. */

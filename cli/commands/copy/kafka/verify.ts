@@ -21,6 +21,7 @@ export type Verdict = readonly Row[];
 /** A partition to compare up to the offset `end`. */
 interface Task extends TopicPartition, Pick<CopiedTopic, "isCompacted"> {
   readonly end: number;
+  readonly copiedEnd: number;
   readonly row: Row;
 }
 
@@ -48,7 +49,8 @@ export async function verifyCopy(
       const row: Row = { topic, partition, ...NO_TOTALS, nextOffset };
       Object.assign(row, known.get(toKey(row)));
       const isCompacted = copied.isCompacted ?? false;
-      return { topic, partition, end, row, isCompacted };
+      const copiedEnd = copied.copiedEnds?.[partition] ?? end;
+      return { topic, partition, end, copiedEnd, row, isCompacted };
     })
   );
   let pending = tasks.filter(({ row, end }) =>

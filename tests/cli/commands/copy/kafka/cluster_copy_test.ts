@@ -398,6 +398,80 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "blocks if the target's compaction hides late records of the source",
+    async () => {
+      for (const value of ["late", null]) {
+        const name = `hidden-${value}`;
+        const keyed = (offset, text) =>
+          storedBatch([record(offset, "k", text)]);
+        const [partition] = source.add(name, [keyed(0, "v")]);
+        source.configs.set(name, { "cleanup.policy": "compact" });
+        assert.equal(await run(name, "release"), "can_switch");
+        // The target has compacted its own record at offset 1.
+        const { id: expectLogId } = await client.logs.describe(name);
+        await client.importBatches({
+          ...{ log: name, expectLogId, fromOffset: 1, nextOffset: 3 },
+          batches: [keyed(2, "own")],
+        });
+        partition.batches.push(keyed(1, value));
+        assert.match(
+          await run(name),
+          /^blocked\n.*was written to.* offset 1: only the source has a record\. /,
+        );
+      }
+    },
+  );
+
+  await t.step("names every reader that a new copy affects", async () => {
+    const [partition] = source.add("named", batches(0, 20));
+    source.groups.set("unmoved", new Map([["named/0", 4]]));
+    await run("named", "release");
+    await client.groups.reset("-x", { topics: ["named"], offset: 18 });
+    await client.queues.open({ topic: "named", queue: "jobs" });
+    partition.startOffset = 15;
+    partition.batches.push(...batches(20, 21));
+    await write("named");
+    const result = await run("named");
+    assert.match(result, /unread by (?=[^.]*unmoved)(?=[^.]*jobs)/);
+    assert.match(result, /reset --topic named --partition 0 --to 18 -- -x`/);
+    assert.match(result, /cursors and queues .* earliest/);
+
+    source.groups.delete("unmoved");
+    source.topics.get("named").id = "another";
+    assert.match(
+      await run("named"),
+      /recreated it.*unread by .*-x.* --to earliest -- -x`/,
+    );
+  });
+
+  await t.step(
+    "restarts a Streams application that has run on both clusters",
+    async () => {
+      const [input] = source.add("both-input", batches(0, 10));
+      const [state] = source.add("both-s-changelog", batches(0, 2));
+      source.groups.set("both", new Map([["both-input/0", 2]]));
+      await run("both-*", "release");
+      await client.groups.reset("both", { topics: ["both-input"], offset: 5 });
+      assert.equal(await run("both-*"), "can_switch");
+      source.groups.set("both", new Map([["both-input/0", 8]]));
+      assert.match(
+        await run("both-input"),
+        /^blocked\n.*both: It has run on both .*state directory/s,
+      );
+
+      for (const partition of [input, state]) {
+        partition.batches.push(...batches(partition.batches.length, 11));
+      }
+      await write("both-input");
+      await write("both-s-changelog");
+      const result = await run("both-*");
+      assert.match(result, /both-input: .*application both depends on these/);
+      assert.doesNotMatch(result, /reset both /);
+      source.groups.delete("both");
+    },
+  );
+
   await t.step("blocks while a coordinator is missing", async () => {
     const [partition] = source.add("lost-groups", batches(0, 4));
     const copy = await start("lost-groups");

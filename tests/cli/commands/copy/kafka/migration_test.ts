@@ -219,17 +219,19 @@ class Migration {
     }
     const resets = [
       ...message.matchAll(
-        /reset (\S+) --topic \S+ --partition (\d+) --to (\d+)/g,
+        /reset (\S+) --topic \S+ --partition (\d+) --to (\d+|earliest)/g,
       ),
     ];
     if (resets.length > 0 || !/positions of its readers/.test(message)) {
       const named = resets.map(([, group, index]) => `${group} ${index}`);
-      const isForeign = /with other records/.test(message);
-      if (!isForeign) assert.deepEqual(named.sort(), readers.sort(), message);
+      const omitted = readers.filter((reader) => !named.includes(reader));
+      assert.deepEqual(omitted, [], message);
     }
     await this.copy({ selection: name });
     for (const [, group, index, offset] of resets) {
-      await this.#listPartitions(name)[index].commit(group, Number(offset));
+      const partition = this.#listPartitions(name)[index];
+      const { start } = await partition.readTarget();
+      await partition.commit(group, offset === "earliest" ? start : +offset);
     }
   }
 

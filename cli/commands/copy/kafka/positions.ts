@@ -1,0 +1,100 @@
+/** Finds the positions that readers need in a new copy of a topic, and tells how to set them. */
+import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
+import { formatCommand } from "../../../text/command_line.ts";
+import { formatNames } from "../../../text/names.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+import { listReaders, type Reader } from "./readers.ts";
+
+/** A reader, with the position from which it continues in a new copy. */
+export interface Position extends Reader {
+  readonly resetTo: number | "earliest";
+  /** Whether it has yet to read records that the source does not have. */
+  readonly skipsRecords: boolean;
+}
+
+/** Maximum number of commands that a remedy lists. */
+const COMMANDS_MAX = 8;
+const NEW_CURSORS =
+  ". Its cursors and queues are created again by their consumers, which must start at the earliest offset";
+
+/** Returns the positions of the readers of a partition whose clusters differ. */
+export async function listPositions(
+  target: ProglogClient,
+  partition: PartitionCopy,
+): Promise<Position[]> {
+  const { commonEnd, log, ends: { startOffset } } = partition;
+  // A group that has not moved gets its offset again, but not the records that the source lacks.
+  const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
+  return (await listReaders(target, partition, idleEnd)).map((reader) => {
+    const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
+    return { ...reader, resetTo, skipsRecords: resetTo > reader.offset };
+  });
+}
+
+/** Returns the positions of the readers of a topic that has no record in common with the source. */
+export async function listForeignPositions(
+  target: ProglogClient,
+  topic: string,
+  logs: readonly LogInfo[],
+): Promise<Position[]> {
+  const positions: Position[] = [];
+  for (const [partition, log] of logs.entries()) {
+    for (const reader of await listReaders(target, { topic, partition, log })) {
+      const skipsRecords = reader.offset < log.nextOffset;
+      positions.push({ ...reader, resetTo: "earliest", skipsRecords });
+    }
+  }
+  return positions;
+}
+
+/** Formats the command that moves a group in one partition. */
+export function formatReset(
+  { name, topic, partition, resetTo }: Pick<
+    Position,
+    "name" | "topic" | "partition" | "resetTo"
+  >,
+): string {
+  const options = { topic, partition: `${partition}`, to: `${resetTo}` };
+  return `\`${formatCommand("groups reset", [name], options)}\``;
+}
+
+/** Returns the sentences that tell how to keep the positions of readers across a new copy. */
+export function formatPositions(readers: readonly Position[]): string {
+  if (readers.length === 0) return "";
+  const late = new Set(
+    readers.filter((it) => it.skipsRecords).map((it) => it.name),
+  );
+  const warning = late.size === 0
+    ? ""
+    : `. Only the target has records that are unread by ${
+      formatNames([...late], late.size)
+    }, so let them catch up first`;
+  const groups = readers.filter(({ isGroup }) => isGroup);
+  const advice =
+    `${warning}. The deletion also removes the positions of its readers, so stop them first${
+      groups.length < readers.length ? NEW_CURSORS : ""
+    }`;
+  if (groups.length === 0) return advice;
+  if (groups.length > COMMANDS_MAX) {
+    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. After the copy, restore the offsets with \`proglog groups reset\`, but ${
+      describeBound(groups)
+    }`;
+  }
+  const commands = groups.map(formatReset).join(" and ");
+  return `${advice}. After the copy, no group may be beyond the offsets that are known to be equal, so run ${commands}`;
+}
+
+/** Says how far the resets of many groups may go. */
+function describeBound(groups: readonly Position[]): string {
+  const bounds = new Map<number, Position["resetTo"]>();
+  for (const { partition, offset, resetTo } of groups) {
+    if (resetTo === "earliest" || resetTo < offset) {
+      bounds.set(partition, resetTo);
+    }
+  }
+  if (bounds.size === 0) return "not beyond the saved ones";
+  const limits = [...bounds].map(([partition, to]) =>
+    `${to} in partition ${partition}`
+  );
+  return `not beyond ${limits.join(", ")}`;
+}

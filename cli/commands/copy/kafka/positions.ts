@@ -8,6 +8,8 @@ import { listReaders, type Reader } from "./readers.ts";
 /** A reader, with the position from which it continues in a new copy. */
 export interface Position extends Reader {
   readonly resetTo: number | "earliest";
+  /** The highest position in its partition that skips nothing, however far it reads meanwhile. */
+  readonly limit: Position["resetTo"];
   /** Whether it has yet to read records that the source does not have. */
   readonly skipsRecords: boolean;
 }
@@ -27,7 +29,8 @@ export async function listPositions(
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
   return (await listReaders(target, partition, idleEnd)).map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
-    return { ...reader, resetTo, skipsRecords: resetTo > reader.offset };
+    const skipsRecords = resetTo > reader.offset;
+    return { ...reader, resetTo, limit: commonEnd, skipsRecords };
   });
 }
 
@@ -41,7 +44,8 @@ export async function listForeignPositions(
   for (const [partition, log] of logs.entries()) {
     for (const reader of await listReaders(target, { topic, partition, log })) {
       const skipsRecords = reader.offset < log.nextOffset;
-      positions.push({ ...reader, resetTo: "earliest", skipsRecords });
+      const resetTo = "earliest";
+      positions.push({ ...reader, resetTo, limit: resetTo, skipsRecords });
     }
   }
   return positions;
@@ -76,25 +80,19 @@ export function formatPositions(readers: readonly Position[]): string {
     }`;
   if (groups.length === 0) return advice;
   if (groups.length > COMMANDS_MAX) {
-    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. After the copy, restore the offsets with \`proglog groups reset\`, but ${
-      describeBound(groups)
+    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. After the copy, restore the offsets with \`proglog groups reset\`, but not beyond ${
+      formatLimits(groups)
     }`;
   }
   const commands = groups.map(formatReset).join(" and ");
   return `${advice}. After the copy, no group may be beyond the offsets that are known to be equal, so run ${commands}`;
 }
 
-/** Says how far the resets of many groups may go. */
-function describeBound(groups: readonly Position[]): string {
-  const bounds = new Map<number, Position["resetTo"]>();
-  for (const { partition, offset, resetTo } of groups) {
-    if (resetTo === "earliest" || resetTo < offset) {
-      bounds.set(partition, resetTo);
-    }
-  }
-  if (bounds.size === 0) return "not beyond the saved ones";
-  const limits = [...bounds].map(([partition, to]) =>
-    `${to} in partition ${partition}`
-  );
-  return `not beyond ${limits.join(", ")}`;
+/** Formats the limit of each partition, as in "5 in partitions 0, 2; 7 in partition 1". */
+function formatLimits(groups: readonly Position[]): string {
+  return [...Map.groupBy(groups, ({ limit }) => limit)].map(([limit, list]) => {
+    const partitions = [...new Set(list.map(({ partition }) => partition))];
+    const noun = partitions.length === 1 ? "partition" : "partitions";
+    return `${limit} in ${noun} ${partitions.join(", ")}`;
+  }).join("; ");
 }

@@ -472,6 +472,23 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "limits the resets of many groups, which may read on",
+    async () => {
+      const [partition] = source.add("many", batches(0, 5), batches(0, 7));
+      await run("many", "release");
+      for (let n = 0; n < 5; n++) {
+        await client.groups.reset(`many${n}`, { topics: ["many"], offset: 3 });
+      }
+      partition.batches.push(...batches(5, 6));
+      await write("many");
+      assert.match(
+        await run("many"),
+        /not beyond 5 in partition 0; 7 in partition 1$/,
+      );
+    },
+  );
+
   await t.step("blocks while a coordinator is missing", async () => {
     const [partition] = source.add("lost-groups", batches(0, 4));
     const copy = await start("lost-groups");

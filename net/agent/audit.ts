@@ -20,6 +20,7 @@ import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";
 import type { Scheduler } from "../../core/env.ts";
+import { Queues } from "../rpc/gen/proglog/v1/queues_pb.ts";
 
 const LINES_PER_SECOND = 10;
 
@@ -206,7 +207,7 @@ function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
 
 /**
  * Returns the fields of a request in their protobuf JSON form, except `key`,
- * which is secret, and an archive's address that may contain credentials.
+ * which is secret, the data of a job, and an archive's address that may contain credentials.
  */
 function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };
@@ -214,6 +215,9 @@ function requestFields({ method, request }: AuditedChange): LogFields {
   const bytes = getCodec(method).encodeRequest(request);
   const message = fromBinary(method.input, bytes);
   const { key: _, ...fields } = toJson(method.input, message) as LogFields;
+  if (method === Queues.method.retryJobs && "value" in fields) {
+    Object.assign(fields, { value: "redacted" });
+  }
   if (/[@?]/.test(JSON.stringify(fields["archive"] ?? ""))) {
     return { archive: "redacted" };
   }

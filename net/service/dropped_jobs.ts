@@ -10,6 +10,12 @@ import type { Call } from "./types.ts";
 /** Maximum number of records that a plan reads from a store in order to be exact. */
 const SCANNED_RECORDS_MAX = 500_000;
 
+/** A queue, and the offset at which a reset starts it again. */
+interface QueueMove {
+  readonly queue: QueueState;
+  readonly toOffset: number;
+}
+
 /** The number of open jobs in a store that a reset drops. */
 export interface DroppedJobs {
   readonly count: number;
@@ -25,11 +31,7 @@ export interface DroppedJobs {
 export async function planDroppedJobs(
   raftGroup: RaftGroup,
   call: Call,
-  { queue, toOffset, isReplay }: {
-    readonly queue: QueueState;
-    readonly toOffset: number;
-    readonly isReplay: boolean;
-  },
+  { queue, toOffset, isReplay }: QueueMove & { readonly isReplay: boolean },
 ): Promise<DroppedJobs> {
   const dropped = await countJobsBelow(raftGroup, call, { queue, toOffset });
   if (!isReplay || dropped.count === 0) return dropped;
@@ -45,24 +47,30 @@ export async function planDroppedJobs(
 }
 
 async function countJobsBelow(
+  raftGroup: RaftGroup,
+  call: Call,
+  move: QueueMove,
+): Promise<DroppedJobs> {
+  const { queue, toOffset } = move;
+  const total = countStoredJobs(queue.store);
+  if (toOffset >= queue.finished.end) return { count: total, isBound: false };
+  const offsets = await listStoredJobsBelow(raftGroup, call, move);
+  return offsets === undefined
+    ? { count: Math.min(total, toOffset), isBound: true }
+    : { count: offsets.size, isBound: false };
+}
+
+/** Returns the offsets of the open stored jobs before a queue's new start, unless its store is too large. */
+export async function listStoredJobsBelow(
   { replica, scheduler, timeSlicer }: RaftGroup,
   { signal }: Call,
-  { queue, toOffset }: {
-    readonly queue: QueueState;
-    readonly toOffset: number;
-  },
-): Promise<DroppedJobs> {
-  const total = countStoredJobs(queue.store);
-  if (total === 0 || toOffset === 0) {
-    return { count: 0, isBound: false };
-  }
-  if (toOffset >= queue.finished.end) return { count: total, isBound: false };
+  { queue, toOffset }: QueueMove,
+): Promise<Set<number> | undefined> {
+  const offsets = new Set<number>();
+  if (countStoredJobs(queue.store) === 0 || toOffset === 0) return offsets;
   const store = new JobStore(replica, queue);
   const end = await store.waitForEnd(scheduler);
-  if ((store.log?.countRecords(0) ?? 0) > SCANNED_RECORDS_MAX) {
-    return { count: Math.min(total, toOffset), isBound: true };
-  }
-  const offsets = new Set<number>();
+  if ((store.log?.countRecords(0) ?? 0) > SCANNED_RECORDS_MAX) return undefined;
   const records = store.scan({ from: 0, end }, { signal, timeSlicer });
   for await (const { key, value } of records) {
     if (!key.startsWith(KEY_KINDS.job)) continue;
@@ -72,5 +80,5 @@ async function countJobsBelow(
     if (hasEnded) offsets.delete(offset);
     else if (offset < toOffset) offsets.add(offset);
   }
-  return { count: offsets.size, isBound: false };
+  return offsets;
 }

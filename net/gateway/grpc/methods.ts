@@ -101,16 +101,28 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Consumers.method.deleteCursor, cursors.delete),
 
     ...workerMethods(service),
-    binder.unary(Queues.method.putQueue, queues.put, PUT_QUEUE_BYTES_MAX),
+    binder.unary(Queues.method.putQueue, queues.put, JOB_REQUEST_BYTES_MAX),
     binder.unary(Queues.method.pauseQueue, queues.pause),
     binder.unary(Queues.method.resumeQueue, queues.resume),
     binder.unary(Queues.method.listQueues, queues.list),
     binder.unary(Queues.method.listJobs, queues.listJobs),
     binder.unary(Queues.method.getJob, queues.getJob),
-    binder.unary(Queues.method.retryJobs, queues.retryJobs),
-    binder.unary(Queues.method.discardJobs, queues.discardJobs),
+    binder.unary(
+      Queues.method.retryJobs,
+      queues.retryJobs,
+      JOB_REQUEST_BYTES_MAX,
+    ),
+    binder.unary(
+      Queues.method.discardJobs,
+      queues.discardJobs,
+      JOB_REQUEST_BYTES_MAX,
+    ),
     binder.unary(Queues.method.requeueLetters, queues.requeueLetters),
-    binder.unary(Queues.method.putSchedule, service.schedules.put),
+    binder.unary(
+      Queues.method.putSchedule,
+      service.schedules.put,
+      JOB_REQUEST_BYTES_MAX,
+    ),
     binder.unary(Queues.method.listSchedules, service.schedules.list),
     binder.unary(Queues.method.runSchedule, service.schedules.run),
 
@@ -321,8 +333,8 @@ class Binder {
 
 /** Maximum size of a Fetch request. It fits a position in 10,000 partitions. */
 const FETCH_REQUEST_BYTES_MAX = 384 * 1024;
-/** Maximum size of a PutQueue request, which may import a job with its record. */
-const PUT_QUEUE_BYTES_MAX = STORED_RECORD_BYTES_MAX + SMALL_REQUEST_BYTES_MAX;
+/** Maximum size of a request that may have a job's record, or the IDs of 1,000 jobs. */
+const JOB_REQUEST_BYTES_MAX = STORED_RECORD_BYTES_MAX + SMALL_REQUEST_BYTES_MAX;
 
 /**
  * Returns the handlers of the methods of TopicRecords. Records pass through in

@@ -13,6 +13,7 @@ export const ENTRY_KINDS = {
   jobId: "j",
   outcome: "o",
   replacedJob: "r",
+  resetHistory: "e",
   schedule: "s",
 } as const;
 

@@ -40,6 +40,12 @@ Deno.test("the audit file has denials and changes, but no keys, reads or dry run
       await root.cursors.reset({ ...cursor, start: "latest" }, "dry_run");
       await root.cursors.reset({ ...cursor, start: "latest" });
       await root.cursors.delete(cursor);
+      const retry = root.queues.retryJobs({
+        queue: "q",
+        offsets: [0],
+        value: "secret",
+      });
+      await assert.rejects(retry, { code: "not_found" });
       const text = Deno.readTextFileSync(auditFile);
       const written = text.trim().split("\n").map((line) => JSON.parse(line));
       assert.deepEqual(
@@ -55,9 +61,11 @@ Deno.test("the audit file has denials and changes, but no keys, reads or dry run
           ["act", "root", "RemoveNode"],
           ["act", "root", "Consumers.Reset"],
           ["act", "root", "Consumers.DeleteCursor"],
+          ["act", "root", "Queues.RetryJobs"],
         ],
       );
       assert.equal(written[1].beforeOffset, "1");
+      assert.equal(written.at(-1).value, "redacted");
       assert.match(written[3].outcome, /^Cannot /);
       assert.ok(!text.includes(key), "the key is in the audit file");
       assert.ok(lines.some((line) => /denied a call .*nobody/.test(line)));

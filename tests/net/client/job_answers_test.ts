@@ -280,3 +280,82 @@ Deno.test("a running job is not reported as ready during an election", async () 
   ending.resolve();
   await settle(worker.close());
 });
+
+Deno.test("jobs without a result keep their endings and attempts through resets", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { retryMs: 1 });
+  const name = { log: "mail", queue: "workers" };
+  const reset = () =>
+    settle(
+      client.cursors.reset({ log: "mail", cursor: "workers", start: "latest" }),
+    );
+  const run = async (jobs) => {
+    await settle(queue.addBulk(jobs));
+    const worker = client.work({ ...name, worker: "w" });
+    const running = worker.run(({ attempt }) => {
+      if (attempt < 3) throw new Error("busy");
+    });
+    await runFor(world, 3_000);
+    await settle(Promise.all([worker.close(), running]));
+  };
+  await run([{ id: "a", data: 0 }, { id: "b", data: 1, delayMs: HOUR_MS }, {
+    id: "c",
+    data: 2,
+  }]);
+  assert.equal((await settle(queue.get("a"))).attempts, 3);
+  await settle(queue.add(3, { id: "d" }));
+  await reset();
+  await run([{ id: "e", data: 4 }]);
+  await reset();
+  await settle(client.queues.open({ topic: "mail", queue: "workers" }));
+  const jobs = await settle(
+    Promise.all([..."abcde"].map((id) => queue.get(id))),
+  );
+  assert.deepEqual(jobs.map(({ state, attempts }) => `${state} ${attempts}`), [
+    "done 3",
+    "canceled 0",
+    "done 3",
+    "canceled 0",
+    "done 3",
+  ]);
+});
+
+Deno.test("a job can be corrected with much data, which a reset does not replace by the old", async () => {
+  const { client, settle } = await start();
+  const queue = client.queue("mail");
+  const worker = queue.work((job) => job.dead("bad"), { worker: "w" });
+  await settle(queue.add("wrong", { id: "a" }));
+  await assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
+  await settle(worker.close());
+  assert.ok(await settle(queue.retry("a", { data: "x".repeat(500_000) })));
+  await settle(
+    client.cursors.reset({ log: "mail", cursor: "workers", start: "latest" }),
+  );
+  const { state, data } = await settle(queue.get("a"));
+  assert.deepEqual([state, data], ["canceled", undefined]);
+});
+
+Deno.test("the letters of a deleted topic are not those of its successor's jobs", async () => {
+  const { client, settle } = await start();
+  const name = { log: "mail", queue: "workers" };
+  for (const id of ["old", "new"]) {
+    if (id === "new") await settle(client.topics.delete("mail"));
+    const queue = client.queue("mail");
+    const worker = queue.work((job) => id === "old" ? job.dead("bad") : 1, {
+      worker: id,
+    });
+    await settle(queue.add(id, { id }));
+    await settle(
+      queue.waitFor(id).catch(({ code }) => assert.equal(code, "conflict")),
+    );
+    await settle(worker.close());
+  }
+  const [{ reason }] = await settle(
+    Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
+  );
+  assert.match(reason, /earlier or another topic\) bad$/);
+  const { changed } = await settle(
+    client.queues.retryJobs({ ...name, offsets: [0] }),
+  );
+  assert.deepEqual(changed, []);
+});

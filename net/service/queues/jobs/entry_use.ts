@@ -12,11 +12,15 @@ import {
   readDeath,
   resolveIdEntry,
 } from "../outcomes/job_entries.ts";
+import { parseHistoryKey } from "../outcomes/reset_history.ts";
+
+type JobEntryKey = NonNullable<ReturnType<typeof parseEntryKey>>;
 
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
  * ending other than a success of a job that can still be found, and would seem done.
- * The mark of a replaced job stays while a new queue could read the job's record.
+ * The mark of a replaced job stays while a new queue could read the job's record, and
+ * the history of a queue's resets while it describes a record.
  */
 export async function isEntryInUse(
   raftGroup: RaftGroup,
@@ -28,9 +32,9 @@ export async function isEntryInUse(
   }
   const replaced = parseReplacedKey(entry.key);
   if (replaced !== undefined) return isRecordKept(raftGroup, entry, replaced);
-  const key = parseEntryKey(entry.key);
+  const key = parseEntryKey(entry.key) ?? parseHistoryKey(entry.key);
   if (key === undefined) return false;
-  const { kind, partition, offset, epoch, name } = key;
+  const { partition, name } = key;
   const { replica } = raftGroup;
   const logId = replica.topics.findByLog(entry.ownerId)?.topic
     .logIds[partition];
@@ -38,6 +42,8 @@ export async function isEntryInUse(
   if (log === undefined) return false;
   const queue = replica.queues.get({ logId: log.id, name });
   if (queue === undefined) return false;
+  if (!("kind" in key)) return queue.store.startOffset > log.startOffset;
+  const { kind, offset, epoch } = key as JobEntryKey;
   const hasRecord = offset >= log.startOffset;
   const isCurrent = queue.epoch === epoch;
   if (kind === "outcome") {

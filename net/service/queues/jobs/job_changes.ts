@@ -293,11 +293,25 @@ export class JobChange {
       );
     }
     for (const offset of request.isLetter ? [] : missing) {
-      if (await inspector.findOpenJob(offset) === undefined) continue;
+      const reason = await this.#explainMissing(offset);
+      if (reason === undefined) continue;
       missing.delete(offset);
-      this.#skip(offset, "another request has just retried it");
+      this.#skip(offset, reason);
     }
     this.#skipMissing(missing);
+  }
+
+  /** Returns why a job is not dead, if it was dead before. */
+  async #explainMissing(offset: number): Promise<string | undefined> {
+    if (await this.#inspector.findOpenJob(offset) !== undefined) {
+      return "another request has just retried it";
+    }
+    const { queue } = this.#inspector;
+    const { signal } = this.#options.call;
+    const death = await readDeath(this.#raftGroup, { queue, offset }, signal);
+    return death?.letter === undefined || queue.deadOffsets.has(offset)
+      ? undefined
+      : "it has no unresolved dead letter, which was discarded or deleted";
   }
 
   /** Changes the dead jobs of a share group, and removes their offsets from `missing`. */
@@ -405,9 +419,13 @@ export class JobChange {
       ? this.#inspector.getUnindexedEnd(deadLetterLog)
       : 0;
     for await (const { letter } of deadLetterLog.scanUnresolved(0, end)) {
-      if (letter?.queue !== queue.name || !unindexed.delete(letter.offset)) {
+      if (letter?.queue !== queue.name || !unindexed.has(letter.offset)) {
         continue;
       }
+      if (await this.#inspector.isForeignLetter(deadLetterLog, letter)) {
+        continue;
+      }
+      unindexed.delete(letter.offset);
       yield letter;
       if (unindexed.size === 0) return;
     }

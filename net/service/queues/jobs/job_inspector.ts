@@ -48,6 +48,7 @@ import {
   type RegisteredJob,
   type StoredDeath,
 } from "../outcomes/job_entries.ts";
+import { findEndingEpoch } from "../outcomes/reset_history.ts";
 import { KeyBlockers } from "./key_blockers.ts";
 import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
 import {
@@ -387,31 +388,58 @@ export class JobInspector {
       : undefined;
   }
 
-  /** Describes a job before the queue's start. It may have ended before a reset. */
+  /** Describes a job before the queue's start. It may have ended before a reset. Throws `not_found`. */
   async #describeSkippedJob(job: InspectedJob): Promise<InspectedJob> {
     const { offset } = job;
-    for (const { epoch } of this.#registered?.get(offset)?.queues ?? []) {
-      const earlier = {
-        queue: { ...this.queue, epoch },
-        offset,
-        kind: "outcome",
-      } as const;
-      const outcome = await readEntry(
-        this.#raftGroup,
-        earlier,
-        this.#call.signal,
-      );
-      const death = await readDeath(
-        this.#raftGroup,
-        earlier,
-        this.#call.signal,
-      );
+    const [raftGroup, { queue }, { signal }] = [
+      this.#raftGroup,
+      this,
+      this.#call,
+    ];
+    const ending = await findEndingEpoch(raftGroup, { queue, offset }, signal);
+    const epochs = new Set([
+      ...typeof ending === "number" ? [ending] : [],
+      ...this.#registered?.get(offset)?.queues.map(({ epoch }) => epoch) ?? [],
+    ]);
+    for (const epoch of epochs) {
+      const earlier = { queue: { ...queue, epoch }, offset };
+      const read = (kind: "outcome" | "failure") =>
+        readEntry(raftGroup, { ...earlier, kind }, signal);
+      const outcome = await read("outcome");
+      const death = await readDeath(raftGroup, earlier, signal);
       if (outcome) return addEarlierDeath(addOutcome(job, outcome), death);
       if (death?.isRetried === false) {
         return await this.#describeDeath(job, death);
       }
+      const entry = epoch === ending ? await read("failure") : undefined;
+      const failure = entry && decodeFailure(entry);
+      if (failure && !failure.isDead) {
+        job = { ...job, attempts: failure.attempts, reason: failure.reason };
+      }
+      job = addEarlierDeath(job, death);
+      if (epoch === ending) return job;
     }
-    return { ...job, isCanceled: true, reason: SKIPPED_REASON };
+    if (ending !== "unknown") {
+      return { ...job, isCanceled: true, reason: SKIPPED_REASON };
+    }
+    throw new ProglogError(
+      "not_found",
+      `Cannot tell whether job ${offset} has run: the queue was reset while too many jobs were waiting`,
+      { details: { offset, ...this.#registered && { kind: "unknown_job" } } },
+    );
+  }
+
+  /** Reports whether a letter is that of another job than the one at its offset, as after the topic was recreated. */
+  async isForeignLetter(
+    deadLetterLog: DeadLetterLog,
+    letter: StoredDeadLetter,
+  ): Promise<boolean> {
+    if (letter.letterOffset >= this.getUnindexedEnd(deadLetterLog)) {
+      return false;
+    }
+    const scanned = await this.read(letter.offset);
+    const job = scanned && await deadLetterLog.readJob(letter);
+    return !!scanned && !!job && !isSameJob(job, scanned.record);
   }
 
   async #readDeath(offset: number): Promise<StoredDeath | undefined> {

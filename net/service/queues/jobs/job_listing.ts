@@ -31,6 +31,9 @@ const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
 const RECENT_ENTRIES_MAX = 10_000;
 const RECENT_BYTES_MAX = 32 * 1024 * 1024;
 
+/** The start of the reason of a letter that is not that of the job at its offset. */
+const FOREIGN_PREFIX = "(a job of an earlier or another topic) ";
+
 /** A visited record, and its job if that belongs in the listing. */
 interface Visit {
   /** The range of a page that starts with this record. */
@@ -200,9 +203,14 @@ export class JobListing {
       { from: 0, end: deadLetterLog.log.stableOffset };
     for await (const entry of deadLetterLog.scanUnresolved(from, end)) {
       const { offset, sizeBytes, letter } = entry;
-      const job = letter?.queue === this.#inspector.queue.name
+      let job = letter?.queue === this.#inspector.queue.name
         ? await describeDeadJob(deadLetterLog, letter)
         : undefined;
+      if (
+        job && await this.#inspector.isForeignLetter(deadLetterLog, letter!)
+      ) {
+        job = { ...job, reason: FOREIGN_PREFIX + job.reason };
+      }
       yield { range: { from: offset, end }, sizeBytes, job };
     }
   }

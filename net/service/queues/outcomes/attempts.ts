@@ -58,6 +58,7 @@ export function toOutcome(
   return {
     kind: "retry",
     ...failure,
+    isFailure: !isPostponed,
     dueMs: Math.min(dueMs, Number.MAX_SAFE_INTEGER),
   };
 }

@@ -34,6 +34,8 @@ export type JobOutcome =
     readonly cancelReason?: string | undefined;
     /** The number of attempts of a canceled job, including one that has just ended. */
     readonly cancelAttempts?: number;
+    /** Whether a retry follows a failed attempt. */
+    readonly isFailure?: boolean;
     /** Set if the job had ended before its entry could be written. */
     isLate?: true;
     /** Set once an atomic write has completed the job with this outcome. */
@@ -184,8 +186,8 @@ function truncate(text: string, bytesMax: number): string {
 
 /** Reports whether an outcome has a ledger entry. That of a dead job keeps its ID known. */
 export function hasEntry(outcome: JobOutcome): boolean {
-  const { kind, result, isCanceled, stack } = outcome;
-  return result !== undefined || kind === "dead" || !!isCanceled || !!stack;
+  const { kind, result, isCanceled, isFailure } = outcome;
+  return result !== undefined || kind === "dead" || !!isCanceled || !!isFailure;
 }
 
 function createHandledDeferred(): PromiseWithResolvers<void> {

@@ -72,8 +72,10 @@ export class ResultWriter {
     const { ownerId } = locateLog(replica, state.logId);
     // A stack or a cancellation alone does not raise the feature level.
     const hasLedgers = replica.features.level >= FEATURES.ledgers.level;
-    const needsLedger = batch.some(({ result, stack, isCanceled }) =>
-      result || ((stack || isCanceled) && hasLedgers)
+    const keepsFailures = this.#keepsFailures;
+    const needsLedger = batch.some(({ result, stack, isCanceled, isFailure }) =>
+      result || ((stack || isCanceled) && hasLedgers) ||
+      (isFailure && keepsFailures)
     );
     const problem = needsLedger
       ? await ledgers.create(ownerId).catch((error) => this.#explain(error))
@@ -102,7 +104,18 @@ export class ResultWriter {
     const isRedundant = ({ kind, stack, offset }: JobOutcome): boolean =>
       hasDeaths && kind === "dead" && !stack &&
       !state.store.returned.has(offset);
-    return outcomes.filter((it) => hasEntry(it) && !isRedundant(it));
+    const keepsFailures = this.#keepsFailures;
+    return outcomes.filter((it) =>
+      hasEntry(it) && !isRedundant(it) &&
+      (!it.isFailure || keepsFailures || !!it.stack)
+    );
+  }
+
+  /** Whether a failure without a stack has an entry. A share group's members release whole batches. */
+  get #keepsFailures(): boolean {
+    const { replica, state } = this.#options;
+    return replica.features.level >= FEATURES.jobStores.level &&
+      !isShareQueue(replica, state);
   }
 
   get #hasLedger(): boolean {

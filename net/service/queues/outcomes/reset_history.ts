@@ -1,0 +1,140 @@
+/**
+ * The ledger entry that tells which jobs had ended before a reset moved a queue past them.
+ * A reset replaces the queue's state, and a job that succeeds without a result has no entry
+ * of its own, so it would seem skipped. The key and the layout are permanent, and require
+ * feature level 15:
+ *
+ *   ePARTITION QUEUE   the ranges of ended jobs below the queue's start, with their epochs
+ */
+import {
+  decode,
+  encode,
+  list,
+  struct,
+  type ValueOf,
+  varint,
+} from "../../../../core/bytes/layout.ts";
+import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
+import { ENTRY_KINDS, type LedgerKey } from "../../ledger/types.ts";
+import { type JobLedger, locateLog } from "./job_entries.ts";
+
+const HISTORY = struct({
+  /** The offset below which the ranges say nothing. */
+  unknownEnd: varint,
+  ranges: list(struct({ start: varint, end: varint, epoch: varint })),
+});
+
+/** Maximum number of ranges. The entry keeps the last ones. */
+const RANGES_MAX = 10_000;
+const KEY = /^e(\d+) (.*)$/;
+
+type History = ValueOf<typeof HISTORY>;
+
+/** A reset of a queue that is about to be committed. */
+export interface PendingReset {
+  readonly queue: QueueState;
+  readonly toOffset: number;
+  /** Returns the offsets of the open jobs in the store below `toOffset`, unless they are too many. */
+  readonly listStoredJobs: () => Promise<Iterable<number> | undefined>;
+}
+
+/**
+ * Stores the history that holds after a reset. Readers use only its part below the start
+ * of the queue, so it does no harm if the reset then fails.
+ */
+export async function recordReset(
+  source: JobLedger,
+  { queue, toOffset, listStoredJobs }: PendingReset,
+  signal: AbortSignal,
+): Promise<void> {
+  const { epoch, finished, store: { startOffset } } = queue;
+  const runs = [{ start: startOffset, end: finished.floor }, ...finished.runs]
+    .map(({ start, end }) => ({ start, end: Math.min(end, toOffset), epoch }))
+    .filter(({ start, end }) => start < end);
+  if (runs.length === 0) return;
+  // A job that is parked from now on is not in `runs`.
+  const stored = await listStoredJobs();
+  const earlier = await readHistory(source, queue, signal);
+  const all = [
+    ...earlier.ranges
+      .map((range) => ({ ...range, end: Math.min(range.end, startOffset) }))
+      .filter(({ start, end }) => start < end),
+    ...omitOffsets(runs, stored ?? []),
+  ];
+  const unknownEnd = stored === undefined
+    ? runs.at(-1)!.end
+    : all.at(-RANGES_MAX - 1)?.end ?? Math.min(earlier.unknownEnd, startOffset);
+  const ranges = all.filter(({ end }) => end > unknownEnd);
+  const { ledgers } = source;
+  const value = encode(HISTORY, { unknownEnd, ranges });
+  const entry = {
+    ...toKey(source, queue),
+    value,
+    ttlMs: QUEUE_RESULT_TTL_MAX_MS,
+  };
+  await ledgers.create(entry.ownerId);
+  await ledgers.withLocks([entry], () => ledgers.write({}, [entry]));
+}
+
+/** Returns the epoch in which a job below the start of its queue has ended, if it has. */
+export async function findEndingEpoch(
+  source: JobLedger,
+  { queue, offset }: { readonly queue: QueueState; readonly offset: number },
+  signal: AbortSignal,
+): Promise<number | "skipped" | "unknown"> {
+  const { unknownEnd, ranges } = await readHistory(source, queue, signal);
+  if (offset < unknownEnd) return "unknown";
+  const range = ranges.find(({ start, end }) =>
+    offset >= start && offset < end
+  );
+  return range?.epoch ?? "skipped";
+}
+
+/** Parses the key of a history. Returns undefined for any other key. */
+export function parseHistoryKey(
+  key: string,
+): { readonly partition: number; readonly name: string } | undefined {
+  const [, partition, name] = KEY.exec(key) ?? [];
+  return name === undefined
+    ? undefined
+    : { partition: Number(partition), name };
+}
+
+async function readHistory(
+  source: JobLedger,
+  queue: QueueState,
+  signal: AbortSignal,
+): Promise<History> {
+  const key = toKey(source, queue);
+  const entry = source.ledgers.has(key.ownerId) &&
+    await source.ledgers.get(key, signal);
+  return entry
+    ? decode(HISTORY, entry.value, "the resets of a queue")
+    : { unknownEnd: 0, ranges: [] };
+}
+
+function toKey({ replica }: JobLedger, { logId, name }: QueueState): LedgerKey {
+  const { ownerId, partition } = locateLog(replica, logId);
+  return { ownerId, key: `${ENTRY_KINDS.resetHistory}${partition} ${name}` };
+}
+
+/** Splits ascending ranges so that they exclude some offsets. */
+function omitOffsets(
+  ranges: History["ranges"],
+  offsets: Iterable<number>,
+): History["ranges"] {
+  const omitted = Float64Array.from(offsets).sort();
+  const parts: History["ranges"][number][] = [];
+  let index = 0;
+  for (const range of ranges) {
+    let { start } = range;
+    for (; index < omitted.length && omitted[index]! < range.end; index++) {
+      const offset = omitted[index]!;
+      if (offset > start) parts.push({ ...range, start, end: offset });
+      start = Math.max(start, offset + 1);
+    }
+    if (start < range.end) parts.push({ ...range, start });
+  }
+  return parts;
+}

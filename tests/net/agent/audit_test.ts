@@ -40,12 +40,8 @@ Deno.test("the audit file has denials and changes, but no keys, reads or dry run
       await root.cursors.reset({ ...cursor, start: "latest" }, "dry_run");
       await root.cursors.reset({ ...cursor, start: "latest" });
       await root.cursors.delete(cursor);
-      const retry = root.queues.retryJobs({
-        queue: "q",
-        offsets: [0],
-        value: "secret",
-      });
-      await assert.rejects(retry, { code: "not_found" });
+      await root.queue("mail").add(1, { id: "a" });
+      await root.queue("mail").retry("a", { data: "secret" });
       const text = Deno.readTextFileSync(auditFile);
       const written = text.trim().split("\n").map((line) => JSON.parse(line));
       assert.deepEqual(

@@ -108,6 +108,8 @@ export interface JobInfo {
    * count toward the queue's limit.
    */
   readonly earlierAttempts?: number;
+  /** In a listing, whether its dead letter is that of another job than the one at `offset`. */
+  readonly isForeign?: boolean;
 }
 
 /** Selects the jobs that `Queues.jobs` lists. */
@@ -321,6 +323,7 @@ export function decodeJobInfo(job: WireJob): JobInfo {
     ...(stack && { stack }),
     ...(finishedMs > 0n && { finishedMs: Number(finishedMs) }),
     ...(isCanceled && { isCanceled }),
+    ...(job.isForeign && { isForeign: true }),
     ...(job.earlierAttempts > 0 && { earlierAttempts: job.earlierAttempts }),
   };
 }

@@ -44,7 +44,8 @@ export function formatJobTable(
     LETTER: `${job.letter ?? ""}`,
     VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
     RESULT: elideEnd(decodeForDisplay(job.result), VALUE_WIDTH_MAX),
-    REASON: escapeInvisible(job.reason ?? ""),
+    REASON: (job.isForeign ? "(of an earlier or another topic) " : "") +
+      escapeInvisible(job.reason ?? ""),
   }));
   type Heading = keyof typeof rows[number];
   const headings = (Object.keys(rows[0] ?? {}) as Heading[])
@@ -227,6 +228,7 @@ export function jobToJson(job: JobInfo) {
     state: job.state,
     attempts: job.attempts,
     reason: job.reason ?? null,
+    ...job.isForeign && { is_foreign: true },
     due_ms: job.dueMs ?? null,
     worker: job.worker ?? null,
     append_time_ms: job.appendTimeMs,

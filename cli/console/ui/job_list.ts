@@ -162,6 +162,7 @@ function describeJob(job: Job, nowMs: number): string {
     job.log !== "" && `in log ${job.log}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     earlierAttempts > 0 && `${earlierAttempts} before it was retried`,
+    job.isForeign === true && "of an earlier or another topic",
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");
 }

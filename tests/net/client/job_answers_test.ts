@@ -350,10 +350,10 @@ Deno.test("the letters of a deleted topic are not those of its successor's jobs"
     );
     await settle(worker.close());
   }
-  const [{ reason }] = await settle(
+  const [{ isForeign }] = await settle(
     Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
   );
-  assert.match(reason, /earlier or another topic\) bad$/);
+  assert.equal(isForeign, true);
   const { changed } = await settle(
     client.queues.retryJobs({ ...name, offsets: [0] }),
   );

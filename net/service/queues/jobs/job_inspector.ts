@@ -89,6 +89,8 @@ export interface InspectedJob {
   readonly stack?: string | undefined;
   readonly finishedMs?: number;
   readonly isCanceled?: boolean;
+  /** Whether its dead letter is that of another job than the one at its offset. */
+  readonly isForeign?: boolean;
   /** Whether it waits in the queue's store. */
   readonly isStored?: boolean;
 }

@@ -31,9 +31,6 @@ const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
 const RECENT_ENTRIES_MAX = 10_000;
 const RECENT_BYTES_MAX = 32 * 1024 * 1024;
 
-/** The start of the reason of a letter that is not that of the job at its offset. */
-const FOREIGN_PREFIX = "(a job of an earlier or another topic) ";
-
 /** A visited record, and its job if that belongs in the listing. */
 interface Visit {
   /** The range of a page that starts with this record. */
@@ -209,7 +206,7 @@ export class JobListing {
       if (
         job && await this.#inspector.isForeignLetter(deadLetterLog, letter!)
       ) {
-        job = { ...job, reason: FOREIGN_PREFIX + job.reason };
+        job = { ...job, isForeign: true };
       }
       yield { range: { from: offset, end }, sizeBytes, job };
     }

@@ -85,6 +85,8 @@ interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
   readonly planned: readonly PlannedOffset[];
   /** Whether it is a Streams application with state. */
   readonly hasState: boolean;
+  /** The partitions with records in which it has no offset, or one before the source's start. */
+  readonly unplaced: readonly string[];
 }
 
 /** The target's response for one group. */
@@ -193,9 +195,46 @@ async function planOffsets(
         stored: findStored(item),
         loss: findLoss(copied.get(item.topic)!, item),
       }));
-    const hasState = states.length > 0;
-    return { ...group, planned, hasState, otherTopics: [...others].sort() };
+    // An application commits no offsets in its own changelogs.
+    const hasState = states.some((name) =>
+      !name.endsWith("-changelog") ||
+      !group.offsets.some((it) => it.topic === name)
+    );
+    const unplaced = listUnplaced(planned, copied);
+    return {
+      ...group,
+      planned,
+      hasState,
+      unplaced,
+      otherTopics: [...others].sort(),
+    };
   }).filter(({ planned }) => planned.length > 0);
+}
+
+/** Returns the partitions of a group's topics in which its offset does not select a record. */
+function listUnplaced(
+  offsets: readonly SourceOffset[],
+  copied: ReadonlyMap<string, CopiedTopic>,
+): string[] {
+  const byKey = new Map(offsets.map((item) => [toKey(item), item]));
+  return [...new Set(offsets.map(({ topic }) => topic))].flatMap((topic) => {
+    const { nextOffsets, deleted } = copied.get(topic)!;
+    return nextOffsets.flatMap((end, partition) => {
+      const start = deleted?.[partition]?.fromOffset;
+      const key = toKey({ topic, partition });
+      const { offset = -1, isStable = true } = byKey.get(key) ?? {};
+      const isUnplaced = start !== undefined && isStable && offset < start &&
+        start < end;
+      return isUnplaced ? [key] : [];
+    });
+  });
+}
+
+/** Returns a notice if a consumer of a group that has not moved may skip records at its start. */
+function describeUnplaced({ unplaced }: PlannedGroup): string | undefined {
+  if (unplaced.length === 0) return undefined;
+  const names = formatNames(unplaced, unplaced.length);
+  return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
 }
 
 /** Returns what a group would miss if it continued on the target. */
@@ -301,6 +340,9 @@ function addGroup(
   const message = overtaken && describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });
   addProblem(result, { name, message: describeOtherTopics(group) });
+  if (moved.size === 0) {
+    addProblem(result, { name, message: describeUnplaced(group) });
+  }
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));

@@ -4,7 +4,10 @@ import type {
   GroupInfo,
   ProglogClient,
 } from "../../../../net/client/mod.ts";
-import { parseCursorName } from "../../../../net/group_cursor_names.ts";
+import {
+  parseCursorName,
+  toCursorName,
+} from "../../../../net/group_cursor_names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 
 /** A group, cursor or queue, and its position in one partition. */
@@ -34,13 +37,13 @@ export async function listReaders(
   const cursors = await Array.fromAsync(target.cursors.list({ log: log.name }));
   if (cursors.length === 0) return [];
   const groups = await Array.fromAsync(target.groups.list({ topic }));
-  const running = new Set(
-    groups.filter(({ memberCount }) => memberCount > 0).map(({ name }) => name),
-  );
+  // A cursor has only the start of a long name.
+  const byCursor = new Map(groups.map((it) => [toCursorName(it.name), it]));
   return cursors.flatMap((info) => {
     const { cursor, nextOffset } = info;
-    const group = parseCursorName(cursor);
-    const isIdle = isImported(info) && !running.has(group!);
+    const known = byCursor.get(cursor);
+    const group = known?.name ?? parseCursorName(cursor);
+    const isIdle = isImported(info) && !known?.memberCount;
     if (isIdle && nextOffset >= idleEnd) return [];
     const [name, isGroup] = [group ?? cursor, group !== undefined];
     return { name, isGroup, topic, partition, offset: nextOffset };
@@ -50,12 +53,16 @@ export async function listReaders(
 /** Returns the groups whose offset in a partition only the copy has written. */
 export async function listImportedGroups(
   target: ProglogClient,
-  { log }: PartitionCopy,
+  { topic, log }: PartitionCopy,
 ): Promise<string[]> {
   const cursors = await Array.fromAsync(target.cursors.list({ log: log.name }));
-  return cursors.filter(isImported).map(({ cursor }) =>
-    parseCursorName(cursor)!
+  const imported = new Set(cursors.filter(isImported).map((it) => it.cursor));
+  if (imported.size === 0) return [];
+  const names = await Array.fromAsync(
+    target.groups.list({ topic }),
+    (it) => it.name,
   );
+  return names.filter((name) => imported.has(toCursorName(name)));
 }
 
 function isImported({ cursor, committedMs, epoch }: CursorInfo): boolean {
@@ -75,7 +82,7 @@ export async function listUncommittedGroups(
   if (groups.length === 0) return [];
   const committed = await Array.fromAsync(
     target.cursors.list({ log: log.name }),
-    ({ cursor }) => parseCursorName(cursor),
+    ({ cursor }) => cursor,
   );
-  return groups.filter(({ name }) => !committed.includes(name));
+  return groups.filter(({ name }) => !committed.includes(toCursorName(name)));
 }

@@ -45,6 +45,7 @@ import {
 } from "./topic_messages.ts";
 import {
   compactsSooner,
+  getSafeLagBytes,
   getSafeLagMs,
   getTombstoneMs,
   listChanges,
@@ -82,6 +83,8 @@ export class TopicCopy {
   error: ProglogError | undefined;
   /** The settings of the target, as `inspect` has last read or `maintain` has set them. */
   targetConfigs: Readonly<Record<string, string>> = {};
+  /** Whether retention runs although a reader has little time to catch up. */
+  hasUnprotectedReader = false;
   #sourceId = "";
   /** The source's settings when `targetConfigs` were read. */
   #comparedConfigs = "";
@@ -325,6 +328,7 @@ export class TopicCopy {
    */
   async finish(retention: "release" | "keep"): Promise<void> {
     const isSwitched = retention === "release";
+    this.hasUnprotectedReader = false;
     await forEachConcurrently(
       this.partitions,
       CONCURRENCY,
@@ -352,6 +356,10 @@ export class TopicCopy {
   async #decidePause(partition: PartitionCopy): Promise<string> {
     const { pause } = partition.labels;
     const hasConsent = this.includes("deletions");
+    // The operator may have ended the pause, so the copy only warns.
+    if (pause === "" && await this.#hasLateReader(partition)) {
+      this.hasUnprotectedReader = true;
+    }
     if (pause === "" || (pause !== pauses.UNCHECKED && !hasConsent)) {
       return pause;
     }
@@ -363,12 +371,14 @@ export class TopicCopy {
 
   /** Reports whether a reader has little time to catch up before records are deleted. */
   async #hasLateReader(partition: PartitionCopy): Promise<boolean> {
-    const lagMsMax = getSafeLagMs(this.targetConfigs);
-    if (lagMsMax === Infinity) return false;
-    const { target, name } = this;
+    const { target, name, targetConfigs } = this;
+    const lagMsMax = getSafeLagMs(targetConfigs);
+    const lagBytesMax = getSafeLagBytes(targetConfigs);
+    if (lagMsMax === Infinity && lagBytesMax === Infinity) return false;
     const cursors = target.cursors.list({ log: partition.log.name });
-    const isLate = (await Array.fromAsync(cursors))
-      .some(({ lagRecords, lagMs }) => lagRecords > 0 && lagMs >= lagMsMax);
+    const isLate = (await Array.fromAsync(cursors)).some((it) =>
+      it.lagRecords > 0 && (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
+    );
     if (isLate) return true;
     return (await listUncommittedGroups(target, partition)).some(
       ({ topics }) => {

@@ -14,20 +14,22 @@ export const COMPACTS_SOONER =
   "The target would compact its new records sooner than the source does. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
 const EXCLUDE =
-  ". To keep the target as it is, leave it out with `--exclude TOPIC`";
+  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out with `--exclude TOPIC`";
 const START_AGAIN =
-  ". To start again, run `proglog topics delete TOPIC` on the target; `proglog copy --topic TOPIC --to OTHER` saves its records first";
+  ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has; `proglog copy --topic TOPIC --to OTHER` saves them first";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
-  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. After the copy, give each group that the source lacks a position with `proglog groups reset NAME --topic OUTPUT --to earliest`";
+  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. After the copy, give each of those groups a position with `proglog groups reset NAME --topic OUTPUT --to earliest`";
 const RESTART_STREAMS =
   `. For Kafka Streams, that is enough unless the application has run on the target. If it has, ${RESET_STREAMS}`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
-  `It has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
+  `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
   "Its retention stays paused, because it would delete records at once, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+const READER_AT_RISK =
+  "Its retention runs, and a group is so far behind that unread records or tombstones could expire. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
@@ -36,6 +38,7 @@ export interface NoticedTopic {
   readonly phase: "mirroring" | "switched" | "moved";
   readonly partitions: readonly PartitionCopy[];
   readonly settingChanges: readonly string[];
+  readonly hasUnprotectedReader: boolean;
   follows(kind: "settings" | "deletions"): boolean;
 }
 
@@ -79,6 +82,7 @@ export function listNotices(
   );
   if (gapNotice !== undefined) notices.push(gapNotice);
   if (staysPaused) notices.push(STAYS_PAUSED);
+  if (topic.hasUnprotectedReader) notices.push(READER_AT_RISK);
   if (phase !== "switched") return notices;
   const keepsRecords = partitions.some(({ log, ends }) =>
     log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)

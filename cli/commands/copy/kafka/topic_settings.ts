@@ -75,6 +75,12 @@ export function getSafeLagMs(configs: Record<string, string>): number {
   );
 }
 
+/** Returns the size of unread records at which a reader is at risk: half of the size limit. */
+export function getSafeLagBytes(configs: Record<string, string>): number {
+  const bytesMax = Number(configs["retention.bytes"] ?? -1);
+  return bytesMax < 0 ? Infinity : bytesMax / 2;
+}
+
 /** Reports whether compaction removes records earlier in one topic than in another. */
 export function compactsSooner(
   configs: Record<string, string>,

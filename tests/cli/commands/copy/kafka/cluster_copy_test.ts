@@ -457,7 +457,7 @@ Deno.test("ClusterCopy", async (t) => {
       source.groups.set("both", new Map([["both-input/0", 8]]));
       assert.match(
         await run("both-input"),
-        /^blocked\n.*both: It has run on both .*state directory/s,
+        /^blocked\n.*both: It is a Kafka Streams .*state directory/s,
       );
 
       for (const partition of [input, state]) {
@@ -488,6 +488,72 @@ Deno.test("ClusterCopy", async (t) => {
       );
     },
   );
+
+  await t.step(
+    "names a group in full, although its cursor has a hash",
+    async () => {
+      const [idle, moved] = ["idle", "moved"].map((it) => "注".repeat(30) + it);
+      const [partition] = source.add("long", batches(0, 5));
+      source.groups.set(idle, new Map([["long/0", 1]]));
+      const copy = await start("long");
+      await advance(copy);
+      await copy.findStaleGroups();
+      assert.deepEqual(copy.listFindings().problems, []);
+      await client.groups.reset(moved, { topics: ["long"], offset: 3 });
+      partition.batches.push(...batches(5, 6));
+      await write("long");
+      assert.match(await run("long"), RegExp(`reset '${moved}' `));
+      source.groups.delete(idle);
+    },
+  );
+
+  await t.step(
+    "notes the groups that will apply auto.offset.reset",
+    async () => {
+      const [first] = source.add("reset", batches(0, 9), batches(0, 2), []);
+      first.startOffset = 5;
+      source.groups.set("resets", new Map([["reset/0", 3]]));
+      assert.match(
+        await run("reset"),
+        /^can_switch\nresets: .* in reset\/0, reset\/1, /,
+      );
+      source.groups.delete("resets");
+    },
+  );
+
+  await t.step(
+    "protects or reports a reader that a size limit may overtake",
+    async () => {
+      const value = "v".repeat(1_000);
+      source.add("sized", batches(0, 7, value));
+      source.configs.set("sized", { "retention.bytes": "10000" });
+      source.groups.set("sized", new Map([["sized/0", 0]]));
+      await run("sized", "release");
+      assert.equal(await pauseOf("sized"), "confirmed");
+      await client.logs.alter("sized", { labels: { [PAUSE_LABEL]: "" } });
+      const copy = await start("sized");
+      copy.options.follow = false;
+      await advance(copy);
+      await copy.forEachTopic((topic) => topic.finish("release"));
+      assert.match(
+        copy.listFindings().problems[0].message,
+        /Its retention runs/,
+      );
+      source.groups.delete("sized");
+    },
+  );
+
+  await t.step("takes no reader of a changelog for its owner", async () => {
+    source.add("plain-db-changelog", batches(0, 9));
+    source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));
+    await run("plain-*", "release");
+    await client.groups.reset("plain", {
+      topics: ["plain-db-changelog"],
+      offset: 2,
+    });
+    assert.match(await run("plain-*"), /^can_switch\nplain: It has moved, but/);
+    source.groups.delete("plain");
+  });
 
   await t.step("blocks while a coordinator is missing", async () => {
     const [partition] = source.add("lost-groups", batches(0, 4));

@@ -1,7 +1,10 @@
-/** Plans what the reset of a queue does to the jobs in its store, which it discards. */
+/** Plans and records which jobs the reset of a queue drops. It discards the queue's store. */
+import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
+import { isInternalCursor } from "../../core/cluster/queues/dead_letter_log.ts";
 import type { QueueState } from "../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { recordReset } from "./queues/outcomes/reset_history.ts";
 import { JobStore } from "./queues/store/job_store.ts";
 import { KEY_KINDS } from "./queues/store/store_format.ts";
 import type { RaftGroup } from "./raft_group.ts";
@@ -46,6 +49,24 @@ export async function planDroppedJobs(
   );
 }
 
+/** Records which jobs of a queue have ended before a reset, if the feature level allows it. */
+export async function keepHistory(
+  raftGroup: RaftGroup,
+  call: Call,
+  move: QueueMove,
+): Promise<void> {
+  const hasStores =
+    raftGroup.replica.features.level >= FEATURES.jobStores.level;
+  if (!hasStores || isInternalCursor(move.queue)) return;
+  const listStoredJobs = () => listStoredJobsBelow(raftGroup, call, move);
+  try {
+    await recordReset(raftGroup, { ...move, listStoredJobs }, call.signal);
+  } catch (error) {
+    // A reset lets retention free space, so it must work on a full disk.
+    if (!isProglogError(error, "disk_full")) throw error;
+  }
+}
+
 async function countJobsBelow(
   raftGroup: RaftGroup,
   call: Call,
@@ -61,7 +82,7 @@ async function countJobsBelow(
 }
 
 /** Returns the offsets of the open stored jobs before a queue's new start, unless its store is too large. */
-export async function listStoredJobsBelow(
+async function listStoredJobsBelow(
   { replica, scheduler, timeSlicer }: RaftGroup,
   { signal }: Call,
   { queue, toOffset }: QueueMove,

@@ -54,13 +54,9 @@ import {
 } from "./destination.ts";
 import {
   type DroppedJobs,
-  listStoredJobsBelow,
+  keepHistory,
   planDroppedJobs,
 } from "../dropped_jobs.ts";
-import {
-  type PendingReset,
-  recordReset,
-} from "../queues/outcomes/reset_history.ts";
 import { describeRevivedJobs } from "../revived_jobs.ts";
 import { beginQueue } from "../revived_letters.ts";
 import {
@@ -215,24 +211,6 @@ export async function resetCursor(
   const remarks = [...plan.remarks, ...revived];
   const fullPlan = addDroppedJobs({ ...plan, remarks }, dropped, openCount);
   return { plan: planReport(fullPlan, request) };
-}
-
-/** Records which jobs of a queue have ended before a reset, if the feature level allows it. */
-async function keepHistory(
-  raftGroup: RaftGroup,
-  call: Call,
-  move: Omit<PendingReset, "listStoredJobs">,
-): Promise<void> {
-  const hasStores =
-    raftGroup.replica.features.level >= FEATURES.jobStores.level;
-  if (!hasStores || isInternalCursor(move.queue)) return;
-  const listStoredJobs = () => listStoredJobsBelow(raftGroup, call, move);
-  try {
-    await recordReset(raftGroup, { ...move, listStoredJobs }, call.signal);
-  } catch (error) {
-    // A reset lets retention free space, so it must work on a full disk.
-    if (!isProglogError(error, "disk_full")) throw error;
-  }
 }
 
 /**

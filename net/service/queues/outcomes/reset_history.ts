@@ -32,7 +32,7 @@ const KEY = /^e(\d+) (.*)$/;
 type History = ValueOf<typeof HISTORY>;
 
 /** A reset of a queue that is about to be committed. */
-export interface PendingReset {
+interface PendingReset {
   readonly queue: QueueState;
   readonly toOffset: number;
   /** Returns the offsets of the open jobs in the store below `toOffset`, unless they are too many. */

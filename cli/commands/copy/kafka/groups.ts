@@ -138,7 +138,10 @@ export async function copyGroups(
     for (const { name, error, type, offsets } of page) {
       result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
       addProblem(result, { name, message: error, isBlocking: true });
-      addProblem(result, { name, message: NOTICES.get(type) });
+      // A share group shows no offsets, so it may read any topic.
+      const isConcerned = offsets.length === 0 ||
+        offsets.some(({ topic }) => copied.has(topic));
+      if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
     }
     const groups = await planOffsets(clusters, { metadata, copied }, page);
     const outcomes = await importGroups(clusters, groups, { isDryRun });

@@ -555,6 +555,17 @@ Deno.test("ClusterCopy", async (t) => {
     source.groups.delete("plain");
   });
 
+  await t.step("notes a streams group only with its topics", async () => {
+    for (const name of ["typed", "untyped"]) source.add(name, batches(0, 1));
+    source.groups.set("typed", new Map([["typed/0", 1]]));
+    source.groupType = "streams";
+    const results = [await run("typed"), await run("untyped")];
+    source.groupType = "consumer";
+    source.groups.delete("typed");
+    assert.match(results[0], /typed: .*group.protocol=classic/);
+    assert.doesNotMatch(results[1], /^typed: /m);
+  });
+
   await t.step("blocks while a coordinator is missing", async () => {
     const [partition] = source.add("lost-groups", batches(0, 4));
     const copy = await start("lost-groups");

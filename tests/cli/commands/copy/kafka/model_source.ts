@@ -11,6 +11,7 @@ export class ModelSource extends KafkaSource {
   readonly groups = new Map<string, Map<string, number>>();
   /** The topics that the client may not describe. */
   readonly hidden = new Set<string>();
+  groupType = "consumer";
   describesBrokers = true;
   partitionBytes = 0;
 
@@ -28,7 +29,7 @@ export class ModelSource extends KafkaSource {
         return { results: this.describesBrokers ? [this.#listFiles()] : [] };
       case "ListGroups": {
         const groups = [...this.groups.keys()].map((groupId) => (
-          { groupId, protocolType: "consumer", groupState: "Empty" }
+          { groupId, protocolType: this.groupType, groupState: "Empty" }
         ));
         return { errorCode: 0, groups };
       }

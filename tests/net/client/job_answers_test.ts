@@ -359,3 +359,26 @@ Deno.test("the letters of a deleted topic are not those of its successor's jobs"
   );
   assert.deepEqual(changed, []);
 });
+
+Deno.test("done() rejects after a timeout, and a running job does not count as failed", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { retryMs: 1, attemptsMax: 2 });
+  const late = Promise.withResolvers();
+  const codes = [];
+  const worker = queue.work(async (job) => {
+    if (job.attempt === 1) throw new Error("busy");
+    await late.promise;
+    await job.done().catch(({ code }) => codes.push(code));
+  }, { worker: "w", jobTimeoutMs: 5_000 });
+  await settle(queue.add("data", { id: "a" }));
+  await runFor(world, 1_000);
+  const [{ running, failed }] = await settle(
+    Array.fromAsync(client.queues.list()),
+  );
+  assert.deepEqual([running, failed], [1, 0]);
+  await runFor(world, 5_000);
+  late.resolve();
+  await settle(worker.close());
+  await runFor(world, 100);
+  assert.deepEqual(codes, ["fenced"]);
+});

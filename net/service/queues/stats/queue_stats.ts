@@ -81,7 +81,7 @@ export function countJobs(
       state.failed.values().reduce(
         (sum, { attempts }) => sum + Math.min(attempts, 1),
         0,
-      ),
+      ) - running.filter((it) => state.failed.get(it)?.attempts).length,
     delayed: (queue?.delayedCount ?? 0) + storedDelayedCount,
     ...(open > 0 && isPartial && { isDelayedPartial: true }),
     dead: state.deadLetterCount,

@@ -352,11 +352,14 @@ export class JobPump implements ThrottledPartition {
     if (signal.aborted) return;
     const isActive = !this.#options.isPaused();
     this.#mayAssign = isActive && isCleanupComplete;
-    throttle?.update(this, {
-      isWaiting: isActive && this.#freeCount > 0 &&
-        (this.readyListeners.size > 0
-            ? dispatcher.firstReady
-            : dispatcher.peek()) !== undefined,
+    if (throttle === undefined) return;
+    const next = this.readyListeners.size > 0
+      ? dispatcher.firstReady
+      : dispatcher.peek();
+    // A job that waits for a higher bound must not get turns, which would follow without a pause.
+    throttle.update(this, {
+      isWaiting: isActive && this.#freeCount > 0 && next !== undefined &&
+        !takeover.isAwaitingBound(next.offset),
     });
   }
 

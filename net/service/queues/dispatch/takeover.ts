@@ -132,6 +132,14 @@ export class Takeover {
     return Math.max(0, (store.assignedEnd ?? this.#firstBound) - offset);
   }
 
+  /** Reports whether a job cannot start until a bound that is in flight is committed. */
+  isAwaitingBound(offset: number): boolean {
+    const { store } = this.#options.state;
+    const committedEnd = store.assignedEnd ?? this.#firstBound;
+    return !store.returned.has(offset) && offset >= committedEnd &&
+      offset < (this.#requestedEnd ?? 0);
+  }
+
   #raiseBound(): void {
     const { clock, getCapacity, commitBound } = this.#options;
     const nowMs = clock.monotonicMs();

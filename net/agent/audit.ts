@@ -206,8 +206,8 @@ function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
 }
 
 /**
- * Returns the fields of a request in their protobuf JSON form, except `key`,
- * which is secret, the data of a job, and an archive's address that may contain credentials.
+ * Returns the fields of a request in their protobuf JSON form. It omits `key`, which is
+ * secret. It redacts the data of a job, and an archive's address that may have credentials.
  */
 function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };

@@ -14,8 +14,6 @@ import {
 } from "../outcomes/job_entries.ts";
 import { parseHistoryKey } from "../outcomes/reset_history.ts";
 
-type JobEntryKey = NonNullable<ReturnType<typeof parseEntryKey>>;
-
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
  * ending other than a success of a job that can still be found, and would seem done.
@@ -32,7 +30,8 @@ export async function isEntryInUse(
   }
   const replaced = parseReplacedKey(entry.key);
   if (replaced !== undefined) return isRecordKept(raftGroup, entry, replaced);
-  const key = parseEntryKey(entry.key) ?? parseHistoryKey(entry.key);
+  const jobKey = parseEntryKey(entry.key);
+  const key = jobKey ?? parseHistoryKey(entry.key);
   if (key === undefined) return false;
   const { partition, name } = key;
   const { replica } = raftGroup;
@@ -42,8 +41,8 @@ export async function isEntryInUse(
   if (log === undefined) return false;
   const queue = replica.queues.get({ logId: log.id, name });
   if (queue === undefined) return false;
-  if (!("kind" in key)) return queue.store.startOffset > log.startOffset;
-  const { kind, offset, epoch } = key as JobEntryKey;
+  if (jobKey === undefined) return queue.store.startOffset > log.startOffset;
+  const { kind, offset, epoch } = jobKey;
   const hasRecord = offset >= log.startOffset;
   const isCurrent = queue.epoch === epoch;
   if (kind === "outcome") {

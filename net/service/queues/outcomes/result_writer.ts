@@ -111,7 +111,10 @@ export class ResultWriter {
     );
   }
 
-  /** Whether a failure without a stack has an entry. A share group's members release whole batches. */
+  /**
+   * Whether a failure without a stack gets an entry. In a share group it does not, because
+   * members release whole batches, and an entry for each record would be too costly.
+   */
   get #keepsFailures(): boolean {
     const { replica, state } = this.#options;
     return replica.features.level >= FEATURES.jobStores.level &&

@@ -28,11 +28,10 @@ export async function buildChains(
     next = await writer.run((draft) => chainWaitingJobs(draft, { from, end }));
   }
   const offsets = [...store.returned.keys()].sort((a, b) => b - a);
-  do await writer.run((draft) =>
-    chainReturnedJobs(draft, offsets, isPinned)
-  ); while (
-    offsets.length > 0
-  );
+  const step = (draft: Draft): Promise<void> =>
+    chainReturnedJobs(draft, offsets, isPinned);
+  // Even without returned jobs, one write must mark the chains as complete.
+  do await writer.run(step); while (offsets.length > 0);
 }
 
 /**

@@ -420,7 +420,7 @@ export class JobMover implements StoreView {
     onChange();
   }
 
-  /** Repairs and orders the store if necessary, and adds the returned jobs to the dispatcher. */
+  /** Adds the returned jobs to the dispatcher, after any repair or building of chains. */
   async #load(): Promise<void> {
     const { replica, writer, signal, warn } = this.#options;
     const { store } = writer;
@@ -481,7 +481,10 @@ export class JobMover implements StoreView {
     );
   }
 
-  /** Reports whether a returned job has a place in its key, because it has started or was in turn. */
+  /**
+   * Reports whether a returned job already has a place among the jobs of its key, because
+   * it has started before or its chain has released it.
+   */
   #isRetry({ offset, state }: PlacedJob): boolean {
     const { failed } = this.#options.writer.store.queue;
     return state !== "delayed" || failed.has(offset);

@@ -190,7 +190,7 @@ export class JobClaims {
   /** Reports whether a worker's result for a job is accepted. */
   acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
     if (!this.#isCurrent(result) || isPassing(job.state)) return false;
-    // The dispatcher may have got the job after the operator's decision.
+    // The scan may have read the job after an operator's decision, which wins.
     if (this.#options.isPinned(job.offset)) return false;
     if (result.outcome !== "done") {
       return job.worker === name && job.attempt === result.attempt;

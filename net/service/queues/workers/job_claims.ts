@@ -9,6 +9,8 @@
  *    changed its data. The retry gives the job a new append time.
  * 4. A job that started before its queue ordered by key may finish its attempt, even if
  *    the store has an earlier job of that key. It then precedes the chain.
+ * 5. A claim that arrives after the worker's own result does not end the job's wait. A poll
+ *    can overtake the response to that result.
  */
 import type {
   JobDispatcher,
@@ -230,8 +232,11 @@ export class JobClaims {
       return isRunning(claim) ? "lost" : "settled";
     }
     if (this.#isFailureCommitted(claim)) return "settled";
-    // The worker's lease has expired, and another job may have taken its place.
     const job = dispatcher.get(offset);
+    if (job !== undefined && followsOwnResult(name, job, claim)) {
+      return claim.outcome === "postponed" ? "settled" : "lost";
+    }
+    // The worker's lease has expired, and another job may have taken its place.
     const isLate = isRunning(claim) && (takeover.isOver || !job?.isInherited);
     if (isLate && !pump.admitsClaim(offset)) return "lost";
     const isSuccess = claim.outcome === "done" && claim.epoch !== 0;
@@ -274,4 +279,15 @@ export class JobClaims {
  */
 function isRunning({ outcome, epoch }: HeldJob): boolean {
   return outcome === undefined && epoch !== 0;
+}
+
+/** Reports whether a job waits because its worker has ended the claimed attempt (rule 5). */
+function followsOwnResult(
+  name: string,
+  job: JobStatus,
+  claim: HeldJob,
+): boolean {
+  return job.state === "retrying" && job.lossCount === 0 &&
+    job.lastWorker === name && job.attempt === claim.attempt &&
+    claim.outcome !== "done";
 }

@@ -1,0 +1,38 @@
+/** Tests claims that reach the leader after it has decided about their jobs. */
+import assert from "node:assert/strict";
+import { LEASE_MS, testQueue } from "./queue_fixture.ts";
+
+for (const outcome of ["retry", "postponed"]) {
+  for (const claimed of [outcome, undefined]) {
+    testQueue(
+      `a job keeps the wait of its result "${outcome}" after a stale claim with ${
+        claimed ? "that" : "no"
+      } result`,
+      async (f) => {
+        await f.add(1);
+        const { jobs } = await f.join("a", { kind: "poll" });
+        await f.settle("a", jobs, outcome, { retryAfterMs: 30 * LEASE_MS });
+        const holding = [{ ...jobs[0], outcome: claimed }];
+        const { claims } = await f.join("a", { kind: "poll", holding });
+        assert.deepEqual(claimed ? claims.settled : claims.lost, [0]);
+        const other = await f.join("b");
+        await f.time.run(10 * LEASE_MS);
+        assert.deepEqual(other.jobs, []);
+      },
+    );
+  }
+}
+
+testQueue(
+  "a job that is replaced after an election stays with its absent worker",
+  async (f) => {
+    await f.add(1);
+    const { jobs: holding } = await f.join("a");
+    f.lead();
+    await f.time.settled(f.queue.superseded.replace([0]));
+    const { claims } = await f.join("a", { holding });
+    assert.deepEqual(claims.lost, []);
+    await f.settle("a", holding, "retry", { retryAfterMs: 0 });
+    assert.equal(f.state.finished.has(0), true);
+  },
+);

@@ -3,7 +3,7 @@ import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
 import { isInternalCursor } from "../../core/cluster/queues/dead_letter_log.ts";
 import type { QueueState } from "../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 import { recordReset } from "./queues/outcomes/reset_history.ts";
 import { JobStore } from "./queues/store/job_store.ts";
 import { KEY_KINDS } from "./queues/store/store_format.ts";
@@ -59,12 +59,7 @@ export async function keepHistory(
     raftGroup.replica.features.level >= FEATURES.jobStores.level;
   if (!hasStores || isInternalCursor(move.queue)) return;
   const listStoredJobs = () => listStoredJobsBelow(raftGroup, call, move);
-  try {
-    await recordReset(raftGroup, { ...move, listStoredJobs }, call.signal);
-  } catch (error) {
-    // A reset lets retention free space, so it must work on a full disk.
-    if (!isProglogError(error, "disk_full")) throw error;
-  }
+  await recordReset(raftGroup, { ...move, listStoredJobs }, call.signal);
 }
 
 async function countJobsBelow(

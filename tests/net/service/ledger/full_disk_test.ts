@@ -122,3 +122,21 @@ Deno.test("Ledgers.get() works on a full disk after a write with an unknown outc
     await assert.rejects(write("b"));
     assert.notEqual(await get("a"), undefined);
   }));
+
+Deno.test("a reset on a full disk is refused, and changes the state of no job", () =>
+  withSmallDisks(async ({ fixture, fill }) => {
+    const { client } = fixture;
+    const queue = client.queue("mail");
+    const name = { log: "mail", queue: "workers" };
+    await queue.add(1, { id: "done" });
+    const worker = client.work(name);
+    const running = worker.run(() => undefined);
+    await queue.waitFor("done");
+    await Promise.all([worker.close(), running]);
+    await queue.add(2, { id: "open", replace: true });
+    await fill();
+    const reset = { log: "mail", cursor: "workers", start: "latest" };
+    await assert.rejects(client.cursors.reset(reset), { code: "disk_full" });
+    assert.equal((await queue.get("done")).state, "done");
+    assert.equal((await queue.get("open")).state, "ready");
+  }));

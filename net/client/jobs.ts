@@ -110,6 +110,8 @@ export interface JobInfo {
   readonly earlierAttempts?: number;
   /** In a listing, whether its dead letter is that of another job than the one at `offset`. */
   readonly isForeign?: boolean;
+  /** Whether it is dead and a newer job has taken its ID, so that it cannot be retried. */
+  readonly isReplaced?: boolean;
 }
 
 /** Selects the jobs that `Queues.jobs` lists. */
@@ -324,6 +326,7 @@ export function decodeJobInfo(job: WireJob): JobInfo {
     ...(finishedMs > 0n && { finishedMs: Number(finishedMs) }),
     ...(isCanceled && { isCanceled }),
     ...(job.isForeign && { isForeign: true }),
+    ...(job.isReplaced && { isReplaced: true }),
     ...(job.earlierAttempts > 0 && { earlierAttempts: job.earlierAttempts }),
   };
 }

@@ -14,6 +14,7 @@ import { readRecord } from "./record_scan.ts";
 import { readIdHeader } from "./queues/outcomes/job_entries.ts";
 import {
   DeadLetterLog,
+  predatesLog,
   type StoredDeadLetter,
 } from "./queues/dead_letters/dead_letter_log.ts";
 
@@ -80,6 +81,7 @@ async function resolveLetters(
   const scanEnd = Math.min(end, deadLetterLog.log.stableOffset);
   for await (const { letter } of deadLetterLog.scanUnresolved(0, scanEnd)) {
     if (letter?.queue !== start.name) continue;
+    if (predatesLog(raftGroup.replica, letter, start.logId)) continue;
     const { offset } = letter;
     if (offset < start.offset || offset >= log.stableOffset) continue;
     const scanned = await readWhenWarm(

@@ -45,6 +45,7 @@ export function formatJobTable(
     VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
     RESULT: elideEnd(decodeForDisplay(job.result), VALUE_WIDTH_MAX),
     REASON: (job.isForeign ? "(of an earlier or another topic) " : "") +
+      (job.isReplaced ? "(replaced) " : "") +
       escapeInvisible(job.reason ?? ""),
   }));
   type Heading = keyof typeof rows[number];
@@ -111,8 +112,9 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   done: "done",
 };
 
-function describeState({ state, isCanceled, letter }: JobInfo): string {
+function describeState({ state, isCanceled, isReplaced, letter }: JobInfo): string {
   if (isCanceled) return "canceled";
+  if (isReplaced) return "dead: a newer job has replaced it, so it can only be discarded";
   // A trim or retention deletes a letter whether or not anybody has resolved it.
   return state === "resolved" && letter === undefined
     ? "resolved: it was dead, and its dead letter no longer exists"
@@ -164,7 +166,8 @@ export function formatJobDetails(
     ["state", describeState(job)],
     ["worker", job.worker],
     [
-      "failures",
+      // A cancellation can abort an attempt, which is then counted but has not failed.
+      job.isCanceled ? "attempts" : "failures",
       (state !== "done" || attempts > 0) && formatFailures(job, attemptsMax),
     ],
     ["reason", job.reason],
@@ -229,6 +232,7 @@ export function jobToJson(job: JobInfo) {
     attempts: job.attempts,
     reason: job.reason ?? null,
     ...job.isForeign && { is_foreign: true },
+    ...job.isReplaced && { is_replaced: true },
     due_ms: job.dueMs ?? null,
     worker: job.worker ?? null,
     append_time_ms: job.appendTimeMs,

@@ -163,6 +163,7 @@ function describeJob(job: Job, nowMs: number): string {
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     earlierAttempts > 0 && `${earlierAttempts} before it was retried`,
     job.isForeign === true && "of an earlier or another topic",
+    job.isReplaced === true && "replaced by a newer job",
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");
 }

@@ -222,7 +222,10 @@ export class LeaderQueue {
     };
     this.#pump = new JobPump({
       ...parts,
-      superseded: this.superseded,
+      withholdDecidedJobs: () => {
+        this.#operator.withholdPinnedJobs();
+        this.superseded.cancelWaitingJobs();
+      },
       findLimits: () => findQueueLimits(replica, state),
       isPaused: () => replica.queues.pauses.has(state) || this.#isBacklogged,
       mayTake: (job) => this.transient.limitTake(job, 1) > 0,
@@ -232,7 +235,10 @@ export class LeaderQueue {
       pump: this.#pump,
       isPinned: (offset) => this.#operator.isPinned(offset),
     });
-    this.#operator = new OperatorResults(parts);
+    this.#operator = new OperatorResults({
+      ...parts,
+      supersede: (offsets) => this.superseded.mark(offsets),
+    });
     this.transient = new TransientWorkers({
       ...{ ...parts, pump: this.#pump, proxyName: this.#proxyName },
       registerProxy: (leaseMs) =>

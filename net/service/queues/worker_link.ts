@@ -52,6 +52,8 @@ export interface JobResult extends Omit<HeldJob, "outcome"> {
   readonly stack?: string | undefined;
   /** Whether an operator's "done" is recorded as a cancellation. */
   readonly isCanceled?: boolean | undefined;
+  /** Whether a cancellation lets a running job finish its attempt. */
+  readonly isReplacement?: boolean | undefined;
 }
 
 /** One open call of a worker, through which the queue reaches it. */

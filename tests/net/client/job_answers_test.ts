@@ -120,6 +120,12 @@ Deno.test("a reset knows of corrected data and of dead jobs that were replaced",
   await settle(queue.waitFor("corrected"));
   await settle(queue.waitFor("replaced"));
   await settle(worker.close());
+  const name = { log: "mail", queue: "workers" };
+  const [letter] = await settle(
+    Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
+  );
+  const shown = await settle(client.queues.job({ ...name, offset: 1 }));
+  assert.deepEqual([letter.isReplaced, shown.isReplaced], [true, true]);
   const reset = (start, mode) =>
     settle(
       client.cursors.reset({ log: "mail", cursor: "workers", start }, mode),
@@ -243,6 +249,7 @@ Deno.test("the reason of a failure names its causes, and the backoff is not belo
     new Error("fetch failed", { cause: new Error("connect ECONNREFUSED") }),
     new Error("cannot send: timeout", { cause: new Error("timeout") }),
     { status: 503 },
+    new AggregateError([new Error("no IPv6"), new Error("no IPv4")]),
   ];
   const worker = queue.work(({ data }) => {
     throw errors[data];
@@ -250,11 +257,12 @@ Deno.test("the reason of a failure names its causes, and the backoff is not belo
   for (const id of errors.keys()) await settle(queue.add(id, { id }));
   await runFor(world, 1_000);
   await settle(worker.close());
-  const jobs = await settle(Promise.all([0, 1, 2].map((id) => queue.get(id))));
+  const jobs = await settle(Promise.all(errors.map((_, id) => queue.get(id))));
   assert.deepEqual(jobs.map(({ error }) => error), [
     "fetch failed: connect ECONNREFUSED",
     "cannot send: timeout",
     '{"status":503}',
+    "AggregateError (no IPv6; no IPv4)",
   ]);
   const lookup = { log: "mail", queue: "workers", offset: 0 };
   const { dueMs, appendTimeMs } = await settle(client.queues.job(lookup));
@@ -381,4 +389,36 @@ Deno.test("done() rejects after a timeout, and a running job does not count as f
   await settle(worker.close());
   await runFor(world, 100);
   assert.deepEqual(codes, ["fenced"]);
+});
+
+Deno.test("a letter of a deleted topic takes nothing from an equal job of the new topic", async () => {
+  for (const delayMs of [0, HOUR_MS]) {
+    const { world, client, settle } = await start();
+    const name = { log: "mail", queue: "workers" };
+    const old = client.queue("mail");
+    const failing = old.work((job) => job.dead("failed"), { worker: "old" });
+    await settle(old.add("data", { id: "a" }));
+    await runFor(world, 1_000);
+    await settle(failing.close());
+    await settle(client.topics.delete("mail"));
+
+    const queue = client.queue("mail");
+    const worker = queue.work(({ offset }) => offset, { worker: "new" });
+    await settle(queue.add("data", { id: "a", delayMs }));
+    await runFor(world, 3_000);
+    const before = await settle(queue.get("a"));
+    const [letter] = await settle(
+      Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
+    );
+    assert.equal(letter.isForeign, true);
+    if (delayMs === 0) assert.equal(await settle(queue.retry("a")), false);
+    await settle(
+      client.queues.retryJobs({ ...name, offsets: [0], isLetter: true }),
+    );
+    await runFor(world, 3_000);
+    assert.deepEqual(await settle(queue.get("a")), before);
+    const requeued = await settle(client.queues.job({ ...name, offset: 1 }));
+    assert.equal(requeued.state, "done");
+    await settle(worker.close());
+  }
 });

@@ -20,7 +20,11 @@ import {
 } from "../outcomes/job_entries.ts";
 import { STORED_RECORD_BYTES_MAX } from "../store/store_format.ts";
 import type { StoreWrite } from "../store/store_write.ts";
-import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
+import {
+  type DeadLetterLog,
+  predatesLog,
+  type StoredDeadLetter,
+} from "./dead_letter_log.ts";
 
 /** A death entry, or what a letter without one says. */
 type Death = Pick<StoredDeath, "attempts" | "reason"> & Partial<StoredDeath>;
@@ -129,6 +133,7 @@ async function findDeath(
   const { queue } = store;
   const { offset } = letter;
   if (!queue.finished.has(offset)) return undefined;
+  if (predatesLog(raftGroup.replica, letter, queue.logId)) return undefined;
   const death = await readDeath(raftGroup, { queue, offset }, signal);
   if (death?.isRetried) {
     const isOpen = await store.findWaiting(offset, signal) ||

@@ -48,6 +48,8 @@ const READ_GAP_MAX = 16;
 
 /** A dead letter and its position. */
 export interface StoredDeadLetter extends LetterHead {
+  /** The ID of the dead-letter log. */
+  readonly letterLogId: LogId;
   /** The offset of its first record in the dead-letter log. */
   readonly letterOffset: number;
   readonly appendTimeMs: number;
@@ -86,6 +88,19 @@ export function openDeadLetters(
   };
   check?.();
   return new DeadLetterLog(raftGroup, state, { ...context, recheck });
+}
+
+/**
+ * Reports whether a letter is older than a log, so that its job belonged to a deleted log
+ * of the same name. The IDs of logs increase, so clocks matter only after such a deletion.
+ */
+export function predatesLog(
+  { logs }: Pick<GroupReplica, "logs">,
+  { letterLogId, appendTimeMs }: StoredDeadLetter,
+  logId: LogId,
+): boolean {
+  return letterLogId < logId &&
+    appendTimeMs < (logs.get(logId)?.createdMs ?? 0);
 }
 
 /** One dead-letter log, for the duration of a request. */
@@ -183,7 +198,8 @@ export class DeadLetterLog {
     for await (const scanned of scanRecords(this.log, range, this.#context)) {
       const { offset, record, appendTimeMs, sizeBytes } = scanned;
       const head = decodeLetterHead(record);
-      const letter = head && { ...head, letterOffset: offset, appendTimeMs };
+      const letter = head &&
+        { ...head, letterLogId: this.id, letterOffset: offset, appendTimeMs };
       const isForeign = head === undefined && !isLetterPart(record);
       yield { offset, sizeBytes, letter, isForeign };
     }

@@ -18,6 +18,7 @@ import {
   findDeadLetterLog,
   REQUEUE_CURSOR,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
+import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
 import type { LogState } from "../../../../core/cluster/logs/logs.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -31,7 +32,6 @@ import {
   NOT_BEFORE_HEADER,
   parseNotBefore,
 } from "../../../../core/log/record/job_headers.ts";
-import type { JobFailure } from "../../../../core/log/record/dead_letter.ts";
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { checkNotDenied } from "../../access/rules/indirect_access.ts";
 import type { Call } from "../../types.ts";
@@ -47,19 +47,21 @@ import type { RaftGroup } from "../../raft_group.ts";
 import type { NewEntry } from "../../ledger/types.ts";
 import {
   createIdEntry,
-  createReplacedEntry,
   decodeFailure,
   findHistory,
   findLiveJob,
+  isJobReplaced,
   locateLog,
   readEntry,
   readIdHeader,
   toIdKey,
 } from "../outcomes/job_entries.ts";
+import { cancelReopenedJobs } from "../outcomes/replacements.ts";
 import type { PageRange } from "../../record_scan.ts";
 import {
   type DeadLetterLog,
   openDeadLetters,
+  predatesLog,
   type StoredDeadLetter,
 } from "./dead_letter_log.ts";
 import { checkCursorNotDenied } from "../../cursors/cursor_access.ts";
@@ -76,7 +78,7 @@ interface IdClaim {
   readonly id: string;
   /** Its index in the batch. */
   readonly record: number;
-  readonly letter: JobFailure;
+  readonly letter: StoredDeadLetter;
 }
 
 /**
@@ -144,14 +146,17 @@ export class JobBatch {
   /** Reports whether a newer job with its ID has replaced the job of a letter. */
   async isReplaced(
     job: NewRecord | undefined,
-    { offset }: StoredDeadLetter,
+    letter: StoredDeadLetter,
   ): Promise<boolean> {
     if (job === undefined || readIdHeader(job) === undefined) return false;
-    const { replica, ledgers } = this.#raftGroup;
     const logId = getLogId(this.#log);
-    const mark = createReplacedEntry(replica, { logId, offset });
-    return ledgers.has(mark.ownerId) &&
-      await ledgers.get(mark, this.#call.signal) !== undefined;
+    if (predatesLog(this.#raftGroup.replica, letter, logId)) return false;
+    const { offset } = letter;
+    return await isJobReplaced(
+      this.#raftGroup,
+      { logId, offset },
+      this.#call.signal,
+    );
   }
 
   /**
@@ -204,6 +209,11 @@ export class JobBatch {
         retried.add(job);
       }
     }
+    await cancelReopenedJobs(raftGroup, {
+      logId,
+      jobs: listIdClaims([...retried])
+        .map(({ id, letter }) => ({ id, offset: letter.offset })),
+    });
     const others = jobs.filter((job) => !retried.has(job));
     for (let from = 0; from < others.length; from += APPEND_JOBS_MAX) {
       await this.#append(others.slice(from, from + APPEND_JOBS_MAX));
@@ -223,13 +233,11 @@ export class JobBatch {
       jobs.map(({ record }) => removeDelay(record, nowMs)),
     );
     const [logId, count] = [getLogId(this.#log), jobs.length];
-    const error = admitAppend(this.#raftGroup.replica, { logId, records });
-    if (error !== undefined) throw error;
-    const claims = jobs.flatMap(({ job, letter }, record): IdClaim[] => {
-      const id = readIdHeader(job);
-      return id === undefined ? [] : [{ id, record, letter }];
-    });
     const { replica, ledgers } = this.#raftGroup;
+    const error = admitAppend(replica, { logId, records });
+    if (error !== undefined) throw error;
+    const claims = listIdClaims(jobs)
+      .filter(({ letter }) => !predatesLog(replica, letter, logId));
     const { ownerId } = locateLog(replica, logId);
     if (claims.length === 0 || !ledgers.has(ownerId)) {
       return void await this.#log.propose({ records, count });
@@ -254,8 +262,12 @@ export class JobBatch {
     const job = await findLiveJob(raftGroup, { ownerId, id }, signal);
     if (job?.logId !== logId || job.offset !== letter.offset) return [];
     const queue = replica.queues.get({ logId, name: letter.queue });
-    const entry = queue &&
-      await readEntry(raftGroup, { ...job, queue, kind: "failure" }, signal);
+    const read = (kind: "outcome" | "failure") =>
+      queue && readEntry(raftGroup, { ...job, queue, kind }, signal);
+    // A copied letter can have the ID and the offset of a job that has not died.
+    if (queue && isJobActive(queue, job.offset)) return [];
+    if (await read("outcome")) return [];
+    const entry = await read("failure");
     const failure = entry && decodeFailure(entry);
     const earlier = queue && findHistory(job, queue);
     const history = failure && {
@@ -266,6 +278,14 @@ export class JobBatch {
     const stamp = { append: 0, record };
     return [createIdEntry(replica, { id, logId, stamp, history })];
   }
+}
+
+/** Returns the jobs that have an ID in their headers. */
+function listIdClaims(jobs: readonly RetriedLetter[]): IdClaim[] {
+  return jobs.flatMap(({ job, letter }, record) => {
+    const id = readIdHeader(job);
+    return id === undefined ? [] : [{ id, record, letter }];
+  });
 }
 
 /** Returns an encoded record without the delay that it has, if it is not due yet. */

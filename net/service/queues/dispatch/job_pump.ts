@@ -31,7 +31,6 @@ import { readSingleRecord, type ServedLog } from "../../replica.ts";
 import type { RecordBatch } from "../../types.ts";
 import { isUnreadable, JobScanner, type ScanResult } from "./job_scanner.ts";
 import type { OutcomeWriter } from "../outcomes/outcome_writer.ts";
-import type { SupersededJobs } from "../outcomes/superseded_jobs.ts";
 import type { JobMover } from "../store/job_mover.ts";
 import type { JobStore } from "../store/job_store.ts";
 import type { Takeover } from "./takeover.ts";
@@ -69,7 +68,6 @@ export interface JobPumpOptions {
   readonly takeover: Takeover;
   readonly leases: WorkerLeases;
   readonly writer: OutcomeWriter;
-  readonly superseded: SupersededJobs;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Aborted when the queue has ended. */
@@ -78,6 +76,8 @@ export interface JobPumpOptions {
   readonly hasHadWorker: () => boolean;
   /** Reports whether a transient worker may take a ready job now. */
   readonly mayTake: (job: JobStatus) => boolean;
+  /** Withholds the jobs that an operator is changing, or that newer ones have replaced. */
+  readonly withholdDecidedJobs: () => void;
   /** Reports whether an operator has paused the queue. */
   readonly isPaused: () => boolean;
   readonly findLimits: () => QueueLimits | undefined;
@@ -323,7 +323,7 @@ export class JobPump implements ThrottledPartition {
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
     mover.placeJobsBefore(this.#scanner.nextOffset);
     dispatcher.activateDueJobs(nowMs, MOVED_JOBS_MAX);
-    this.#options.superseded.cancelWaitingJobs();
+    this.#options.withholdDecidedJobs();
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;
     for (let steps = 0; this.#coldRead === undefined; steps++) {
@@ -337,7 +337,7 @@ export class JobPump implements ThrottledPartition {
       const countMax = this.#share.countStepJobs();
       const result = this.#scanner.sweep(nowMs, countMax) ??
         this.#scanner.step(nowMs, countMax);
-      this.#options.superseded.cancelWaitingJobs();
+      this.#options.withholdDecidedJobs();
       if (isCold(result)) this.#runWhenWarm(result);
       this.#hasUnreadableRecord = result === "unreadable";
       if (this.#hasUnreadableRecord) break;

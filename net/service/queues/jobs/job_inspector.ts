@@ -33,6 +33,7 @@ import type { RaftGroup } from "../../raft_group.ts";
 import {
   type DeadLetterLog,
   openDeadLetters,
+  predatesLog,
   type StoredDeadLetter,
 } from "../dead_letters/dead_letter_log.ts";
 import { isSameJob } from "../../revived_letters.ts";
@@ -41,6 +42,7 @@ import {
   decodeOutcome,
   findHistory,
   findLiveJob,
+  isJobReplaced,
   locateLog,
   readDeath,
   readEntry,
@@ -91,6 +93,8 @@ export interface InspectedJob {
   readonly isCanceled?: boolean;
   /** Whether its dead letter is that of another job than the one at its offset. */
   readonly isForeign?: boolean;
+  /** Whether it is dead and a newer job has taken its ID. */
+  readonly isReplaced?: boolean;
   /** Whether it waits in the queue's store. */
   readonly isStored?: boolean;
 }
@@ -439,9 +443,14 @@ export class JobInspector {
     if (letter.letterOffset >= this.getUnindexedEnd(deadLetterLog)) {
       return false;
     }
+    if (this.#predatesLog(letter)) return true;
     const scanned = await this.read(letter.offset);
     const job = scanned && await deadLetterLog.readJob(letter);
     return !!scanned && !!job && !isSameJob(job, scanned.record);
+  }
+
+  #predatesLog(letter: StoredDeadLetter): boolean {
+    return predatesLog(this.#raftGroup.replica, letter, this.queue.logId);
   }
 
   async #readDeath(offset: number): Promise<StoredDeath | undefined> {
@@ -474,6 +483,9 @@ export class JobInspector {
       ? await this.#readDeath(offset)
       : undefined;
     const id = registered?.id;
+    if (id === undefined && await this.#isReplacedAfterDeath(job)) {
+      job = { ...job, isReplaced: true };
+    }
     if (job.attempts === 0 && death === undefined) {
       const earlierAttempts = history?.attempts ?? 0;
       return { ...job, ...history, id, earlierAttempts };
@@ -514,6 +526,21 @@ export class JobInspector {
       reason: hasExpired ? "" : (job.isCanceled && job.reason) || lastReason,
       stack: hasExpired ? undefined : failure?.stack,
     };
+  }
+
+  async #isReplacedAfterDeath(
+    { offset, state, record, isForeign }: InspectedJob,
+  ): Promise<boolean> {
+    if (state !== JobState.DEAD || isForeign) return false;
+    if (record === undefined || readIdHeader(record) === undefined) {
+      return false;
+    }
+    const { logId } = this.queue;
+    return await isJobReplaced(
+      this.#raftGroup,
+      { logId, offset },
+      this.#call.signal,
+    );
   }
 
   /** Returns the ID entry of a job, unless its header has none or that of another job. */
@@ -596,6 +623,7 @@ export class JobInspector {
       if (letter?.offset !== offset || letter.queue !== this.queue.name) {
         continue;
       }
+      if (this.#predatesLog(letter)) continue;
       if (record && letter.job && !isSameJob(letter.job, record)) continue;
       if (!deadLetterLog.isResolved(letter.letterOffset)) return letter;
       resolved = letter;

@@ -209,6 +209,17 @@ export function createReplacedEntry(
   return { ownerId, key, value: EMPTY_BYTES, ttlMs: JOB_ID_TTL_MS };
 }
 
+/** Reports whether the ledger marks a job as replaced. */
+export async function isJobReplaced(
+  { replica, ledgers }: JobLedger,
+  job: Pick<RegisteredJob, "logId" | "offset">,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const mark = createReplacedEntry(replica, job);
+  return ledgers.has(mark.ownerId) &&
+    await ledgers.get(mark, signal) !== undefined;
+}
+
 /** Parses the key of a replaced job. Returns undefined for any other key. */
 export function parseReplacedKey(
   key: string,

@@ -2,6 +2,11 @@
  * Applies an operator's decisions to the open jobs of a queue, wherever they are. A
  * decision waits while the job's outcome is being committed or the job moves to the
  * store, so it is refused only if the job has ended.
+ *
+ * Invariants:
+ * 1. No worker is assigned a job while a decision on it is being committed.
+ * 2. A replacement takes no job from a worker. That is decided in the turn in which the
+ *    decision is applied, because the job may have started while it waited.
  */
 import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
 import { isPassing } from "../../../../core/cluster/queues/job_states.ts";
@@ -30,15 +35,22 @@ export interface OperatorResultsOptions {
   readonly resultWriter: ResultWriter;
   readonly storeWriter: StoreWriter;
   readonly mover: Pick<JobMover, "isLoaded" | "wake">;
+  /** The jobs that the workers of an earlier leader may hold (dispatch/takeover.ts). */
+  readonly takeover: {
+    readonly isOver: boolean;
+    readonly inheritedEnd: number;
+  };
   readonly clock: Clock;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
   /** Takes a job from its worker, if it has one, until its outcome is committed. */
   readonly revoke: (offset: number) => void;
+  /** Lets replaced jobs finish their attempts. Resolves when that is committed. */
+  readonly supersede: (offsets: readonly number[]) => Promise<void>;
 }
 
 /** Where a job is, as far as the leader can tell without a lookup. */
-type Place = "active" | "passing" | "store" | "ended";
+type Place = "active" | "spared" | "passing" | "store" | "ended";
 
 /** The decisions of operators on one queue. */
 export class OperatorResults {
@@ -57,6 +69,11 @@ export class OperatorResults {
     return this.#pins.has(offset);
   }
 
+  /** Withholds the pinned jobs that have entered the dispatcher since their decision. */
+  withholdPinnedJobs(): void {
+    for (const offset of this.#pins) this.#options.revoke(offset);
+  }
+
   /** Must be called when jobs may have left a passing state, or the queue has ended. */
   jobsChanged(): void {
     this.#change?.resolve();
@@ -69,11 +86,12 @@ export class OperatorResults {
     if (!this.#options.mover.isLoaded) this.#options.mover.wake();
     for (let pending = results; pending.length > 0;) {
       this.#options.signal.throwIfAborted();
-      const { active = [], passing = [], store = [], ended = [] } = Object
-        .groupBy(pending, (result) => this.#locate(result));
+      const { active = [], spared = [], passing = [], store = [], ended = [] } =
+        Object.groupBy(pending, (result) => this.#locate(result));
       const [late, missed] = await Promise.all([
         this.#changeActiveJobs(active),
         this.#changeStoredJobs(store),
+        this.#options.supersede(spared.map(({ offset }) => offset)),
         passing.length > 0 &&
         (this.#change ??= Promise.withResolvers()).promise,
       ]);
@@ -83,7 +101,7 @@ export class OperatorResults {
     return lost;
   }
 
-  #locate({ offset, isCanceled }: JobResult): Place {
+  #locate({ offset, isCanceled, isReplacement }: JobResult): Place {
     const { state, log, dispatcher, mover } = this.#options;
     if (state.deadOffsets.has(offset)) return "ended";
     if (isPassing(dispatcher.get(offset)?.state)) return "passing";
@@ -91,12 +109,21 @@ export class OperatorResults {
     // Until then, a write may move a job that the dispatcher does not have.
     if (!mover.isLoaded) return "passing";
     if (isJobActive(state, offset)) {
+      if (isReplacement && this.#mayBeRunning(offset)) return "spared";
       // A job can be canceled while an open transaction withholds it.
       return isCanceled || offset < log.stableOffset ? "active" : "ended";
     }
     const mayWait = countWaitingJobs(state.store.summary) > 0 &&
       !state.store.returned.has(offset);
     return mayWait ? "store" : "ended";
+  }
+
+  /** Reports whether a worker of this or an earlier leader may be running an active job. */
+  #mayBeRunning(offset: number): boolean {
+    const { dispatcher, takeover } = this.#options;
+    const state = dispatcher.get(offset)?.state;
+    if (state !== undefined) return state === "running" || state === "held";
+    return !takeover.isOver && offset < takeover.inheritedEnd;
   }
 
   /** Commits decisions on active jobs. Returns the offsets of those that ended first. */

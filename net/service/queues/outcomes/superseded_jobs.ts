@@ -57,25 +57,26 @@ export class SupersededJobs {
 
   /** Supersedes the running jobs among some offsets, and cancels the other open ones. */
   async replace(offsets: Iterable<number>): Promise<void> {
-    const { state, dispatcher, write, decide } = this.#options;
-    const marks: JobOutcome[] = [];
-    const cancellations: JobResult[] = [];
-    for (const offset of offsets) {
-      const jobState = dispatcher.get(offset)?.state;
-      const isActive = isJobActive(state, offset);
+    const { dispatcher, decide } = this.#options;
+    const replaced = [...offsets];
+    for (const offset of replaced) {
       // A job whose failure is being committed could start again before it is canceled.
-      if (jobState === "running" || jobState === "settling") {
+      if (dispatcher.get(offset)?.state === "settling") {
         this.#offsets.add(offset);
       }
-      if (jobState === "running" && isActive) {
-        const { attempts = 0, reason = "" } = state.failed.get(offset) ?? {};
-        const dueMs = SUPERSEDED_DUE_MS;
-        marks.push({ kind: "retry", offset, attempts, dueMs, reason });
-      } else if (jobState !== "running") {
-        cancellations.push(toCancellation(offset));
-      }
     }
-    await Promise.all([write(marks), decide(cancellations)]);
+    await decide(replaced.map(toCancellation));
+  }
+
+  /** Supersedes active jobs that may be running. Resolves when their marks are committed. */
+  mark(offsets: readonly number[]): Promise<void> {
+    const { state, write } = this.#options;
+    return write(offsets.map((offset) => {
+      this.#offsets.add(offset);
+      const { attempts = 0, reason = "" } = state.failed.get(offset) ?? {};
+      const dueMs = SUPERSEDED_DUE_MS;
+      return { kind: "retry", offset, attempts, dueMs, reason };
+    }));
   }
 
   /** Returns the outcome to commit, which is a cancellation if a superseded job has failed. */
@@ -135,6 +136,7 @@ function toCancellation(offset: number): JobResult {
     epoch: 0,
     outcome: "done",
     isCanceled: true,
+    isReplacement: true,
     reason: REPLACED_REASON,
   };
 }

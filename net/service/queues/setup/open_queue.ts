@@ -31,7 +31,7 @@ import {
 import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { beginQueue } from "../../revived_letters.ts";
-import { finishReplacements } from "../jobs/replacements.ts";
+import { finishReplacements } from "../outcomes/replacements.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { EarlierReplacements } from "./earlier_replacements.ts";
 import { executeChange } from "../../requests/level_raise.ts";

@@ -9,6 +9,8 @@
  *    replacement therefore completes a cancellation that was interrupted.
  * 3. The ledger marks a job as replaced only after the queues have canceled it. An ID
  *    entry that names a job without a mark therefore shows an unfinished replacement.
+ * 4. A replacement finds nothing to cancel in a dead job. A concurrent retry therefore
+ *    looks for replacements again after it has opened the job.
  */
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
@@ -23,11 +25,13 @@ import type { RaftGroup } from "../../raft_group.ts";
 import {
   createReplacedEntry,
   decodeIdEntry,
+  findLiveJob,
+  isJobReplaced,
   listQueues,
   locateLog,
   parseReplacedKey,
   type RegisteredJob,
-} from "../outcomes/job_entries.ts";
+} from "./job_entries.ts";
 
 /** The number of a ledger's newest entries that are searched for unfinished replacements. */
 const RECENT_ENTRIES_MAX = 10_000;
@@ -86,8 +90,8 @@ async function cancelUnmarkedJobs(
     const logId = replica.topics.findByLog(ownerId)?.topic
       .logIds[replaced.partition];
     if (logId === undefined || !job.isRecent) continue;
-    const key = createReplacedEntry(replica, { ...replaced, logId });
-    if (await ledgers.get(key, term) === undefined) successors.push(job);
+    if (await isJobReplaced(raftGroup, { ...replaced, logId }, term)) continue;
+    successors.push(job);
   }
   await cancelReplacedJobs(raftGroup, successors, term);
 }
@@ -121,6 +125,29 @@ export async function cancelReplacedJobs(
       .filter((state) => !queues.includes(state));
     await Promise.all(newQueues.map(cancel));
   }));
+}
+
+/** Completes the replacements of jobs that were dead until a retry has just opened them. */
+export async function cancelReopenedJobs(
+  raftGroup: RaftGroup,
+  { logId, jobs }: {
+    readonly logId: LogId;
+    readonly jobs: readonly Pick<RegisteredJob, "id" | "offset">[];
+  },
+): Promise<void> {
+  const { replica, leaderTerm, timeSlicer } = raftGroup;
+  const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
+  const { ownerId, partition } = locateLog(replica, logId);
+  const successors: RegisteredJob[] = [];
+  for (const { id, offset } of jobs) {
+    await timeSlicer.yieldIfDue();
+    const holder = await findLiveJob(raftGroup, { ownerId, id }, term);
+    const replaced = holder?.origin?.replaces;
+    if (replaced?.partition === partition && replaced.offset === offset) {
+      successors.push(holder!);
+    }
+  }
+  await cancelReplacedJobs(raftGroup, successors, term);
 }
 
 /** Stores the entries from which a later queue learns that some jobs were replaced. */

@@ -162,6 +162,7 @@ class LimitsSim {
       runHandler: (offset) => ({ outcome: this.#chooseOutcome(offset) }),
       confirm: () => undefined,
       checkAssignment: () => undefined,
+      checkRevocation: () => undefined,
     };
     return Object.defineProperties(world, {
       queue: { get: () => this.#topic.open(partition) },

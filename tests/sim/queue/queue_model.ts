@@ -27,6 +27,10 @@ class ModelJob {
   key;
   /** Whether it was added before the queue ordered by key, so that it may pass other jobs. */
   isUnordered = false;
+  /** Whether the queue has confirmed that a newer job replaces it. */
+  isReplaced = false;
+  /** Whether it was replaced before the queue became idle. */
+  mustHaveEnded = false;
   /** The number of times that the operator has retried it after its death. */
   generation = 0;
 
@@ -92,6 +96,7 @@ export class QueueModel {
   checkAssignment(offset) {
     const job = this.jobs[offset];
     assert.ok(!job.ending, `job ${offset} runs after it was ${job.ending}`);
+    assert.ok(!job.isReplaced, `job ${offset} runs after it was replaced`);
     // A worker that reports a success takes the job, whatever it waits for.
     if (job.isReleased || job.requestedEndings.includes("done")) return;
     const earlyMs = job.dueMs - this.#clock.wallMs();
@@ -104,6 +109,21 @@ export class QueueModel {
     if (passed) {
       assert.fail(`${JSON.stringify(job)} overtakes ${JSON.stringify(passed)}`);
     }
+  }
+
+  /** Checks that the queue may take a running job from its worker. A replacement may not. */
+  checkRevocation(offset) {
+    const job = this.jobs[offset];
+    const { requestedEndings: endings } = job;
+    const isOnlyReplaced = endings.length > 0 &&
+      endings.every((it) => it === "replaced");
+    // The worker may hold an attempt that has already ended, or that it has lost.
+    const hasOtherCause = job.isReleased || job.isDueTimeUnknown ||
+      job.lossCount > 0;
+    assert.ok(
+      !isOnlyReplaced || hasOtherCause,
+      `a replacement aborts job ${offset}`,
+    );
   }
 
   /** Records that a worker starts a job, and checks that no other job of its key runs. */
@@ -141,6 +161,7 @@ export class QueueModel {
   /** Records that the queue has committed a request. `dueMs` is the time of a retry. */
   confirm(offset, outcome, dueMs = 0) {
     const job = this.jobs[offset];
+    assert.ok(!job.mustHaveEnded, `job ${offset} is replaced, but still open`);
     if (["retry", "postponed", "released"].includes(outcome)) {
       job.isDueTimeUnknown = job.isReleased;
       job.hasRetry = true;
@@ -151,7 +172,10 @@ export class QueueModel {
       [undefined, "unknown", outcome].includes(job.ending),
       `job ${offset} was ${job.ending}, and is ${outcome}`,
     );
-    job.ending = outcome;
+    // The death of a replaced job is committed as a cancellation.
+    const isAmended = outcome === "dead" &&
+      job.requestedEndings.includes("replaced");
+    job.ending = isAmended ? "unknown" : outcome;
   }
 
   /** Records that the queue has refused a decision of the operator, because the job has ended. */
@@ -163,8 +187,9 @@ export class QueueModel {
     job.ending ??= "unknown";
   }
 
-  /** Returns the jobs whose state depends on a request that was not confirmed. */
+  /** Returns the jobs of an idle queue whose state depends on a request that was not confirmed. */
   listUncertainJobs() {
+    for (const job of this.jobs) job.mustHaveEnded = job.isReplaced;
     return this.jobs.filter((job) =>
       !job.ending && (job.mayHaveEnded || job.isDueTimeUnknown)
     );
@@ -227,8 +252,7 @@ export class QueueModel {
       }
       assert.ok(ending !== "dead", `job ${offset} has no dead letter`);
       assert.ok(
-        requestedEndings.includes("done") ||
-          requestedEndings.includes("canceled"),
+        requestedEndings.some((it) => it !== "dead"),
         `job ${offset} is lost`,
       );
     }

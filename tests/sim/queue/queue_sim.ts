@@ -2,9 +2,9 @@
  * A deterministic simulator for one work queue and its store. Jobs are delayed, fail and are
  * postponed for up to weeks, and the wall clock skips those waits. Workers crash, hang, and
  * report results late or twice. An operator pauses the queue, turns on order by key, changes
- * any job and corrects dead ones. Retention deletes the records that the cursor has passed,
- * and sim_leader.ts injects its faults. The queue, its replicated state and the logs are
- * production code.
+ * or replaces any job, and corrects dead ones. Retention deletes the records that the cursor
+ * has passed, and sim_leader.ts injects its faults. The queue, its replicated state and the
+ * logs are production code.
  *
  * A run has three phases: faults, a calm in which the queue becomes idle with its waiting
  * jobs in the store, and a liveness phase in which all jobs must end.
@@ -94,6 +94,7 @@ export class QueueSim {
     rejectedWrites: 0,
     lateCommits: 0,
     cancellations: 0,
+    replacements: 0,
     correctedRuns: 0,
     storedJobs: 0,
     blockedJobs: 0,
@@ -173,6 +174,7 @@ export class QueueSim {
       () => this.#stepClock(random.pick(WAIT_HOURS)),
       () => this.#changeRandomJobs(),
       () => this.#changeRandomJobs(),
+      () => this.#replaceJobs(),
       () => this.#correctDeadJobs(),
       () => this.#applyRetention(),
       () => random.chance(0.2) && this.#startKeyOrder(),
@@ -361,6 +363,28 @@ export class QueueSim {
     this.#changeJobs([...new Set(offsets)], decision);
   }
 
+  /** Replaces random jobs and some that are running, in the background. */
+  #replaceJobs() {
+    if (this.#isRetrying || !this.queue.storeWriter.isEnabled) return;
+    const [{ random }, { jobs }] = [this, this.#model];
+    const offsets = new Set([
+      ...Array.from({ length: 12 }, () => random.below(jobs.length)),
+      ...this.#workers.flatMap((worker) => worker.heldOffsets).filter(() =>
+        random.chance(0.5)
+      ),
+    ]);
+    for (const offset of offsets) this.#model.request(offset, "replaced");
+    this.addTrace(`the operator replaces ${[...offsets]}`);
+    this.#requestCount += 1;
+    this.queue.superseded.replace(offsets).then(() => {
+      this.addTrace(`${[...offsets]} are replaced`);
+      for (const offset of offsets) jobs[offset].isReplaced = true;
+      this.coverage.replacements += 1;
+    }).catch((error) => {
+      if (!isProglogError(error)) this.#violation ??= error;
+    }).finally(() => this.#requestCount -= 1);
+  }
+
   /** Cancels or discards jobs, or makes them due, in the background. */
   #changeJobs(offsets, decision) {
     const model = this.#model;
@@ -417,6 +441,11 @@ export class QueueSim {
         if (offset < this.#log.lowestOffset) this.coverage.runsAfterRetention++;
       }
     });
+  }
+
+  /** Checks that the leader may take a job from a worker that is running it. */
+  checkRevocation(offset) {
+    this.#check(() => this.#model.checkRevocation(offset));
   }
 
   /** Records that a worker starts a job, and returns the job's generation. */

@@ -20,3 +20,10 @@ Deno.test("a queue runs every job on time and in the order of its key, despite w
     assert.ok(count > SEEDS / 2, `${name}: ${count}`);
   }
 });
+
+Deno.test("the seeds that have found faults pass", async () => {
+  // A replaced job while the store is loaded; a write that commits during a later plan.
+  for (const seed of [667, 1402]) {
+    assert.ok((await runQueueSeed(seed)).replacements > 0);
+  }
+});

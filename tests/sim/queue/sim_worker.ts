@@ -74,6 +74,11 @@ export class SimWorker {
     this.#sim.addTrace(`${this.#name} hangs for ${forMs} ms`);
   }
 
+  /** The offsets of the jobs that the worker believes it holds. */
+  get heldOffsets(): number[] {
+    return [...this.#jobs.keys()];
+  }
+
   /** The remaining duration of the current hang, or 0. */
   get #silentMs(): number {
     return Math.max(0, this.#hangsUntilMs - this.#sim.time.monotonicMs());
@@ -116,7 +121,7 @@ export class SimWorker {
         this.#receive(link, jobs);
         return true;
       },
-      revoke: (offsets) => offsets.forEach((offset) => this.#forget(offset)),
+      revoke: (offsets) => offsets.forEach((offset) => this.#revoke(offset)),
       logChanged: () => undefined,
       end: () => this.#reconnect(link),
     };
@@ -238,6 +243,12 @@ export class SimWorker {
       },
       () => undefined,
     );
+  }
+
+  #revoke(offset: number): void {
+    const isRunning = this.#jobs.has(offset) && !this.#jobs.get(offset)!.result;
+    if (isRunning && !this.#isDead) this.#sim.checkRevocation(offset);
+    this.#forget(offset);
   }
 
   #forget(offset: number): void {

@@ -104,10 +104,10 @@ export class OperatorResults {
   #locate({ offset, isCanceled, isReplacement }: JobResult): Place {
     const { state, log, dispatcher, mover } = this.#options;
     if (state.deadOffsets.has(offset)) return "ended";
-    if (isPassing(dispatcher.get(offset)?.state)) return "passing";
-    if (this.isPinned(offset)) return "passing";
+    const job = dispatcher.get(offset);
+    if (isPassing(job?.state) || this.isPinned(offset)) return "passing";
     // Until then, a write may move a job that the dispatcher does not have.
-    if (!mover.isLoaded) return "passing";
+    if (job === undefined && !mover.isLoaded) return "passing";
     if (isJobActive(state, offset)) {
       if (isReplacement && this.#mayBeRunning(offset)) return "spared";
       // A job can be canceled while an open transaction withholds it.

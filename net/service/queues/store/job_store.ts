@@ -165,7 +165,9 @@ export class JobStore {
 
   /** Returns the entry of a job that has a row in `returned`. Throws like `ServedLog.read`. */
   readReturned(offset: number): PlacedJob | Cold {
-    const { position } = this.queue.store.returned.get(offset)!;
+    const position = this.queue.store.returned.get(offset)?.position;
+    // A write that had timed out may have been committed since the caller saw the row.
+    if (position === undefined) throw this.#unreadableError(offset);
     const { log } = this;
     const batch = log && readSingleRecord(log, position);
     if (isCold(batch)) return batch;
@@ -176,7 +178,11 @@ export class JobStore {
     if (record !== undefined) {
       return { ...decodeValue(STORED_JOB, record.value), position };
     }
-    throw new ProglogError(
+    throw this.#unreadableError(offset);
+  }
+
+  #unreadableError(offset: number): ProglogError {
+    return new ProglogError(
       "unavailable",
       `Cannot read job ${offset} from the store of queue "${this.queue.name}" now`,
       { outcome: "not_done" },

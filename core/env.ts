@@ -28,6 +28,7 @@ export interface Scheduler {
   /**
    * Runs `callback` after the event loop has processed its pending I/O. Unlike a
    * timer of the runtime, it has no minimum delay. The returned function cancels it.
+   * A busy loop may not look for new I/O first, so long work yields through `TimeSlicer`.
    */
   afterPoll?(callback: () => void): () => void;
   /**

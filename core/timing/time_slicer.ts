@@ -13,11 +13,11 @@
  * 2. A kind within its share never waits, however long the other queues are.
  * 3. A timer ends the turn whenever work waits. Light work needs no timer: its
  *    cost accumulates over turns until it reaches its share.
+ * 4. Work that has waited resumes only after the sockets have been polled.
  */
 import type { Cold } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";
 import type { Steps } from "./steps.ts";
-import { afterPoll } from "./time.ts";
 
 /** The budget of one turn, and the part of each period during which scans may run. */
 export const SLICE_MS = 5;
@@ -35,13 +35,11 @@ interface Quota {
   readonly isTimed?: boolean;
   /** Maximum number of waiters that are resumed. */
   readonly resumedMax?: number;
-  /** Whether the next turn starts without the minimum delay of a timer. */
-  readonly isEager?: boolean;
 }
 
 const QUOTAS = {
   /** Decoded bytes of compressed batches. Each resumed read repeats a file read. */
-  decode: { cost: 2 * 1024 * 1024, resumedMax: 16, isEager: true },
+  decode: { cost: 2 * 1024 * 1024, resumedMax: 16 },
   /** Reads of cached records, which never wait for I/O. */
   catch_up: { cost: 0, isTimed: true, resumedMax: 64 },
   /** Bytes that are converted to or from Kafka's format. */
@@ -55,7 +53,7 @@ const QUOTAS = {
   /** Bytes that are searched for the state of a Durable Stream. */
   stream_search: { cost: 256 * 1024, resumedMax: 16 },
   /** Blocks of packs that are searched for a key. A block may have thousands of runs. */
-  key_search: { cost: 4, isTimed: true, resumedMax: 16, isEager: true },
+  key_search: { cost: 4, isTimed: true, resumedMax: 16 },
   /** Large messages that are encoded as JSON. */
   json: { cost: 1 },
   /** Batches of a replay, a repair or a deletion of files. */
@@ -78,6 +76,8 @@ interface Account extends Required<Quota> {
 export interface TimeSlicerOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
+  /** Runs a callback once the sockets have been polled, and returns a function that cancels it. */
+  readonly forcePoll?: (callback: () => void) => () => void;
   /** Limits the steps in a slice, for simulators, where steps take no time. */
   readonly stepsPerSliceMax?: number;
 }
@@ -86,6 +86,7 @@ export interface TimeSlicerOptions {
 export class TimeSlicer {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
+  readonly #forcePoll: TimeSlicerOptions["forcePoll"];
   readonly #stepsMax: number;
   readonly #accounts = new Map<string, Account>();
   /** The kinds that wait, or that have waited for the current turn. */
@@ -101,8 +102,9 @@ export class TimeSlicer {
   constructor(options: TimeSlicerOptions) {
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
+    this.#forcePoll = options.forcePoll;
     this.#stepsMax = options.stepsPerSliceMax ?? Infinity;
-    const defaults = { isTimed: false, resumedMax: Infinity, isEager: false };
+    const defaults = { isTimed: false, resumedMax: Infinity };
     for (const [kind, quota] of Object.entries(QUOTAS)) {
       const usage = { spent: 0, startMs: undefined, waiters: new Set<never>() };
       this.#accounts.set(kind, { ...defaults, ...quota, ...usage });
@@ -114,7 +116,7 @@ export class TimeSlicer {
     const account = this.#accounts.get(kind)!;
     account.spent += cost;
     if (account.spent >= account.cost * this.#getShare(account)) {
-      this.#scheduleTurnEnd(account);
+      this.#scheduleTurnEnd();
     }
   }
 
@@ -127,7 +129,7 @@ export class TimeSlicer {
     // Each kind starts its own clock, so that earlier work cannot take its whole share.
     const nowMs = this.#clock.monotonicMs();
     account.startMs ??= nowMs;
-    this.#scheduleTurnEnd(account);
+    this.#scheduleTurnEnd();
     return nowMs - account.startMs >= SLICE_MS * share;
   }
 
@@ -154,7 +156,7 @@ export class TimeSlicer {
   nextTurn(kind: WorkKind, cost = 1): Promise<void> {
     const account = this.#accounts.get(kind)!;
     this.#contenders.add(account);
-    this.#scheduleTurnEnd(account);
+    this.#scheduleTurnEnd();
     return new Promise((resume) => account.waiters.add({ cost, resume }));
   }
 
@@ -176,10 +178,12 @@ export class TimeSlicer {
     return 1 / (this.#contenders.has(account) ? size : size + 1);
   }
 
-  #scheduleTurnEnd({ isEager }: Account): void {
-    this.#cancelTurnEnd ??= isEager
-      ? afterPoll(this.#scheduler, this.#endTurn)
-      : this.#scheduler.after(0, this.#endTurn);
+  /** Sets the timer that ends the turn. Its minimum delay passes during the turn's work. */
+  #scheduleTurnEnd(): void {
+    this.#cancelTurnEnd ??= this.#scheduler.after(0, () => {
+      if (!this.#forcePoll || this.#contenders.size === 0) this.#endTurn();
+      else this.#cancelTurnEnd = this.#forcePoll(this.#endTurn);
+    });
   }
 
   readonly #endTurn = (): void => {
@@ -190,7 +194,7 @@ export class TimeSlicer {
       if (account.waiters.size === 0) this.#contenders.delete(account);
     }
     for (const account of this.#contenders) {
-      this.#scheduleTurnEnd(account);
+      this.#scheduleTurnEnd();
       const share = this.#getShare(account);
       let count = 0;
       for (const waiter of account.waiters) {

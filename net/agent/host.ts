@@ -6,7 +6,7 @@ import { CoalescingScheduler } from "../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
 import { NodeBudget } from "../../core/node_budget.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
-import { afterPoll } from "../os/poll.ts";
+import { afterPoll, forcePoll } from "../os/poll.ts";
 import { createDisk } from "../os/disk.ts";
 import { createRandom } from "../os/random.ts";
 import type { Reserve } from "../../core/disk/reserve.ts";
@@ -48,7 +48,7 @@ export function createHost(
   return {
     clock,
     scheduler,
-    timeSlicer: new TimeSlicer({ clock, scheduler }),
+    timeSlicer: new TimeSlicer({ clock, scheduler, forcePoll }),
     random: createRandom(),
     disk: createDisk(reserve),
     logger,

@@ -440,7 +440,8 @@ function readUint32(bytes: Uint8Array, from: number, end: number): number {
   return value >>> 0;
 }
 
-function skipVarint(bytes: Uint8Array, from: number): number {
+/** Returns the position after the varint at `from`. */
+export function skipVarint(bytes: Uint8Array, from: number): number {
   let at = from;
   while ((bytes[at] ?? 0) >= 0x80) at += 1;
   return at + 1;

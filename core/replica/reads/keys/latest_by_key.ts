@@ -7,8 +7,8 @@
 import { type Cold, isCold, waitForRead } from "../../../cold_read.ts";
 import { ProglogError } from "../../../errors.ts";
 import { type Offset, offset } from "../../../ids.ts";
-import { hasKey } from "../../../log/record/key_filter.ts";
-import { RecordCursor } from "../../../log/record/record_walk.ts";
+import { findLastByKey, hasKey } from "../../../log/record/key_filter.ts";
+import type { RecordCursor } from "../../../log/record/record_walk.ts";
 import type { BlockRange } from "../../../pack/block_cache.ts";
 import { summarizeProgress } from "../../../pack/compaction/progress.ts";
 import {
@@ -226,8 +226,8 @@ class KeySearch {
     slicer.charge("key_search", 1);
     for (const run of runs.reverse()) {
       const { records, baseOffset } = decodeRun(run);
-      const found = this.#findInRecords(new RecordCursor(records), baseOffset);
-      if (found !== undefined) return found;
+      const index = findLastByKey(records, this.#lookup.key);
+      if (index !== undefined) return baseOffset + index;
     }
     return undefined;
   }

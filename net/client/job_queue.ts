@@ -24,7 +24,12 @@ import {
   isArrayCallback,
 } from "./extra_arguments.ts";
 import type { Job, JobDoneOptions } from "./job.ts";
-import type { JobChanges, JobInfo, UnfinishedJobState } from "./jobs.ts";
+import type {
+  JobChanges,
+  JobIdLookup,
+  JobInfo,
+  UnfinishedJobState,
+} from "./jobs.ts";
 import {
   ADD_CHECKS,
   type AddOptions,
@@ -76,7 +81,7 @@ export interface JobStatus<Data = unknown, Result = unknown> {
   readonly error: string | undefined;
   /** The stack trace of the last failure, if a handler threw an `Error`. */
   readonly stack: string | undefined;
-  /** The return value of the handler, once the job is done. */
+  /** The return value of the handler, once the job is done. It is text if it is not JSON. */
   readonly result: Result | undefined;
   /** The input of the job; undefined if its record was deleted or is not JSON. */
   readonly data: Data | undefined;
@@ -239,7 +244,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
   async get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
     checkExtraArguments("queue.get()", arguments, ["id"]);
     const checked = jobId(id, "id");
-    return await this.#whenOpen(() => this.#lookUp(checked, 0)).catch(
+    return await this.#whenOpen(() => this.#lookUp(checked)).catch(
       (error) => {
         if (!isUnknownJob(error)) throw error;
         return undefined;
@@ -267,8 +272,10 @@ export class JobQueue<Data = unknown, Result = unknown> {
     );
     const waitMs = Math.ceil(Math.min(this.#deps.timeoutMs / 2, WAIT_MAX_MS));
     const policy = { ...this.#deps, signal, onWait: () => undefined };
-    const poll = () =>
-      retryDuringOutage(() => this.#lookUp(checked, waitMs), policy);
+    let pollCount = 0;
+    const lookUp = () =>
+      this.#lookUp(checked, { waitMs, isResumed: pollCount++ > 0 });
+    const poll = () => retryDuringOutage(lookUp, policy);
     for (;;) {
       signal.throwIfAborted();
       const job = await abandonOnAbort(this.#whenOpen(poll), signal);
@@ -539,8 +546,11 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return { log: this.#topic, queue: this.#queue, ids: [jobId(id, "id")] };
   }
 
-  async #lookUp(id: string, waitMs: number): Promise<JobStatus<Data, Result>> {
-    const lookup = { log: this.#topic, queue: this.#queue, id, waitMs };
+  async #lookUp(
+    id: string,
+    wait: Pick<JobIdLookup, "waitMs" | "isResumed"> = {},
+  ): Promise<JobStatus<Data, Result>> {
+    const lookup = { log: this.#topic, queue: this.#queue, id, ...wait };
     const job = await this.#queues.job(lookup);
     const state = toState(job);
     return {
@@ -550,7 +560,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
         (state === "running" || state === "done" ? 1 : 0),
       error: job.reason,
       stack: job.stack,
-      result: tryDecode(job.result) as Result | undefined,
+      result: decodeResult(job.result) as Result | undefined,
       data: tryDecode(job.record?.value) as Data | undefined,
       ...(job.dueMs !== undefined && { dueMs: job.dueMs }),
     };
@@ -578,6 +588,14 @@ function tryDecode(value: Uint8Array | undefined): unknown {
   } catch {
     return undefined;
   }
+}
+
+/** Parses a result. One that is not JSON, such as the output of a command, is returned as text. */
+function decodeResult(bytes: Uint8Array | undefined): unknown {
+  const result = tryDecode(bytes);
+  return result === undefined && bytes?.length
+    ? new TextDecoder().decode(bytes)
+    : result;
 }
 
 /** Encodes the return value of a handler. Throws `invalid_argument` or `too_large`. */

@@ -108,7 +108,7 @@ export interface JobInfo {
    * count toward the queue's limit.
    */
   readonly earlierAttempts?: number;
-  /** In a listing, whether its dead letter is that of another job than the one at `offset`. */
+  /** Whether its dead letter is that of another job than the one at `offset`. */
   readonly isForeign?: boolean;
   /** Whether it is dead and a newer job has taken its ID, so that it cannot be retried. */
   readonly isReplaced?: boolean;
@@ -147,6 +147,8 @@ export interface JobLookup {
 export interface JobIdLookup extends Omit<JobLookup, "offset" | "isLetter"> {
   /** The ID of the job. */
   readonly id: JobId;
+  /** Whether the call continues a wait, and so finds a job whose ID has expired with its end. */
+  readonly isResumed?: boolean;
 }
 
 /** A selection of jobs by their IDs instead of offsets. `log` names their topic. */
@@ -196,7 +198,7 @@ export interface JobDiscard extends JobSelection {
 /** A job that was retried or discarded. */
 export type ChangedJob = Pick<
   JobInfo,
-  "offset" | "state" | "worker" | "letter" | "id" | "log"
+  "offset" | "state" | "worker" | "letter" | "id" | "log" | "isForeign"
 >;
 
 /** A job that a request left unchanged. */
@@ -268,6 +270,7 @@ export const JOB_LOOKUP_CHECKS = {
   offset: omittable(wholeNumber),
   id: omittable(jobId),
   waitMs: optional(uint32),
+  isResumed: optional(flag),
   isLetter: optional(flag),
 } satisfies Checks<JobLookup & JobIdLookup>;
 

@@ -672,13 +672,14 @@ export class Queues {
         });
       }
       for (const job of response.changed) {
-        const { offset, state, worker, letter, id, log } = decodeJobInfo(job);
+        const { offset, state, worker, letter, id, log, isForeign } =
+          decodeJobInfo(job);
         changed.push({
           offset,
           state,
           worker,
           letter,
-          ...omitUndefined({ id, log }),
+          ...omitUndefined({ id, log, isForeign }),
         });
       }
       for (const { offset, reason, id } of response.skipped) {

@@ -52,6 +52,8 @@ import {
 import { formatCount } from "../../shared/queue_table.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
+/** The time between notices while `--all` selects jobs. Old ones take milliseconds each. */
+const NOTICE_INTERVAL_MS = 5_000;
 
 /** The behavior that differs between retrying and discarding. */
 interface JobAction {
@@ -108,7 +110,7 @@ export function discardCommand(): AnyCommand {
   );
   const drop = new Option(
     "--drop",
-    "cancel open jobs: finish them without a dead letter",
+    "cancel open jobs: finish them without a dead letter; dead jobs are still resolved, unless --id selects them",
   )
     .default(false).conflicts("reason");
   return defineChangeCommand("discard", {
@@ -265,7 +267,12 @@ async function selectJobs(
   }
   const offsets: number[] = [];
   const letters: number[] = [];
+  let noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
   for await (const job of client.queues.jobs({ log, queue, state })) {
+    if (performance.now() >= noticeAtMs) {
+      printNotice(`still selecting: ${formatCount(offsets.length, "job")} of log ${log} so far`);
+      noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
+    }
     offsets.push(job.offset);
     if (job.letter !== undefined) letters.push(job.letter);
   }
@@ -287,11 +294,19 @@ function toPlan(
     : changes.changed;
   const [first, ...rest] = changed;
   const jobs = first !== undefined && rest.length === 0
-    ? `job ${id ? first.id : first.offset}`
+    ? nameChanged(first, { isById: Boolean(id) })
     : formatCount(changed.length, "job");
   const change = `${action.name} ${jobs} of queue ${queue}${place}`;
   const remarks = action.describeEffects(changes);
   return localPlan(change, done ? "do" : "dry_run", remarks);
+}
+
+/** Returns the name of a changed job. The offset of a foreign one belongs to another job. */
+function nameChanged(
+  { id, offset, letter, isForeign }: JobChanges["changed"][number],
+  { isById }: { readonly isById: boolean },
+): string {
+  return isForeign ? `letter ${letter}` : `job ${isById ? id : offset}`;
 }
 
 /**
@@ -313,6 +328,7 @@ function describeRetry(
   const ready = due.length - blocked;
   const { dead, running, waiting: open } = countByState(changes);
   const waiting = open - due.length;
+  const foreign = changes.changed.filter(({ isForeign }) => isForeign).length;
   const otherQueues = changes.otherQueues.join(", ");
   return [
     waiting > 0 && `${formatCount(waiting, "waiting job")}: due now`,
@@ -324,8 +340,10 @@ function describeRetry(
     }: unchanged, and waiting for an earlier job with the same key`,
     running > 0 &&
     `${formatCount(running, "running job")}: aborted and due now`,
-    dead > 0 &&
-    `${formatCount(dead, "dead job")}: due now, with new attempts${
+    foreign > 0 &&
+    `${formatCount(foreign, "dead job")} of an earlier or another topic: appended to the log, at a new offset`,
+    dead > foreign &&
+    `${formatCount(dead - foreign, "dead job")}: due now, with new attempts${
       isCorrected ? " and the new value" : ""
     }`,
     dead > 0 && otherQueues !== "" &&

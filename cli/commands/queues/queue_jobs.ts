@@ -159,9 +159,10 @@ export function formatJobDetails(
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
   const { result, finishedMs } = job;
   const formatTime = (ms: number) => formatTimeAndDistance(ms, nowMs);
+  const place = job.isForeign ? "an earlier or another topic" : `log ${log}`;
   const stackLines = job.stack?.split(/\r?\n/) ?? [];
   const rows: [string, string | false | undefined][] = [
-    ["job", `${job.offset} of queue ${queue} of log ${log}`],
+    ["job", `${job.offset} of queue ${queue} of ${place}`],
     ["id", job.id],
     ["state", describeState(job)],
     ["worker", job.worker],

@@ -220,10 +220,10 @@ async function waitForJob(
   },
 ): Promise<JobInfo> {
   const deadlineMs = performance.now() + waitMs;
-  for (;;) {
+  for (let isResumed = false;; isResumed = true) {
     const leftMs = Math.max(0, deadlineMs - performance.now());
     const pollMs = Math.ceil(Math.min(leftMs, timeoutMs / 2, POLL_WAIT_MAX_MS));
-    const job = await queues.job({ ...lookup, waitMs: pollMs }).catch(
+    const job = await queues.job({ ...lookup, waitMs: pollMs, isResumed }).catch(
       (error) => {
         // An older agent ignores the ID, and fails if there is no job at offset 0.
         const isOlderAgent = isProglogError(error, "not_found") &&

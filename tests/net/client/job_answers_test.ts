@@ -411,10 +411,15 @@ Deno.test("a letter of a deleted topic takes nothing from an equal job of the ne
       Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
     );
     assert.equal(letter.isForeign, true);
+    const shown = await settle(
+      client.queues.job({ ...name, offset: 0, isLetter: true }),
+    );
+    assert.deepEqual([shown.isForeign, shown.id], [true, undefined]);
     if (delayMs === 0) assert.equal(await settle(queue.retry("a")), false);
-    await settle(
+    const { changed } = await settle(
       client.queues.retryJobs({ ...name, offsets: [0], isLetter: true }),
     );
+    assert.equal(changed[0].isForeign, true);
     await runFor(world, 3_000);
     assert.deepEqual(await settle(queue.get("a")), before);
     const requeued = await settle(client.queues.job({ ...name, offset: 1 }));

@@ -42,6 +42,8 @@ interface ChangedJob {
   readonly worker?: string;
   /** The offset of the job's dead letter, if it has one. */
   readonly letter?: number;
+  /** Whether that letter belongs to another job than the one at `offset`. */
+  readonly isForeign?: boolean;
 }
 
 /** The arguments of one RetryJobs or DiscardJobs request. */
@@ -385,6 +387,8 @@ export class JobChange {
         offset,
         state: JobState.DEAD,
         letter: letterOffset,
+        isForeign: request.isLetter &&
+          await this.#inspector.isForeignLetter(deadLetterLog, letter),
       });
       if (batch?.isFull) await commit();
     }

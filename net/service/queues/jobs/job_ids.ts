@@ -39,7 +39,7 @@ export async function waitForJob(
 ): Promise<InspectedJob> {
   const { clock, consumers: { queues } } = raftGroup;
   const endMs = clock.monotonicMs() + Math.min(request.waitMs, WAIT_MAX_MS);
-  for (let hasWaited = false;;) {
+  for (let hasWaited = false;; request = { ...request, isResumed: true }) {
     const { inspector, job } = await findJob(raftGroup, call, request);
     const state = inspector.currentQueue();
     const mayRun = job.state < JobState.DEAD && job.state !== JobState.RUNNING;
@@ -77,7 +77,7 @@ async function findJob(
     return { inspector, job };
   }
   if (offset !== 0 || isLetter) throw mixedSelectorsError();
-  const find = request.waitMs > 0 ? findLastJob : findLiveJob;
+  const find = request.isResumed ? findLastJob : findLiveJob;
   const lookUp = openIds(raftGroup, call, { ...request, find });
   for (let found = await lookUp(id); found !== undefined;) {
     const scope = toScope(raftGroup, request, [found]);

@@ -435,13 +435,26 @@ export class JobInspector {
     );
   }
 
+  /** Describes the job of a letter, which may be a foreign one. */
+  async describeAnyLetter(
+    deadLetterLog: DeadLetterLog,
+    letter: StoredDeadLetter,
+  ): Promise<InspectedJob> {
+    const job = await describeDeadJob(deadLetterLog, letter);
+    const isForeign = await this.isForeignLetter(deadLetterLog, letter);
+    return isForeign ? { ...job, isForeign } : job;
+  }
+
   /** Reports whether a letter is that of another job than the one at its offset, as after the topic was recreated. */
   async isForeignLetter(
     deadLetterLog: DeadLetterLog,
     letter: StoredDeadLetter,
   ): Promise<boolean> {
     if (letter.letterOffset >= this.getUnindexedEnd(deadLetterLog)) {
-      return false;
+      if (letter.log === this.openedLog.name) return false;
+      // Either the letter was copied, or its log was renamed.
+      const death = await this.#readDeath(letter.offset);
+      if (death?.letter === letter.letterOffset) return false;
     }
     if (this.#predatesLog(letter)) return true;
     const scanned = await this.read(letter.offset);
@@ -476,6 +489,8 @@ export class JobInspector {
 
   /** Adds a job's ID, its stack, and the failures from before it was retried. */
   async addDetails(job: InspectedJob): Promise<InspectedJob> {
+    // The entries at its offset describe another job.
+    if (job.isForeign) return job;
     const { offset, state } = job;
     const registered = await this.#findRegistered(job);
     const history = registered && findHistory(registered, this.queue);
@@ -529,9 +544,9 @@ export class JobInspector {
   }
 
   async #isReplacedAfterDeath(
-    { offset, state, record, isForeign }: InspectedJob,
+    { offset, state, record }: InspectedJob,
   ): Promise<boolean> {
-    if (state !== JobState.DEAD || isForeign) return false;
+    if (state !== JobState.DEAD) return false;
     if (record === undefined || readIdHeader(record) === undefined) {
       return false;
     }
@@ -567,7 +582,7 @@ export class JobInspector {
     const letter = await deadLetterLog?.readLetter(offset);
     if (deadLetterLog && letter?.queue === this.queue.name) {
       return await this.addDetails(
-        await describeDeadJob(deadLetterLog, letter),
+        await this.describeAnyLetter(deadLetterLog, letter),
       );
     }
     throw new ProglogError(
@@ -711,7 +726,7 @@ export class JobInspector {
 }
 
 /** Describes the job of a dead letter. */
-export async function describeDeadJob(
+async function describeDeadJob(
   deadLetterLog: DeadLetterLog,
   letter: StoredDeadLetter,
 ): Promise<InspectedJob> {

@@ -19,7 +19,6 @@ import {
 import { DEAD_JOB, KEY_KINDS, STORE_PAGE_BASE } from "../store/store_format.ts";
 import {
   addOutcome,
-  describeDeadJob,
   describeFinishedJob,
   type InspectedJob,
   type JobInspector,
@@ -200,14 +199,9 @@ export class JobListing {
       { from: 0, end: deadLetterLog.log.stableOffset };
     for await (const entry of deadLetterLog.scanUnresolved(from, end)) {
       const { offset, sizeBytes, letter } = entry;
-      let job = letter?.queue === this.#inspector.queue.name
-        ? await describeDeadJob(deadLetterLog, letter)
+      const job = letter?.queue === this.#inspector.queue.name
+        ? await this.#inspector.describeAnyLetter(deadLetterLog, letter)
         : undefined;
-      if (
-        job && await this.#inspector.isForeignLetter(deadLetterLog, letter!)
-      ) {
-        job = { ...job, isForeign: true };
-      }
       yield { range: { from: offset, end }, sizeBytes, job };
     }
   }

@@ -197,3 +197,32 @@ Deno.test("a listing includes a job that is stored again between its pages", () 
     await worker.close();
     assert.equal(offsets.size, count);
   }));
+
+Deno.test("only a wait that has seen a job finds it after its ID has expired with its end", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs");
+    await queue.add("a", { id: "a" });
+    await expireEntries(fixture);
+    const waiting = queue.waitFor("a");
+    // The job ends during a later poll.
+    await fixture.sleep(60_000);
+    const worker = client.work(QUEUE);
+    const running = worker.run(() => undefined);
+    assert.equal(await waiting, undefined);
+    await Promise.all([worker.close(), running]);
+    assert.equal(await queue.get("a"), undefined);
+    await assert.rejects(queue.waitFor("a"), { code: "not_found" });
+    const resumed = { ...QUEUE, id: "a", isResumed: true };
+    assert.equal((await client.queues.job(resumed)).state, "done");
+  }));
+
+Deno.test("get() returns a result that is not JSON as text", () =>
+  withClient(async (client) => {
+    const queue = client.queue("jobs");
+    await queue.add("a", { id: "a" });
+    const encodeResult = (text) => new TextEncoder().encode(text);
+    const worker = client.work({ ...QUEUE, encodeResult });
+    const running = worker.run(() => "sent\n");
+    assert.equal(await queue.waitFor("a"), "sent\n");
+    await Promise.all([worker.close(), running]);
+  }));

@@ -270,7 +270,11 @@ async function selectJobs(
   let noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
   for await (const job of client.queues.jobs({ log, queue, state })) {
     if (performance.now() >= noticeAtMs) {
-      printNotice(`still selecting: ${formatCount(offsets.length, "job")} of log ${log} so far`);
+      printNotice(
+        `still selecting: ${
+          formatCount(offsets.length, "job")
+        } of log ${log} so far`,
+      );
       noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
     }
     offsets.push(job.offset);
@@ -341,7 +345,9 @@ function describeRetry(
     running > 0 &&
     `${formatCount(running, "running job")}: aborted and due now`,
     foreign > 0 &&
-    `${formatCount(foreign, "dead job")} of an earlier or another topic: appended to the log, at a new offset`,
+    `${
+      formatCount(foreign, "dead job")
+    } of an earlier or another topic: appended to the log, at a new offset`,
     dead > foreign &&
     `${formatCount(dead - foreign, "dead job")}: due now, with new attempts${
       isCorrected ? " and the new value" : ""

@@ -112,9 +112,13 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   done: "done",
 };
 
-function describeState({ state, isCanceled, isReplaced, letter }: JobInfo): string {
+function describeState(
+  { state, isCanceled, isReplaced, letter }: JobInfo,
+): string {
   if (isCanceled) return "canceled";
-  if (isReplaced) return "dead: a newer job has replaced it, so it can only be discarded";
+  if (isReplaced) {
+    return "dead: a newer job has replaced it, so it can only be discarded";
+  }
   // A trim or retention deletes a letter whether or not anybody has resolved it.
   return state === "resolved" && letter === undefined
     ? "resolved: it was dead, and its dead letter no longer exists"

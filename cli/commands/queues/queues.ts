@@ -223,16 +223,17 @@ async function waitForJob(
   for (let isResumed = false;; isResumed = true) {
     const leftMs = Math.max(0, deadlineMs - performance.now());
     const pollMs = Math.ceil(Math.min(leftMs, timeoutMs / 2, POLL_WAIT_MAX_MS));
-    const job = await queues.job({ ...lookup, waitMs: pollMs, isResumed }).catch(
-      (error) => {
-        // An older agent ignores the ID, and fails if there is no job at offset 0.
-        const isOlderAgent = isProglogError(error, "not_found") &&
-          "offset" in error.details && !("kind" in error.details);
-        throw isOlderAgent
-          ? olderLeaderError("find a job by its ID", "0.8.0")
-          : error;
-      },
-    );
+    const job = await queues.job({ ...lookup, waitMs: pollMs, isResumed })
+      .catch(
+        (error) => {
+          // An older agent ignores the ID, and fails if there is no job at offset 0.
+          const isOlderAgent = isProglogError(error, "not_found") &&
+            "offset" in error.details && !("kind" in error.details);
+          throw isOlderAgent
+            ? olderLeaderError("find a job by its ID", "0.8.0")
+            : error;
+        },
+      );
     if (!isOpen(job) || performance.now() >= deadlineMs) return job;
   }
 }

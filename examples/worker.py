@@ -132,7 +132,8 @@ def work(client):
         response = client.retry("TakeJobs", {**take, "holding": {}}, POLL_MS / 1000)
         for job in response.get("jobs", []):
             # JSON omits fields that are 0 or empty.
-            claim = {field: job.get(field, 0) for field in ("offset", "attempt", "epoch")}
+            fields = ("offset", "attempt", "epoch", "appendTimeMs")
+            claim = {field: job.get(field, 0) for field in fields}
             outcome = {"outcome": "OUTCOME_RELEASED"}
             if not stopping.is_set():
                 outcome = run(client, job.get("record", {}), claim, response["leaseMs"] / 1000)

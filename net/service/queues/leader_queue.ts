@@ -380,6 +380,7 @@ export class LeaderQueue {
   /** Registers a worker or renews it, and extends the leases of the jobs it may keep. */
   async join(name: string, request: JoinRequest): Promise<ClaimResult> {
     const { holding, call } = request;
+    const hasExpired = !this.#state.workers.has(name);
     const leaseMs = request.leaseMs ?? this.#leases.getLeaseMs(name) ??
       this.#state.workers.get(name) ?? QUEUE_LEASE_DEFAULT_MS;
     if (call?.link.kind === "stream") {
@@ -403,7 +404,11 @@ export class LeaderQueue {
     if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
     if (call?.link.kind === "stream") this.#requeueUnclaimedJobs(name, holding);
-    const claims = this.#claims.resolve(name, holding, overruled);
+    const claims = this.#claims.resolve(
+      { name, hasExpired },
+      holding,
+      overruled,
+    );
     if (call?.link.kind === "poll") this.#dispatcher.grant(name, call.capacity);
     else if (call !== undefined) this.#dispatcher.join(name, call.capacity);
     // Assignment is deferred, so that the caller can first send the worker the
@@ -642,7 +647,9 @@ export class LeaderQueue {
    * would never expire.
    */
   #requeueUnclaimedJobs(name: string, holding: readonly HeldJob[]): void {
-    const claims = holding.filter((job) => this.#claims.matchesAssignment(job));
+    const claims = holding.filter((job) =>
+      this.#claims.matchesAssignment(name, job)
+    );
     const claimed = new Set(claims.map(({ offset }) => offset));
     const offsets = this.listRunningJobs(name).map(({ offset }) => offset)
       .filter((offset) => !claimed.has(offset));

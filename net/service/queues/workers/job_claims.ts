@@ -6,11 +6,12 @@
  * 2. The first success of an open job counts, even after its lease has expired. Any other
  *    worker loses the job.
  * 3. A run from before the job's death counts for nothing after its retry, which may have
- *    changed its data. The retry gives the job a new append time.
+ *    changed its data. The retry gives the job a new append time. A worker that reports none
+ *    must be the last to have received the job.
  * 4. A job that started before its queue ordered by key may finish its attempt, even if
  *    the store has an earlier job of that key. It then precedes the chain.
- * 5. A claim that arrives after the worker's own result does not end the job's wait. A poll
- *    can overtake the response to that result.
+ * 5. A claim does not undo an operator's restart, or a result of any worker. A poll can
+ *    overtake the response to the worker's own result.
  */
 import type {
   JobDispatcher,
@@ -57,6 +58,13 @@ export interface JobClaimsOptions extends JobLedger {
 
 /** The fields of a claim that tell which job a worker has received. */
 export type JobIdentity = Pick<HeldJob, "offset" | "epoch" | "appendTimeMs">;
+
+/** A worker that claims jobs. */
+export interface Claimant {
+  readonly name: string;
+  /** Whether it was not registered, so that other workers may have run its jobs. */
+  readonly hasExpired: boolean;
+}
 
 /** The claims of the registered workers of one queue. */
 export class JobClaims {
@@ -158,7 +166,7 @@ export class JobClaims {
    * result of `findOverruled`.
    */
   resolve(
-    name: string,
+    claimant: Claimant,
     claims: readonly HeldJob[],
     overruled?: ReadonlySet<number>,
   ): { lost: number[]; settled: number[] } {
@@ -169,11 +177,11 @@ export class JobClaims {
     };
     for (const claim of claims) {
       const isOverruled = overruled?.has(claim.offset);
-      verdicts[isOverruled ? "lost" : this.#check(name, claim)].push(
+      verdicts[isOverruled ? "lost" : this.#check(claimant, claim)].push(
         claim.offset,
       );
     }
-    this.#options.leases.extend(name, verdicts.granted);
+    this.#options.leases.extend(claimant.name, verdicts.granted);
     return { lost: verdicts.lost, settled: verdicts.settled };
   }
 
@@ -181,8 +189,8 @@ export class JobClaims {
    * Reports whether a claim refers to the current assignment of its job. A worker
    * that missed a redelivery still claims the earlier attempt.
    */
-  matchesAssignment(claim: HeldJob): boolean {
-    if (!this.#isCurrent(claim)) return false;
+  matchesAssignment(name: string, claim: HeldJob): boolean {
+    if (!this.#isCurrent(name, claim)) return false;
     // A success completes the job, regardless of the attempt.
     if (claim.outcome === "done") return true;
     const attempt = this.#options.dispatcher.get(claim.offset)?.attempt;
@@ -191,7 +199,7 @@ export class JobClaims {
 
   /** Reports whether a worker's result for a job is accepted. */
   acceptsResult(name: string, job: JobStatus, result: JobResult): boolean {
-    if (!this.#isCurrent(result) || isPassing(job.state)) return false;
+    if (!this.#isCurrent(name, result) || isPassing(job.state)) return false;
     // The scan may have read the job after an operator's decision, which wins.
     if (this.#options.isPinned(job.offset)) return false;
     if (result.outcome !== "done") {
@@ -205,7 +213,7 @@ export class JobClaims {
   /** Reports whether a worker may complete a job in a transaction. */
   mayComplete(name: string, claim: JobIdentity): boolean {
     const { state, dispatcher, leases } = this.#options;
-    if (!this.#isCurrent(claim) || !this.#isActive(claim.offset)) {
+    if (!this.#isCurrent(name, claim) || !this.#isActive(claim.offset)) {
       return false;
     }
     // The worker may have received the job from an earlier leader.
@@ -224,17 +232,20 @@ export class JobClaims {
   }
 
   /** Decides whether a worker's claim to a job is granted. */
-  #check(name: string, claim: HeldJob): "granted" | "lost" | "settled" {
+  #check(claimant: Claimant, claim: HeldJob): "granted" | "lost" | "settled" {
+    const { name } = claimant;
     const { log, dispatcher, pump, takeover, revoke } = this.#options;
-    if (!this.#isCurrent(claim)) return "lost";
+    if (!this.#isCurrent(name, claim)) return "lost";
     const { offset } = claim;
     if (offset < log.stableOffset && !this.#isActive(offset)) {
       return isRunning(claim) ? "lost" : "settled";
     }
     if (this.#isFailureCommitted(claim)) return "settled";
     const job = dispatcher.get(offset);
-    if (job !== undefined && followsOwnResult(name, job, claim)) {
-      return claim.outcome === "postponed" ? "settled" : "lost";
+    if (job !== undefined && hasRunEnded(job, claim, claimant)) {
+      const usesNoAttempt = claim.outcome === "postponed" ||
+        claim.outcome === "released";
+      return usesNoAttempt && job.lastWorker === name ? "settled" : "lost";
     }
     // The worker's lease has expired, and another job may have taken its place.
     const isLate = isRunning(claim) && (takeover.isOver || !job?.isInherited);
@@ -255,11 +266,14 @@ export class JobClaims {
   }
 
   /** Reports whether a claim may refer to the job as it is now (rule 3). */
-  #isCurrent(claim: JobIdentity): boolean {
-    const currentMs = this.#options.dispatcher.get(claim.offset)?.appendTimeMs;
-    const isRetried = Boolean(currentMs && claim.appendTimeMs) &&
-      currentMs !== claim.appendTimeMs;
-    return this.#isCurrentEpoch(claim) && !isRetried;
+  #isCurrent(name: string, claim: JobIdentity): boolean {
+    if (!this.#isCurrentEpoch(claim)) return false;
+    const job = this.#options.dispatcher.get(claim.offset);
+    // A retried job has returned from the store, and only such a job has an append time.
+    if (!job?.appendTimeMs) return true;
+    return claim.appendTimeMs
+      ? claim.appendTimeMs === job.appendTimeMs
+      : job.isInherited || job.lastWorker === name;
   }
 
   /** Reports whether a job may belong to this queue rather than to an earlier one of its name. */
@@ -281,13 +295,18 @@ function isRunning({ outcome, epoch }: HeldJob): boolean {
   return outcome === undefined && epoch !== 0;
 }
 
-/** Reports whether a job waits because its worker has ended the claimed attempt (rule 5). */
-function followsOwnResult(
-  name: string,
+/** Reports whether a result or an operator has ended the run that a claim names (rule 5). */
+function hasRunEnded(
   job: JobStatus,
   claim: HeldJob,
+  { name, hasExpired }: Claimant,
 ): boolean {
-  return job.state === "retrying" && job.lossCount === 0 &&
-    job.lastWorker === name && job.attempt === claim.attempt &&
-    claim.outcome !== "done";
+  const isInUse = job.state === "running" || isPassing(job.state);
+  if (isInUse || claim.outcome === "done") return false;
+  if (job.lastWorker !== undefined && job.lossCount === 0) return true;
+  // The loss of a job can count as an attempt, which its worker may still be running.
+  if (job.lastWorker === name) return false;
+  // A postponement uses no attempt, and an earlier leader may have had a faster clock.
+  return claim.attempt <= job.attempts ||
+    (hasExpired && job.state === "retrying");
 }

@@ -226,3 +226,36 @@ Deno.test("get() returns a result that is not JSON as text", () =>
     assert.equal(await queue.waitFor("a"), "sent\n");
     await Promise.all([worker.close(), running]);
   }));
+
+Deno.test("a worker that reports no append time cannot finish a job that was corrected since", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs");
+    await queue.add("wrong", { id: "a" });
+    const { consumers, replica } = fixture.cluster.leader.group;
+    const [state] = replica.queues.listByLog(replica.logs.findId("jobs"));
+    const leaderQueue = consumers.queues.open(state);
+    const delivery = Promise.withResolvers();
+    const link = {
+      kind: "poll",
+      deliver: (jobs) => (delivery.resolve(jobs), true),
+      revoke() {},
+      logChanged() {},
+      end() {},
+    };
+    await leaderQueue.join("old", { holding: [], call: { link, capacity: 1 } });
+    const [{ offset, attempt, epoch }] = await delivery.promise;
+    await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
+    await queue.retry("a", { data: "right" });
+    await fixture.sleep(1_000);
+    const run = { offset, attempt, epoch };
+    assert.deepEqual((await leaderQueue.join("old", { holding: [run] })).lost, [
+      0,
+    ]);
+    assert.deepEqual(
+      leaderQueue.settle("old", [{ ...run, outcome: "done" }]).lost,
+      [0],
+    );
+    const worker = queue.work(({ data }) => data);
+    assert.equal(await queue.waitFor("a"), "right");
+    await worker.close();
+  }));

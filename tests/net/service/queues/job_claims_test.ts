@@ -36,3 +36,44 @@ testQueue(
     assert.equal(f.state.finished.has(0), true);
   },
 );
+
+testQueue(
+  "a polling worker loses a job that an operator has restarted",
+  async (f) => {
+    await f.add(1);
+    const { jobs: holding } = await f.join("a", { kind: "poll" });
+    const restart = { offset: 0, attempt: 0, epoch: 0, outcome: "released" };
+    await f.time.settled(f.queue.applyOperatorResults([restart]));
+    await f.time.run(10);
+    const { claims } = await f.join("a", {
+      kind: "poll",
+      capacity: 0,
+      holding,
+    });
+    assert.deepEqual(claims.lost, [0]);
+    assert.equal((await f.join("b")).jobs.length, 1);
+  },
+);
+
+for (const outcome of ["retry", "postponed"]) {
+  for (const changesLeader of [false, true]) {
+    testQueue(
+      `a worker that returns after its lease keeps the wait of another's result "${outcome}"${
+        changesLeader ? ", after an election" : ""
+      }`,
+      async (f) => {
+        await f.add(1);
+        const { jobs: holding } = await f.join("a", { kind: "poll" });
+        await f.time.run(3 * LEASE_MS);
+        const other = await f.join("b");
+        await f.settle("b", other.jobs, outcome, {
+          retryAfterMs: 30 * LEASE_MS,
+        });
+        if (changesLeader) f.lead();
+        const { claims } = await f.join("a", { kind: "poll", holding });
+        assert.deepEqual(claims.lost, [0]);
+        assert.deepEqual(await f.settle("a", holding, "retry"), [0]);
+      },
+    );
+  }
+}

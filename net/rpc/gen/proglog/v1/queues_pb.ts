@@ -276,7 +276,7 @@ export const JobResult_OutcomeSchema: GenEnum<JobResult_Outcome> = /*@__PURE__*/
  */
 export type Holding = Message<"proglog.v1.Holding"> & {
   /**
-   * Offset, attempt and epoch of each.
+   * Offset, attempt, epoch and append time of each.
    *
    * @generated from field: repeated proglog.v1.JobResult jobs = 1;
    */

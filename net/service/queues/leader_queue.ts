@@ -161,7 +161,7 @@ export class LeaderQueue {
   #streamCount = 0;
 
   constructor(options: LeaderQueueOptions) {
-    const { state, replica } = options;
+    const { state, replica, waitForEarlierWrites } = options;
     this.#options = options;
     this.#state = state;
     this.store = new JobStore(replica, state, options.log);
@@ -201,6 +201,8 @@ export class LeaderQueue {
     this.#takeover = this.#createTakeover();
     this.mover = new JobMover({
       ...{ ...base, share, writer: this.storeWriter },
+      waitForEarlierWrites: waitForEarlierWrites &&
+        (() => waitForEarlierWrites().then(() => this.superseded.load())),
       isPinned: (offset) =>
         this.#operator.isPinned(offset) || this.superseded.offsets.has(offset),
       getDemand: () => this.#getDemand(),

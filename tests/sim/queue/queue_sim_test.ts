@@ -22,8 +22,13 @@ Deno.test("a queue runs every job on time and in the order of its key, despite w
 });
 
 Deno.test("the seeds that have found faults pass", async () => {
-  // A replaced job while the store is loaded; a write that commits during a later plan.
-  for (const seed of [667, 1402]) {
-    assert.ok((await runQueueSeed(seed)).replacements > 0);
+  const seeds = {
+    "a replaced job while the store is being loaded": 667,
+    "a write that commits during a later plan": 1402,
+    "a key that is parked after a claim": 5111,
+    "a replacement that commits after its queue has ended": 5295,
+  };
+  for (const [name, seed] of Object.entries(seeds)) {
+    assert.ok((await runQueueSeed(seed)).replacements > 0, name);
   }
 });

@@ -43,11 +43,18 @@ export interface SupersededJobsOptions {
 /** Cancels the replaced jobs of one queue, each as soon as it is not running. */
 export class SupersededJobs {
   readonly #options: SupersededJobsOptions;
-  readonly #offsets: Set<number>;
+  readonly #offsets = new Set<number>();
 
   constructor(options: SupersededJobsOptions) {
     this.#options = options;
-    this.#offsets = new Set(listSupersededJobs(options.state));
+    this.load();
+  }
+
+  /** Reads the committed marks. Call it again when those of an earlier instance have settled. */
+  load(): void {
+    for (const offset of listSupersededJobs(this.#options.state)) {
+      this.#offsets.add(offset);
+    }
   }
 
   /** The offsets of the superseded jobs. Some may have just ended. */

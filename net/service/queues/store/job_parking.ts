@@ -176,7 +176,10 @@ export class JobParking {
     const isChanging = followers.some((job) => this.#isChanging(job));
     const isTimed = waitsForTime(first);
     if (isChanging || (!isTimed && followers.length === 0)) return [];
-    if (this.#hasOtherGuard(draft, first)) {
+    // After a claim, a follower that would join the end of the chain can precede its jobs.
+    const wouldReorder = chains.has(first.key!) &&
+      followers.some(({ origin }) => origin !== "chain");
+    if (wouldReorder || this.#hasOtherGuard(draft, first)) {
       dispatcher.keepInMemory(first.offset);
       return [];
     }

@@ -134,31 +134,34 @@ export class JobClaims {
   }
 
   /**
-   * Returns the jobs for which a claim reports a success, but that were canceled or are
-   * dead. The result is undefined if no claim reports the success of a job that has ended.
+   * Returns the jobs that are not active, and have not ended as a claim reports. The result
+   * is undefined if no claim reports the success or the death of such a job.
    */
   findOverruled(claims: readonly HeldJob[]): Promise<Set<number>> | undefined {
-    const offsets = claims
-      .filter(({ outcome, epoch }) =>
-        outcome === "done" && epoch === this.#options.state.epoch
-      )
-      .map(({ offset }) => offset).filter((offset) => !this.#isActive(offset));
-    return offsets.length === 0 ? undefined : this.#selectFailed(offsets);
+    const { state, storeWriter } = this.#options;
+    // Only from feature level 15 does a death have an entry.
+    const endings = claims.filter(({ offset, outcome, epoch }) =>
+      (outcome === "done" || (outcome === "dead" && storeWriter.isEnabled)) &&
+      epoch === state.epoch && !this.#isActive(offset)
+    );
+    return endings.length === 0 ? undefined : this.#selectOverruled(endings);
   }
 
-  async #selectFailed(offsets: readonly number[]): Promise<Set<number>> {
+  async #selectOverruled(claims: readonly HeldJob[]): Promise<Set<number>> {
     const { state: queue, signal } = this.#options;
-    const failed = new Set<number>();
-    for (const offset of offsets) {
+    const overruled = new Set<number>();
+    for (const { offset, outcome: claimed } of claims) {
       const job = { queue, offset, kind: "outcome" } as const;
+      const isUnwritten = queue.deadOffsets.has(offset);
       const outcome = await readEntry(this.#options, job, signal);
+      const death = await readDeath(this.#options, job, signal);
       const hasFailed = outcome === undefined
-        ? queue.deadOffsets.has(offset) ||
-          (await readDeath(this.#options, job, signal))?.isRetried === false
+        ? isUnwritten || death?.isRetried === false
         : decodeOutcome(outcome).result === undefined;
-      if (hasFailed) failed.add(offset);
+      const hasDied = isUnwritten || death !== undefined;
+      if (claimed === "done" ? hasFailed : !hasDied) overruled.add(offset);
     }
-    return failed;
+    return overruled;
   }
 
   /**
@@ -240,7 +243,10 @@ export class JobClaims {
     if (offset < log.stableOffset && !this.#isActive(offset)) {
       return isRunning(claim) ? "lost" : "settled";
     }
-    if (this.#isFailureCommitted(claim)) return "settled";
+    if (this.#isFailureCommitted(claim)) {
+      // The job is open, so that failure was not a death.
+      return claim.outcome === "dead" ? "lost" : "settled";
+    }
     const job = dispatcher.get(offset);
     if (job !== undefined && hasRunEnded(job, claim, claimant)) {
       const usesNoAttempt = claim.outcome === "postponed" ||

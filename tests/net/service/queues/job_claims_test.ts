@@ -77,3 +77,26 @@ for (const outcome of ["retry", "postponed"]) {
     );
   }
 }
+
+for (
+  const [outcome, verdict] of [["retry", "lost"], ["done", "lost"], [
+    "dead",
+    "settled",
+  ]]
+) {
+  testQueue(
+    `a late claim that a job is dead is ${verdict} after the result "${outcome}"`,
+    async (f) => {
+      await f.time.settled(f.queue.storeWriter.enable());
+      await f.add(1);
+      const { jobs } = await f.join("a", { kind: "poll" });
+      await f.time.run(3 * LEASE_MS);
+      const other = await f.join("b");
+      await f.settle("b", other.jobs, outcome, { retryAfterMs: 30 * LEASE_MS });
+      await f.time.run(LEASE_MS);
+      const holding = [{ ...jobs[0], outcome: "dead" }];
+      const { claims } = await f.join("a", { kind: "poll", holding });
+      assert.deepEqual(claims[verdict], [0]);
+    },
+  );
+}

@@ -312,6 +312,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "groups not_found":
     "List the groups with `proglog groups`, and the topics with `proglog topics`",
   "queues conflict": "See the state of a job with `proglog queues show`",
+  "queues not_found":
+    "List the queues with `proglog queues`, and their jobs with `proglog queues jobs`",
   "repair recover locked": "Stop the agent of this directory first",
   "backup enable conflict":
     "To move to another archive, copy the logs to a new cluster with `proglog copy`",

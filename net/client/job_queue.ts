@@ -134,7 +134,10 @@ export interface QueueWorker {
    * ends the process unless the rejection is handled.
    */
   readonly finished: Promise<void>;
-  /** Stops taking jobs, and waits until the running ones have stored their results. */
+  /**
+   * Stops taking jobs, and waits until the running ones have stored their results. In an outage,
+   * it gives those up with a warning after the client's `timeoutMs`.
+   */
   close(options?: CloseOptions): Promise<void>;
 }
 

@@ -55,6 +55,8 @@ export interface ScheduleInfo
   readonly everyMs: number | undefined;
   /** The first 256 bytes of the value of its jobs. */
   readonly value: Uint8Array | undefined;
+  /** The first 256 bytes of the key of its jobs, if they have one. */
+  readonly key?: Uint8Array;
   /** The time at which it last added a job, in milliseconds since the Unix epoch. */
   readonly lastMs: number | undefined;
   /** The ID of that job. */
@@ -114,6 +116,7 @@ export function decodeScheduleInfo(info: WireScheduleInfo): ScheduleInfo {
       "once",
     overlap: !schedule?.skipOverlap,
     value: schedule?.record?.value,
+    ...(schedule?.record?.key.length && { key: schedule.record.key }),
     lastMs: Number(info.lastMs) || undefined,
     lastJobId: info.lastJobId || undefined,
     nextMs: Number(info.nextMs) || undefined,

@@ -240,6 +240,7 @@ export class WorkSession implements JobSource {
         if (this.#isFinished) return;
       }
     } catch (error) {
+      this.#warnOfUnconfirmedResults(error);
       for (const job of this.#heldJobs.values()) {
         this.#markJobLost(job.offset, asProglogError(error));
       }
@@ -404,6 +405,19 @@ export class WorkSession implements JobSource {
       if (result?.outcome !== Outcome.POSTPONED) continue;
       throw olderLeaderError(`postpone job ${offset}`, "0.9.0");
     }
+  }
+
+  /** Warns if a session that is closing gives up results. No call rejects in that case. */
+  #warnOfUnconfirmedResults(cause: unknown): void {
+    const { length } = [...this.#heldJobs.values()].filter(({ result }) =>
+      result !== undefined
+    );
+    if (!this.#isClosing || length === 0) return;
+    const message =
+      `The worker has stopped with ${length} of its results unconfirmed, so those jobs may run again`;
+    this.#options.onWarning(
+      new ProglogError("outcome_unknown", message, { cause }),
+    );
   }
 
   /** Warns once about each outage. */

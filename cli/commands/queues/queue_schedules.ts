@@ -93,6 +93,7 @@ export function scheduleCommand(): AnyCommand {
         const former = sets ? await findSchedule(queues, topic, id) : undefined;
         const dropped = [
           value === undefined && former?.value?.length && "value",
+          key === undefined && former?.key && "--key",
           cron && !timeZone && (former?.timeZone ?? "UTC") !== "UTC" &&
           "time zone",
           !missed && (former?.missed ?? "once") !== "once" && "--missed",
@@ -173,9 +174,10 @@ function printSchedules(
   { json }: { readonly json: boolean },
 ): void {
   if (json) {
-    const items = schedules.map(({ value, ...info }) => ({
+    const items = schedules.map(({ value, key, ...info }) => ({
       ...info,
       ...bytesToJson("value", value),
+      ...key && bytesToJson("key", key),
     }));
     return printJson(toPlainJson({ schedules: items }));
   }

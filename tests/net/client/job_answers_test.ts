@@ -427,3 +427,50 @@ Deno.test("a letter of a deleted topic takes nothing from an equal job of the ne
     await settle(worker.close());
   }
 });
+
+Deno.test("a job keeps its attempts through a reset, and its time through a retry", async () => {
+  const { world, client, settle } = await start();
+  const name = { log: "mail", queue: "workers" };
+  const queue = client.queue("mail", { retryMs: HOUR_MS });
+  await settle(
+    queue.addBulk([{ id: "failed", data: 0 }, {
+      id: "retried",
+      data: 1,
+      delayMs: HOUR_MS,
+    }]),
+  );
+  const worker = queue.work(() => Promise.reject(new Error("busy")), {
+    worker: "w",
+  });
+  await runFor(world, 3_000);
+  await settle(worker.close());
+  const find = () => settle(client.queues.job({ ...name, id: "retried" }));
+  const { appendTimeMs } = await find();
+  await settle(client.queues.discardJobs({ ...name, ids: ["retried"] }));
+  await runFor(world, 3_000);
+  await settle(queue.retry("retried"));
+  assert.equal((await find()).appendTimeMs, appendTimeMs);
+  await settle(
+    client.cursors.reset({ log: "mail", cursor: "workers", start: "latest" }),
+  );
+  const { state, attempts } = await settle(queue.get("failed"));
+  assert.deepEqual([state, attempts], ["canceled", 1]);
+});
+
+Deno.test("close() warns if it gives up a result in an outage", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail");
+  const ending = Promise.withResolvers();
+  const warnings = [];
+  const worker = queue.work(() => ending.promise, {
+    worker: "w",
+    onWarning: ({ message }) => warnings.push(message),
+  });
+  await settle(queue.add("data"));
+  await runFor(world, 1_000);
+  const closing = worker.close();
+  for (const host of world.hosts.values()) host.kill();
+  ending.resolve("sent");
+  await settle(closing);
+  assert.match(warnings.join(), /1 of its results unconfirmed/);
+});

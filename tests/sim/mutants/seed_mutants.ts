@@ -243,8 +243,8 @@ const NODE_MUTANTS: readonly Mutant[] = [
   }, "tests/sim/node/former_leader_test.ts"),
   mutant("stale_claim_hides_a_missed_redelivery", {
     file: "net/service/queues/leader_queue.ts",
-    find: "holding.filter((job) => this.#claims.matchesAssignment(name, job))",
-    replace: "holding",
+    find: "this.#claims.matchesAssignment(name, job)",
+    replace: "true",
   }, "tests/net/service/queues/leader_queue_test.ts"),
   mutant("suspicion_restarts_the_reservation_of_a_name", {
     file: "core/swim/apply_claims.ts",

@@ -193,7 +193,11 @@ export class JobChange {
         // Its record may be deleted, or the caller may not read its dead letter.
         if (!isProglogError(error) || isRetriable(error, "client")) throw error;
       });
-      this.#skip(offset, job ? describeEnding(job) : "it has already ended");
+      const isDeleted = offset < this.#inspector.openedLog.log.lowestOffset;
+      const reason = isDeleted
+        ? "it is not open, and its record was deleted"
+        : "it has already ended";
+      this.#skip(offset, job ? describeEnding(job) : reason);
     }
   }
 

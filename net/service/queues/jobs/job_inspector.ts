@@ -405,7 +405,8 @@ export class JobInspector {
     const ending = await findEndingEpoch(raftGroup, { queue, offset }, signal);
     const epochs = new Set([
       ...typeof ending === "number" ? [ending] : [],
-      ...this.#registered?.get(offset)?.queues.map(({ epoch }) => epoch) ?? [],
+      ...(await this.#findRegistered(job))?.queues.map(({ epoch }) => epoch) ??
+        [],
     ]);
     for (const epoch of epochs) {
       const earlier = { queue: { ...queue, epoch }, offset };
@@ -417,7 +418,7 @@ export class JobInspector {
       if (death?.isRetried === false) {
         return await this.#describeDeath(job, death);
       }
-      const entry = epoch === ending ? await read("failure") : undefined;
+      const entry = await read("failure");
       const failure = entry && decodeFailure(entry);
       if (failure && !failure.isDead) {
         job = { ...job, attempts: failure.attempts, reason: failure.reason };
@@ -498,6 +499,9 @@ export class JobInspector {
       ? await this.#readDeath(offset)
       : undefined;
     const id = registered?.id;
+    if (death?.isRetried && job.letter === undefined) {
+      job = await this.#restoreAppendTime(job);
+    }
     if (id === undefined && await this.#isReplacedAfterDeath(job)) {
       job = { ...job, isReplaced: true };
     }
@@ -541,6 +545,16 @@ export class JobInspector {
       reason: hasExpired ? "" : (job.isCanceled && job.reason) || lastReason,
       stack: hasExpired ? undefined : failure?.stack,
     };
+  }
+
+  /** Gives a retried job the time of its record in the log, instead of that of the retry. */
+  async #restoreAppendTime(job: InspectedJob): Promise<InspectedJob> {
+    const { log } = this.openedLog;
+    const scanned = await readWhenWarm(
+      this.context,
+      () => readRecord(log, job.offset),
+    );
+    return scanned ? { ...job, appendTimeMs: scanned.appendTimeMs } : job;
   }
 
   async #isReplacedAfterDeath(
@@ -610,7 +624,7 @@ export class JobInspector {
         : `it is dead, and its letter cannot be written: ${error}`;
     }
     return offset < lowestOffset
-      ? `log "${name}" starts at offset ${lowestOffset}`
+      ? `its record was deleted, and log "${name}" starts at offset ${lowestOffset}`
       : "it is finished and has no unresolved dead letter";
   }
 

@@ -26,6 +26,8 @@ import {
 
 /** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
+/** The time after which a page ends. The lookup of an old record takes milliseconds. */
+const PAGE_MAX_MS = 1_000;
 /** Maximum number and size of the ledger entries that a listing of results visits. */
 const RECENT_ENTRIES_MAX = 10_000;
 const RECENT_BYTES_MAX = 32 * 1024 * 1024;
@@ -75,8 +77,11 @@ export class JobListing {
     const jobs: Summary[] = [];
     let readBytes = 0;
     let next: PageRange | undefined;
+    const { clock } = this.#raftGroup;
+    const endMs = clock.monotonicMs() + PAGE_MAX_MS;
     for await (const visit of this.#visit(state, range)) {
-      if (jobs.length === limit || readBytes >= PAGE_READ_BYTES_MAX) {
+      const isLate = readBytes > 0 && clock.monotonicMs() >= endMs;
+      if (jobs.length === limit || readBytes >= PAGE_READ_BYTES_MAX || isLate) {
         next = visit.range;
         break;
       }

@@ -14,7 +14,7 @@ import {
 } from "../../../../core/cluster/queues/queue_commands.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
-import { ProglogError } from "../../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { Call } from "../../types.ts";
 import {
   cursorRef,
@@ -36,6 +36,13 @@ import type { LeaderQueue } from "../leader_queue.ts";
 import { EarlierReplacements } from "./earlier_replacements.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
+
+/** The names of a queue's settings in requests. */
+const SETTING_NAMES = {
+  attemptsMax: "attempts_max",
+  retryMs: "retry_ms",
+  isByKey: "by_key",
+} as const;
 
 /** The name and the settings of a queue, as specified in a request. */
 export type QueueOptions = Plain<QueueOptionsMessage>;
@@ -111,8 +118,10 @@ export async function openQueue(
     authorizeNewQueue(raftGroup, call.peer, ref);
     checkCursorNotLeased(raftGroup, ref);
   } else {
-    const access = changes.length === 0 ? "use" : "manage";
-    authorizeCursor(raftGroup, call.peer, { cursor: ref, access });
+    const differences = changes.map((name) =>
+      `${SETTING_NAMES[name]} is ${existing[name]}, not ${settings[name]}`
+    );
+    authorizeOpening(raftGroup, call, { cursor: ref, differences });
     if (changes.length === 0) return await activate(existing);
   }
   const offset = existing === undefined
@@ -141,6 +150,32 @@ export async function openQueue(
     "unavailable",
     `Queue "${ref.name}" was reset during the request`,
   );
+}
+
+/** Throws `permission_denied` unless a caller may use a queue, and change what differs. */
+function authorizeOpening(
+  raftGroup: RaftGroup,
+  { peer }: Call,
+  { cursor, differences }: {
+    readonly cursor: CursorRef;
+    readonly differences: readonly string[];
+  },
+): void {
+  const access = differences.length === 0 ? "use" : "manage";
+  try {
+    authorizeCursor(raftGroup, peer, { cursor, access });
+  } catch (cause) {
+    if (access === "use" || !isProglogError(cause, "permission_denied")) {
+      throw cause;
+    }
+    throw new ProglogError(
+      "permission_denied",
+      `The options would change queue "${cursor.name}", whose ${
+        differences.join(", and ")
+      }. Omit or correct them. ${cause.message}`,
+      { details: cause.details, cause },
+    );
+  }
 }
 
 /** Finds the replaced jobs that a new queue would run. */

@@ -259,3 +259,15 @@ Deno.test("a worker that reports no append time cannot finish a job that was cor
     assert.equal(await queue.waitFor("a"), "right");
     await worker.close();
   }));
+
+Deno.test("a page of a listing ends after its time, and the next ones have the other jobs", () =>
+  withClient(async (client, fixture) => {
+    const ids = ["a", "b", "c", "d", "e", "f"];
+    for (const id of ids) await addDeadJob(client, id);
+    // Together, these lookups take longer than the client's timeout.
+    const { ledgers } = fixture.cluster.leader.group;
+    const get = ledgers.get.bind(ledgers);
+    ledgers.get = (...args) => fixture.sleep(2_000).then(() => get(...args));
+    const jobs = client.queues.jobs({ ...QUEUE, state: "dead" });
+    assert.deepEqual(await Array.fromAsync(jobs, ({ id }) => id), ids);
+  }));

@@ -1229,7 +1229,8 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   worker: string;
 
   /**
-   * When its record or, for a dead job, its dead letter was appended.
+   * When its record or, for a dead job, its dead letter was appended. For a retried job
+   * whose record has left the log, it is the time of the retry.
    *
    * @generated from field: uint64 append_time_ms = 7;
    */

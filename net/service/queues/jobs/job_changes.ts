@@ -15,11 +15,8 @@ import {
 import type { Plain } from "../../../rpc/types.ts";
 import { authorizeCursor } from "../../cursors/cursor_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import {
-  type InspectedJob,
-  type InspectorScope,
-  JobInspector,
-} from "./job_inspector.ts";
+import type { InspectedJob } from "./inspected_job.ts";
+import { type InspectorScope, JobInspector } from "./job_inspector.ts";
 import type {
   DeadLetterLog,
   StoredDeadLetter,

@@ -26,7 +26,8 @@ import {
   type RegisteredJob,
 } from "../outcomes/job_entries.ts";
 import { listSupersededJobs } from "../outcomes/superseded_jobs.ts";
-import { type InspectedJob, JobInspector } from "./job_inspector.ts";
+import type { InspectedJob } from "./inspected_job.ts";
+import { JobInspector } from "./job_inspector.ts";
 
 /** Maximum time that a request waits for a job. */
 const WAIT_MAX_MS = 60_000;

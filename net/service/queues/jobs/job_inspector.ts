@@ -11,7 +11,6 @@ import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { JobStore } from "../store/job_store.ts";
 import type { StoredJob } from "../store/store_format.ts";
 import {
-  type DeadJob,
   isJobActive,
   type QueueState,
 } from "../../../../core/cluster/queues/queues.ts";
@@ -39,7 +38,6 @@ import {
 import { isSameJob } from "../../revived_letters.ts";
 import {
   decodeFailure,
-  decodeOutcome,
   findHistory,
   findLiveJob,
   isJobReplaced,
@@ -51,6 +49,13 @@ import {
   type StoredDeath,
 } from "../outcomes/job_entries.ts";
 import { findEndingEpoch } from "../outcomes/reset_history.ts";
+import {
+  addEarlierDeath,
+  addOutcome,
+  describeDeadJob,
+  describeFinishedJob,
+  type InspectedJob,
+} from "./inspected_job.ts";
 import { KeyBlockers } from "./key_blockers.ts";
 import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
 import {
@@ -68,36 +73,6 @@ const CLOCK_SKEW_MAX_MS = 3_600_000;
 /** Maximum number of lookups of a job that keeps changing. */
 const LOOKUPS_MAX = 8;
 const SKIPPED_REASON = "the queue was created or reset at a later offset";
-
-/** A job and its state. */
-export interface InspectedJob {
-  readonly offset: number;
-  readonly state: JobState;
-  readonly attempts: number;
-  /** The part of `attempts` that precedes the last retry of the dead job. */
-  readonly earlierAttempts?: number;
-  readonly reason: string;
-  readonly dueMs: number;
-  readonly worker: string;
-  readonly appendTimeMs: number;
-  /** The offset of its dead letter in the dead-letter log, if it has one. */
-  readonly letter: number | undefined;
-  /** The record of the job, or undefined if it was deleted. */
-  readonly record: NewRecord | undefined;
-  readonly id?: string | undefined;
-  /** The name of its log, if it was found by its ID. */
-  readonly log?: string;
-  readonly result?: Uint8Array | undefined;
-  readonly stack?: string | undefined;
-  readonly finishedMs?: number;
-  readonly isCanceled?: boolean;
-  /** Whether its dead letter is that of another job than the one at its offset. */
-  readonly isForeign?: boolean;
-  /** Whether it is dead and a newer job has taken its ID. */
-  readonly isReplaced?: boolean;
-  /** Whether it waits in the queue's store. */
-  readonly isStored?: boolean;
-}
 
 /** The queue that an inspector reads. */
 export interface InspectorScope {
@@ -737,70 +712,4 @@ export class JobInspector {
     if (dueMs > this.#raftGroup.clock.wallMs()) return JobState.DELAYED;
     return JobState.READY;
   }
-}
-
-/** Describes the job of a dead letter. */
-async function describeDeadJob(
-  deadLetterLog: DeadLetterLog,
-  letter: StoredDeadLetter,
-): Promise<InspectedJob> {
-  const { offset, attempts, reason, appendTimeMs, letterOffset } = letter;
-  return {
-    offset,
-    state: deadLetterLog.isResolved(letterOffset)
-      ? JobState.RESOLVED
-      : JobState.DEAD,
-    attempts,
-    reason,
-    dueMs: 0,
-    worker: "",
-    appendTimeMs,
-    letter: letterOffset,
-    record: await deadLetterLog.readJob(letter),
-  };
-}
-
-/** Adds the outcome entry to a job that is done. An expired success has no result or reason. */
-export function addOutcome(
-  job: InspectedJob,
-  entry: LedgerEntry,
-): InspectedJob {
-  const { result, ...outcome } = decodeOutcome(entry);
-  const isCanceled = result === undefined;
-  return entry.isExpired && !isCanceled
-    ? { ...job, ...outcome, isCanceled, reason: "", result: undefined }
-    : { ...job, ...outcome, isCanceled, result };
-}
-
-/** Adds to a job that ended before a reset the death from which it was retried, if any. */
-function addEarlierDeath(
-  job: InspectedJob,
-  death: StoredDeath | undefined,
-): InspectedJob {
-  if (!death?.isRetried) return job;
-  return {
-    ...job,
-    attempts: job.attempts + death.attempts,
-    reason: job.reason || death.reason,
-    record: death.isCorrected ? undefined : job.record,
-  };
-}
-
-/** Describes a job that is done, or dead but still without a dead letter. */
-export function describeFinishedJob(
-  offset: number,
-  scanned: ScannedRecord | undefined,
-  deadJob?: Pick<DeadJob, "attempts" | "reason">,
-): InspectedJob {
-  return {
-    offset,
-    state: deadJob === undefined ? JobState.DONE : JobState.DEAD,
-    attempts: deadJob?.attempts ?? 0,
-    reason: deadJob?.reason ?? "",
-    dueMs: 0,
-    worker: "",
-    appendTimeMs: scanned?.appendTimeMs ?? 0,
-    letter: undefined,
-    record: scanned?.record,
-  };
 }

@@ -21,8 +21,8 @@ import {
   addOutcome,
   describeFinishedJob,
   type InspectedJob,
-  type JobInspector,
-} from "./job_inspector.ts";
+} from "./inspected_job.ts";
+import type { JobInspector } from "./job_inspector.ts";
 
 /** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;

@@ -30,7 +30,8 @@ import {
 import type { RaftGroup } from "../../raft_group.ts";
 import { JobChange, type JobChangeOptions } from "./job_changes.ts";
 import { changeJobsById, waitForJob } from "./job_ids.ts";
-import { type InspectedJob, JobInspector } from "./job_inspector.ts";
+import type { InspectedJob } from "./inspected_job.ts";
+import { JobInspector } from "./job_inspector.ts";
 import { JobListing } from "./job_listing.ts";
 import type { PageRange } from "../../record_scan.ts";
 import {

@@ -474,3 +474,32 @@ Deno.test("close() warns if it gives up a result in an outage", async () => {
   await settle(closing);
   assert.match(warnings.join(), /1 of its results unconfirmed/);
 });
+
+Deno.test("a job that has died twice keeps its attempts and its stack through a reset", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { attemptsMax: 2, retryMs: 1 });
+  const failFor = async (change) => {
+    const worker = queue.work(() => Promise.reject(new Error("busy")), {
+      worker: "w",
+    });
+    await settle(change());
+    await runFor(world, 3_000);
+    await settle(worker.close());
+  };
+  await failFor(() => queue.add("data", { id: "a" }));
+  await failFor(() => queue.retry("a"));
+  const before = await settle(queue.get("a"));
+  assert.equal(before.attempts, 4);
+  await settle(
+    client.cursors.reset({ log: "mail", cursor: "workers", start: "latest" }),
+  );
+  assert.deepEqual(await settle(queue.get("a")), before);
+  const [listed] = await settle(
+    Array.fromAsync(
+      client.queues.jobs({ log: "mail", queue: "workers", state: "dead" }),
+    ),
+  );
+  assert.deepEqual([listed.attempts, listed.earlierAttempts], [4, 2]);
+  await failFor(() => queue.retry("a"));
+  assert.equal((await settle(queue.get("a"))).attempts, 6);
+});

@@ -18,6 +18,7 @@ import {
   readEntry,
   type StoredDeath,
 } from "../outcomes/job_entries.ts";
+import { readEarlierDeath } from "../outcomes/reset_history.ts";
 import { STORED_RECORD_BYTES_MAX } from "../store/store_format.ts";
 import type { StoreWrite } from "../store/store_write.ts";
 import {
@@ -149,6 +150,12 @@ async function findDeath(
   if (await readEntry(raftGroup, { queue, offset, kind: "outcome" }, signal)) {
     return undefined;
   }
+  const earlier = await readEarlierDeath(raftGroup, {
+    queue,
+    offset,
+    letter: letter.letterOffset,
+  }, signal);
+  if (earlier !== undefined) return earlier.death;
   const scanned = await readWhenWarm(
     { signal },
     () => readRecord(store, offset),

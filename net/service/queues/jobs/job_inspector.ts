@@ -48,7 +48,10 @@ import {
   type RegisteredJob,
   type StoredDeath,
 } from "../outcomes/job_entries.ts";
-import { findEndingEpoch } from "../outcomes/reset_history.ts";
+import {
+  findEndingEpoch,
+  readEarlierDeath,
+} from "../outcomes/reset_history.ts";
 import {
   addEarlierDeath,
   addOutcome,
@@ -467,12 +470,20 @@ export class JobInspector {
   async addDetails(job: InspectedJob): Promise<InspectedJob> {
     // The entries at its offset describe another job.
     if (job.isForeign) return job;
-    const { offset, state } = job;
+    const { offset, state, letter } = job;
     const registered = await this.#findRegistered(job);
     const history = registered && findHistory(registered, this.queue);
-    const death = this.queue.finished.has(offset)
+    const current = this.queue.finished.has(offset)
       ? await this.#readDeath(offset)
       : undefined;
+    const beforeReset = current === undefined && letter !== undefined
+      ? await readEarlierDeath(this.#raftGroup, {
+        queue: this.queue,
+        offset,
+        letter,
+      }, this.#call.signal)
+      : undefined;
+    const death = current ?? beforeReset?.death;
     const id = registered?.id;
     if (death?.isRetried && job.letter === undefined) {
       job = await this.#restoreAppendTime(job);
@@ -484,7 +495,8 @@ export class JobInspector {
       const earlierAttempts = history?.attempts ?? 0;
       return { ...job, ...history, id, earlierAttempts };
     }
-    const entry = await this.#readEntry(offset, "failure");
+    const entry = beforeReset?.failure ??
+      await this.#readEntry(offset, "failure");
     // An expired entry stays in the ledger until it is swept.
     const isForgotten = entry?.isExpired && state === JobState.DONE;
     const stored = entry && !isForgotten ? decodeFailure(entry) : undefined;

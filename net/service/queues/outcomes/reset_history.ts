@@ -16,8 +16,18 @@ import {
 } from "../../../../core/bytes/layout.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
-import { ENTRY_KINDS, type LedgerKey } from "../../ledger/types.ts";
-import { type JobLedger, locateLog } from "./job_entries.ts";
+import {
+  ENTRY_KINDS,
+  type LedgerEntry,
+  type LedgerKey,
+} from "../../ledger/types.ts";
+import {
+  type JobLedger,
+  locateLog,
+  readDeath,
+  readEntry,
+  type StoredDeath,
+} from "./job_entries.ts";
 
 const HISTORY = struct({
   /** The offset below which the ranges say nothing. */
@@ -89,6 +99,28 @@ export async function findEndingEpoch(
     offset >= start && offset < end
   );
   return range?.epoch ?? "skipped";
+}
+
+/** Returns the entries of a job whose dead letter is from before a reset, if they are kept. */
+export async function readEarlierDeath(
+  source: JobLedger,
+  { queue, offset, letter }: {
+    readonly queue: QueueState;
+    readonly offset: number;
+    readonly letter: number;
+  },
+  signal: AbortSignal,
+): Promise<
+  { death: StoredDeath; failure: LedgerEntry | undefined } | undefined
+> {
+  if (offset >= queue.store.startOffset) return undefined;
+  const epoch = await findEndingEpoch(source, { queue, offset }, signal);
+  if (typeof epoch !== "number") return undefined;
+  const job = { queue: { ...queue, epoch }, offset };
+  const death = await readDeath(source, job, signal);
+  if (death?.letter !== letter) return undefined;
+  const failure = await readEntry(source, { ...job, kind: "failure" }, signal);
+  return { death, failure };
 }
 
 /** Parses the key of a history. Returns undefined for any other key. */

@@ -100,11 +100,14 @@ export function planDeletion(
   { log, cursors, queues = [] }: LogWithCursors,
 ): Plan {
   const { name, nextOffset, startOffset } = log;
+  const queuesByName = new Map(queues.map((queue) => [queue.name, queue]));
   return {
     change: `delete log ${name}`,
     ...summarizeDeletedRecords(log, nextOffset - startOffset),
     ...summarizeAffectedCursors(
-      cursors.map((cursor) => describeMove(log, cursor, nextOffset)),
+      cursors.map((cursor) =>
+        describeDeletion(log, cursor, queuesByName.get(cursor.name))
+      ),
     ),
     remarks: describeStoredJobs(queues),
     rejection: log.id === DEFAULT_LOG_ID ? DEFAULT_LOG_REJECTION : undefined,
@@ -209,8 +212,22 @@ export function planCursorDeletion(
     ...NO_EFFECT,
     remarks: describeStoredJobs(queue ? [queue] : []),
     change: `delete cursor ${cursor.name} of ${log.name}`,
-    ...summarizeAffectedCursors([describeMove(log, cursor, log.nextOffset)]),
+    ...summarizeAffectedCursors([describeDeletion(log, cursor, queue)]),
   };
+}
+
+/** Describes the deletion of a cursor. A queue skips its open jobs, wherever they are. */
+function describeDeletion(
+  log: LogState,
+  cursor: CursorState,
+  queue: QueueState | undefined,
+): AffectedCursor {
+  const move = describeMove(log, cursor, log.nextOffset);
+  if (queue === undefined) return move;
+  const openCount = queue.finished.countOpenBelow(log.nextOffset);
+  const skipped = Math.min(move.skipped, openCount) +
+    countStoredJobs(queue.store);
+  return { ...move, skipped };
 }
 
 /** Returns a remark on the open jobs in the stores of queues that a change deletes. */

@@ -124,7 +124,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
   {
     name: "proglog_queue_dead_jobs_total",
-    help: "Jobs that became dead letters since the queue was created.",
+    help: "Jobs that became dead letters since the queue was created or reset.",
     type: "counter",
     read: ({ dead }) => dead,
   },

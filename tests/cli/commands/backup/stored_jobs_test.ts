@@ -34,6 +34,22 @@ Deno.test("no command silently loses the jobs in a store", async (t) => {
     }
   });
 
+  await t.step("a deletion skips as many as a reset to the end", async () => {
+    const counts = [];
+    for (
+      const line of [
+        "groups reset workers --kind queue -t mail --to latest",
+        "groups delete workers --kind queue -t mail",
+        "topics delete mail",
+      ]
+    ) {
+      const output = await run(cluster, `${line} --dry-run --json`);
+      counts.push(Number(/"skipped": ?(\d+)/.exec(output)[1]));
+    }
+    assert.ok(counts[0] >= 6);
+    assert.deepEqual(counts, Array(3).fill(counts[0]));
+  });
+
   await t.step("a reset to the earliest offset is rejected", async () => {
     const line = "groups reset workers --kind queue -t mail --to earliest";
     const { code, err } = await cluster.run(line.split(" "));

@@ -65,6 +65,16 @@ export function isSameJob(job: NewRecord, record: NewRecord): boolean {
   return id !== undefined || equalBytes(job.value, record.value);
 }
 
+/** Reports whether a job without an ID may differ from its record because a retry has corrected it. */
+export function isCorrectedJob(
+  job: NewRecord,
+  record: NewRecord,
+  death: { readonly isCorrected: boolean } | undefined,
+): boolean {
+  return death?.isCorrected === true &&
+    readIdHeader(job) === readIdHeader(record);
+}
+
 async function resolveLetters(
   raftGroup: RaftGroup,
   deadLetterLog: DeadLetterLog,

@@ -57,6 +57,9 @@ import { formatTable } from "../../text/table.ts";
 import { formatAge, formatLocalSeconds } from "../../text/times.ts";
 import { parseKeyValue } from "../../text/units.ts";
 import { formatCommand } from "../../text/command_line.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
@@ -277,13 +280,36 @@ export function renameCommand(): AnyCommand {
   return addClientOptions(command)
     .action(async (log: string, newName: string, _, cmd) => {
       const options = readClientOptions(cmd);
-      const info = await withClient(
-        options,
-        (client) => client.logs.rename(log, newName),
-      );
+      const info = await withClient(options, async (client) => {
+        const renamed = await client.logs.rename(log, newName);
+        await warnOfLettersLeft(client, { log, newName });
+        return renamed;
+      });
       if (options.json) printJson(logToJson(info));
       else printEscaped(`renamed ${log} to ${info.name}`);
     });
+}
+
+/** Warns if a renamed log with a queue has left its dead letters under its former name. */
+async function warnOfLettersLeft(
+  { logs, queues }: ProglogClient,
+  { log, newName }: { readonly log: string; readonly newName: string },
+): Promise<void> {
+  const [left, wanted] = [deadLetterLogName(log), deadLetterLogName(newName)];
+  try {
+    if ((await Array.fromAsync(queues.list({ log: newName }))).length === 0) {
+      return;
+    }
+    // The name of a dead-letter log that was renamed too may still resolve.
+    if ((await logs.describe(left)).name !== left) return;
+  } catch (error) {
+    // The rename has succeeded, and the caller may not be allowed to look.
+    if (isProglogError(error)) return;
+    throw error;
+  }
+  printNotice(
+    `${left} was not renamed, so the queues of ${newName} do not find their dead jobs. To keep them, delete or rename any ${wanted}, and rename ${left} to it`,
+  );
 }
 
 function deleteCommand(): AnyCommand {

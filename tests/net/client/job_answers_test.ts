@@ -503,3 +503,31 @@ Deno.test("a job that has died twice keeps its attempts and its stack through a 
   await failFor(() => queue.retry("a"));
   assert.equal((await settle(queue.get("a"))).attempts, 6);
 });
+
+Deno.test("a renamed topic does not take the letters of a deleted one for its own", async () => {
+  const { world, client, settle } = await start();
+  for (const topic of ["mail", "draft"]) {
+    const queue = client.queue(topic);
+    const worker = queue.work((job) => job.dead("failed"), { worker: topic });
+    await settle(queue.add(topic, { id: topic }));
+    await runFor(world, 1_000);
+    await settle(worker.close());
+  }
+  await settle(client.topics.delete("mail"));
+  await settle(client.logs.rename("draft", "mail"));
+  const name = { log: "mail", queue: "workers" };
+  const queue = client.queue("mail");
+  assert.equal((await settle(queue.get("draft"))).data, "draft");
+  await assert.rejects(settle(queue.retry("draft")), { code: "conflict" });
+  const [letter] = await settle(
+    Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
+  );
+  assert.equal(letter.isForeign, true);
+  await settle(
+    client.queues.retryJobs({ ...name, offsets: [0], isLetter: true }),
+  );
+  assert.equal(
+    (await settle(client.queues.job({ ...name, offset: 1 }))).state,
+    "ready",
+  );
+});

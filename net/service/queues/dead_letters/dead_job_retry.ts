@@ -10,6 +10,7 @@ import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { readRecord } from "../../record_scan.ts";
+import { isCorrectedJob, isSameJob } from "../../revived_letters.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import {
   createDeathEntry,
@@ -142,8 +143,15 @@ async function findDeath(
     return isOpen ? "reopened" : undefined;
   }
   if (queue.store.returned.has(offset)) return undefined;
+  const scanned = await readWhenWarm(
+    { signal },
+    () => readRecord(store, offset),
+  );
   if (death !== undefined) {
-    return death.letter === letter.letterOffset ? death : undefined;
+    // A rename can put the queue beside the dead-letter log of a deleted topic.
+    const isOwn = !scanned || isSameJob(job, scanned.record) ||
+      isCorrectedJob(job, scanned.record, death);
+    return death.letter === letter.letterOffset && isOwn ? death : undefined;
   }
   // The letter predates the index, or anybody may have copied or written it.
   if (await store.findWaiting(offset, signal)) return undefined;
@@ -156,12 +164,8 @@ async function findDeath(
     letter: letter.letterOffset,
   }, signal);
   if (earlier !== undefined) return earlier.death;
-  const scanned = await readWhenWarm(
-    { signal },
-    () => readRecord(store, offset),
-  );
-  const isSameJob = scanned === undefined
+  const hasSameValue = scanned === undefined
     ? offset < (raftGroup.replica.logs.startOffset(queue.logId) ?? 0)
     : equalBytes(scanned.record.value, job.value);
-  return isSameJob ? letter : undefined;
+  return hasSameValue ? letter : undefined;
 }

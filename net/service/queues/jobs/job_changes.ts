@@ -314,7 +314,7 @@ export class JobChange {
     const death = await readDeath(this.#raftGroup, { queue, offset }, signal);
     return death?.letter === undefined || queue.deadOffsets.has(offset)
       ? undefined
-      : "it has no unresolved dead letter, which was discarded or deleted";
+      : "it has no unresolved dead letter, which was discarded or deleted, or has stayed under the former name of its topic";
   }
 
   /** Changes the dead jobs of a share group, and removes their offsets from `missing`. */
@@ -418,7 +418,11 @@ export class JobChange {
     }
     for await (const letter of deadLetterLog.readUnresolved(letterOffsets)) {
       const offset = isLetter ? letter.letterOffset : letter.offset;
-      if (letter.queue === queue.name && missing.has(offset)) yield letter;
+      if (letter.queue !== queue.name || !missing.has(offset)) continue;
+      if (
+        isLetter ||
+        !await this.#inspector.isForeignLetter(deadLetterLog, letter)
+      ) yield letter;
     }
     const end = unindexed.size > 0
       ? this.#inspector.getUnindexedEnd(deadLetterLog)

@@ -35,7 +35,7 @@ import {
   predatesLog,
   type StoredDeadLetter,
 } from "../dead_letters/dead_letter_log.ts";
-import { isSameJob } from "../../revived_letters.ts";
+import { isCorrectedJob, isSameJob } from "../../revived_letters.ts";
 import {
   decodeFailure,
   findHistory,
@@ -281,9 +281,10 @@ export class JobInspector {
       };
     }
     const letter = await deadLetterLog?.readLetter(death.letter);
-    // The dead-letter log may have been trimmed, or deleted and created again.
+    // The dead-letter log may have been trimmed, deleted and created again, or left by a rename.
     return deadLetterLog && letter?.offset === offset &&
-        letter.queue === this.queue.name
+        letter.queue === this.queue.name &&
+        !await this.isForeignLetter(deadLetterLog, letter)
       ? await this.#describeLetter(deadLetterLog, letter)
       : { ...job, state: JobState.RESOLVED, attempts, reason };
   }
@@ -429,16 +430,15 @@ export class JobInspector {
     deadLetterLog: DeadLetterLog,
     letter: StoredDeadLetter,
   ): Promise<boolean> {
-    if (letter.letterOffset >= this.getUnindexedEnd(deadLetterLog)) {
-      if (letter.log === this.openedLog.name) return false;
-      // Either the letter was copied, or its log was renamed.
-      const death = await this.#readDeath(letter.offset);
-      if (death?.letter === letter.letterOffset) return false;
-    }
     if (this.#predatesLog(letter)) return true;
     const scanned = await this.read(letter.offset);
     const job = scanned && await deadLetterLog.readJob(letter);
-    return !!scanned && !!job && !isSameJob(job, scanned.record);
+    if (!scanned || !job || isSameJob(job, scanned.record)) return false;
+    return !isCorrectedJob(
+      job,
+      scanned.record,
+      await this.#readDeath(letter.offset),
+    );
   }
 
   #predatesLog(letter: StoredDeadLetter): boolean {

@@ -1042,7 +1042,7 @@ export type Queue = Message<"proglog.v1.Queue"> & {
   failed: number;
 
   /**
-   * Number of dead letters since the queue was created.
+   * Number of dead letters since the queue was created or reset.
    *
    * @generated from field: uint64 dead = 10;
    */

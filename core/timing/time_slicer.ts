@@ -13,7 +13,8 @@
  * 2. A kind within its share never waits, however long the other queues are.
  * 3. A timer ends the turn whenever work waits. Light work needs no timer: its
  *    cost accumulates over turns until it reaches its share.
- * 4. Work that has waited resumes only after the sockets have been polled.
+ * 4. With `forcePoll`, work that waits for a turn resumes only after a recent poll of the
+ *    sockets. A scan that waits for its slice forces none.
  */
 import type { Cold } from "../cold_read.ts";
 import type { Clock, Scheduler } from "../env.ts";

@@ -19,7 +19,7 @@ export function afterPoll(callback: () => void): () => void {
 }
 
 /**
- * Runs `callback` once the system has been asked for new I/O, unless it has just been.
+ * Runs `callback` once the system has been asked for new I/O, or in the next turn if it just was.
  * A loop that is never idle asks so rarely that turns of 5 ms delay each message by 300 ms,
  * so this runs enough empty turns, which take about 0.2 ms. The returned function cancels it.
  */

@@ -57,22 +57,18 @@ export async function beginQueue<T>(
 
 /**
  * Reports whether the job in a letter is a given record. The offset does not prove that,
- * because a letter outlives its topic and can be copied. A retry may have replaced the value.
+ * because a letter outlives its topic and can be copied. A retry may have replaced the value,
+ * which `death` tells for a job without an ID.
  */
-export function isSameJob(job: NewRecord, record: NewRecord): boolean {
-  const id = readIdHeader(job);
-  if (id !== readIdHeader(record)) return false;
-  return id !== undefined || equalBytes(job.value, record.value);
-}
-
-/** Reports whether a job without an ID may differ from its record because a retry has corrected it. */
-export function isCorrectedJob(
+export function isSameJob(
   job: NewRecord,
   record: NewRecord,
-  death: { readonly isCorrected: boolean } | undefined,
+  death?: { readonly isCorrected: boolean },
 ): boolean {
-  return death?.isCorrected === true &&
-    readIdHeader(job) === readIdHeader(record);
+  const id = readIdHeader(job);
+  if (id !== readIdHeader(record)) return false;
+  return id !== undefined || death?.isCorrected === true ||
+    equalBytes(job.value, record.value);
 }
 
 async function resolveLetters(

@@ -282,7 +282,7 @@ export function renameCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const info = await withClient(options, async (client) => {
         const renamed = await client.logs.rename(log, newName);
-        await warnOfLettersLeft(client, { log, newName });
+        await warnIfLettersRemain(client, { log, newName });
         return renamed;
       });
       if (options.json) printJson(logToJson(info));
@@ -291,7 +291,7 @@ export function renameCommand(): AnyCommand {
 }
 
 /** Warns if a renamed log with a queue has left its dead letters under its former name. */
-async function warnOfLettersLeft(
+async function warnIfLettersRemain(
   { logs, queues }: ProglogClient,
   { log, newName }: { readonly log: string; readonly newName: string },
 ): Promise<void> {

@@ -10,7 +10,7 @@ import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { readRecord } from "../../record_scan.ts";
-import { isCorrectedJob, isSameJob } from "../../revived_letters.ts";
+import { isSameJob } from "../../revived_letters.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import {
   createDeathEntry,
@@ -149,8 +149,7 @@ async function findDeath(
   );
   if (death !== undefined) {
     // A rename can put the queue beside the dead-letter log of a deleted topic.
-    const isOwn = !scanned || isSameJob(job, scanned.record) ||
-      isCorrectedJob(job, scanned.record, death);
+    const isOwn = !scanned || isSameJob(job, scanned.record, death);
     return death.letter === letter.letterOffset && isOwn ? death : undefined;
   }
   // The letter predates the index, or anybody may have copied or written it.

@@ -35,7 +35,7 @@ import {
   predatesLog,
   type StoredDeadLetter,
 } from "../dead_letters/dead_letter_log.ts";
-import { isCorrectedJob, isSameJob } from "../../revived_letters.ts";
+import { isSameJob } from "../../revived_letters.ts";
 import {
   decodeFailure,
   findHistory,
@@ -434,11 +434,9 @@ export class JobInspector {
     const scanned = await this.read(letter.offset);
     const job = scanned && await deadLetterLog.readJob(letter);
     if (!scanned || !job || isSameJob(job, scanned.record)) return false;
-    return !isCorrectedJob(
-      job,
-      scanned.record,
-      await this.#readDeath(letter.offset),
-    );
+    // Only a job that differs needs the lookup of its death.
+    const death = await this.#readDeath(letter.offset);
+    return !isSameJob(job, scanned.record, death);
   }
 
   #predatesLog(letter: StoredDeadLetter): boolean {

@@ -14,6 +14,7 @@ import { isSameJob } from "../../revived_letters.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import {
   createDeathEntry,
+  isLetterOf,
   locateLog,
   readDeath,
   readEntry,
@@ -117,7 +118,7 @@ export function reopenJob(
   });
   const isCorrected = death.isCorrected ||
     !equalBytes(decodeRecord(record, 0).value, job.value);
-  const retried = { ...death, isRetried: true, isCorrected };
+  const retried = { letterLogId: 0, ...death, isRetried: true, isCorrected };
   write.ledgerEntries.push(
     createDeathEntry(replica, { queue, offset }, retried),
   );
@@ -143,14 +144,15 @@ async function findDeath(
     return isOpen ? "reopened" : undefined;
   }
   if (queue.store.returned.has(offset)) return undefined;
+  if (death && isLetterOf(death, letter)) return death;
   const scanned = await readWhenWarm(
     { signal },
     () => readRecord(store, offset),
   );
   if (death !== undefined) {
-    // A rename can put the queue beside the dead-letter log of a deleted topic.
-    const isOwn = !scanned || isSameJob(job, scanned.record, death);
-    return death.letter === letter.letterOffset && isOwn ? death : undefined;
+    // The dead-letter log may be a restored copy, or that of a deleted topic.
+    const isCopy = scanned && isSameJob(job, scanned.record, death);
+    return death.letter === letter.letterOffset && isCopy ? death : undefined;
   }
   // The letter predates the index, or anybody may have copied or written it.
   if (await store.findWaiting(offset, signal)) return undefined;

@@ -43,6 +43,7 @@ import type {
 } from "../../../../core/cluster/queues/queues.ts";
 import type { Scheduler } from "../../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import type { LogId } from "../../../../core/ids.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../../core/limits.ts";
 import { encodeLetter } from "../../../../core/log/record/dead_letter.ts";
 import {
@@ -213,7 +214,7 @@ export class DeadLetterWriter {
       if (
         sizeBytes > (count === 0 ? STORED_RECORD_BYTES_MAX : MOVED_BYTES_MAX)
       ) break;
-      await this.#index(write, job, count);
+      await this.#index(write, job, { logId, record: count });
       parts.push(letter.records);
       count += letter.count;
     }
@@ -223,11 +224,11 @@ export class DeadLetterWriter {
     if (rejection !== undefined) throw rejection;
   }
 
-  /** Adds the death of a job to a write. `record` is the index of its letter there. */
+  /** Adds the death of a job to a write. `letter.record` is the index of its letter there. */
   async #index(
     write: StoreWrite,
     { offset, attempts, reason }: DeadJob,
-    record: number | undefined,
+    letter: { readonly logId: LogId; readonly record: number } | undefined,
   ): Promise<void> {
     const { state, replica, signal } = this.#options;
     const job = { queue: state, offset };
@@ -241,7 +242,8 @@ export class DeadLetterWriter {
       reason,
       isRetried: false,
       isCorrected: earlier?.isCorrected ?? false,
-      ...record !== undefined && { stamp: { append: 0, record } },
+      letterLogId: letter?.logId ?? 0,
+      ...letter && { stamp: { append: 0, record: letter.record } },
     }));
   }
 

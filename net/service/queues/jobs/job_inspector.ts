@@ -41,6 +41,7 @@ import {
   findHistory,
   findLiveJob,
   isJobReplaced,
+  isLetterOf,
   locateLog,
   readDeath,
   readEntry,
@@ -431,12 +432,14 @@ export class JobInspector {
     letter: StoredDeadLetter,
   ): Promise<boolean> {
     if (this.#predatesLog(letter)) return true;
-    const scanned = await this.read(letter.offset);
-    const job = scanned && await deadLetterLog.readJob(letter);
-    if (!scanned || !job || isSameJob(job, scanned.record)) return false;
-    // Only a job that differs needs the lookup of its death.
     const death = await this.#readDeath(letter.offset);
-    return !isSameJob(job, scanned.record, death);
+    if (death && isLetterOf(death, letter)) return false;
+    const scanned = await this.read(letter.offset);
+    if (scanned === undefined) {
+      return death !== undefined && death.letterLogId !== letter.letterLogId;
+    }
+    const job = await deadLetterLog.readJob(letter);
+    return job !== undefined && !isSameJob(job, scanned.record, death);
   }
 
   #predatesLog(letter: StoredDeadLetter): boolean {

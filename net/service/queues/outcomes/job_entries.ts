@@ -80,6 +80,8 @@ const DEATH = struct({
   isRetried: bool,
   /** Whether any retry has given it other data than its record in the log has. */
   isCorrected: bool,
+  /** The ID of the log that has received its dead letter, or 0 in a share group. */
+  letterLogId: varint,
 });
 
 /** The characters that follow `ENTRY_KINDS.outcome` in a key. */
@@ -301,6 +303,15 @@ export async function readDeath(
 ): Promise<StoredDeath | undefined> {
   const entry = await readEntry(source, { ...job, kind: "death" }, signal);
   return entry && decodeDeath(entry);
+}
+
+/** Reports whether a letter is the one that was written for a death. */
+export function isLetterOf(
+  death: StoredDeath,
+  letter: { readonly letterLogId: LogId; readonly letterOffset: number },
+): boolean {
+  return death.letterLogId === letter.letterLogId &&
+    death.letter === letter.letterOffset;
 }
 
 /** Decodes a death entry. Throws `corrupt` if it is malformed. */

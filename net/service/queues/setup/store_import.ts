@@ -45,6 +45,7 @@ export async function importStoredJobs(
             reason,
             isRetried: false,
             isCorrected: false,
+            letterLogId: 0,
           };
           write.ledgerEntries.push(
             createDeathEntry(replica, { queue, offset }, death),

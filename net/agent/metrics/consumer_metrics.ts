@@ -72,7 +72,8 @@ export function createConsumerMetrics(
 const CURSOR_METRICS: readonly LagMetric<CursorLag>[] = [
   {
     name: "proglog_consumer_lag_records",
-    help: "Records between a cursor and the end of its log.",
+    help:
+      "Records between a cursor and the end of its log, without jobs in a store.",
     type: "gauge",
     read: ({ records }) => records,
   },

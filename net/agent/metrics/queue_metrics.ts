@@ -236,7 +236,13 @@ function findQueueInput(
   const state = serviceReplica.queues.get(ref);
   const log = replica?.log(ref.logId);
   if (state === undefined || log === undefined) return undefined;
-  return { state, log, queue: queues()?.get(state), nowMs: clock.wallMs() };
+  return {
+    replica: serviceReplica,
+    state,
+    log,
+    queue: queues()?.get(state),
+    nowMs: clock.wallMs(),
+  };
 }
 
 /**
@@ -251,7 +257,7 @@ function readQueueTimes(
   if (input === undefined) return undefined;
   const stats = computeQueueStats(input);
   if (isCold(stats)) return stats;
-  const heldMs = retentionHeldMs(sources.groups.serviceReplica, input);
+  const heldMs = retentionHeldMs(input);
   if (isCold(heldMs)) return heldMs;
   return { oldestJobAgeMs: stats.oldest?.ageMs ?? 0, retentionHeldMs: heldMs };
 }

@@ -14,10 +14,7 @@ import {
 } from "../../../core/cluster/retention/plan_records.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import {
-  countOpenJobs,
-  type QueueState,
-} from "../../../core/cluster/queues/queues.ts";
+import { type QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -45,7 +42,7 @@ import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { commitError } from "./commit_queue.ts";
 import { authorizeCursor, checkCursorNotDenied } from "./cursor_access.ts";
-import { computeLag } from "./cursor_lag.ts";
+import { computeListedLag } from "./cursor_lag.ts";
 import {
   describeClamps,
   type Destination,
@@ -331,7 +328,7 @@ export function describeCursor(
   const cursor = requireCursor(raftGroup, openedLog, name);
   const { clock, consumers, replica } = raftGroup;
   const queue = replica.queues.get(cursor);
-  const lag = computeLag({
+  const lag = computeListedLag(raftGroup, {
     ...openedLog,
     cursor,
     queue,
@@ -345,7 +342,7 @@ export function describeCursor(
     log: openedLog.name,
     nextOffset: cursor.offset,
     waiting: consumers.leases.countWaiters(cursor),
-    lagRecords: countOpenJobs(queue, lag.records),
+    lagRecords: lag.records,
     lagBytes: lag.bytes,
     lagMs: lag.ageMs,
   };

@@ -9,10 +9,15 @@ import {
   effectiveLimits,
 } from "../../../core/cluster/retention/retention.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
-import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import {
+  countOpenJobs,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
+import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
 import { estimateAppendTimeMs, estimateOffsetAtTime } from "../append_times.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 
 /** The window over which a log's append rate is measured. */
@@ -75,6 +80,25 @@ export function computeLag(input: LagInput): LagStats | Cold {
   });
   if (isCold(timeToLossMs)) return timeToLossMs;
   return { ...counts, ageMs: Math.max(0, nowMs - appendTimeMs), timeToLossMs };
+}
+
+/**
+ * Like `computeLag`, but the records of a queue are its open jobs. These include the jobs
+ * in its store, whose age counts from their due time.
+ */
+export function computeListedLag(
+  { consumers }: RaftGroup,
+  input: LagInput,
+): LagStats | Cold {
+  const { queue, log } = input;
+  const lag = computeLag(input);
+  if (isCold(lag) || queue === undefined) return lag;
+  const overdueMs = countStoredJobs(queue.store) > 0
+    ? consumers.queues.measureOverdueMs(queue, log)
+    : 0;
+  if (isCold(overdueMs)) return overdueMs;
+  const records = countOpenJobs(queue, lag.records);
+  return { ...lag, records, ageMs: Math.max(lag.ageMs, overdueMs) };
 }
 
 /** Returns the size of a cursor's lag. It reads no records. */

@@ -1,6 +1,5 @@
 /** Lists and describes consumer groups on the leader, with their members and lag. */
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
-import { countOpenJobs } from "../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -11,7 +10,11 @@ import {
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { readWhenWarm } from "../cold_reads.ts";
-import { computeLag, type LagStats } from "../cursors/cursor_lag.ts";
+import {
+  computeLag,
+  computeListedLag,
+  type LagStats,
+} from "../cursors/cursor_lag.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -264,9 +267,15 @@ function readPosition(
   const log = state && raftGroup.log(state.name);
   if (state === undefined || log === undefined) return undefined;
   const nowMs = raftGroup.clock.wallMs();
-  const total = computeLag({ cursor, queue, state, log, retention, nowMs });
-  if (isCold(total)) return total;
-  const lag = { ...total, records: countOpenJobs(queue, total.records) };
+  const lag = computeListedLag(raftGroup, {
+    cursor,
+    queue,
+    state,
+    log,
+    retention,
+    nowMs,
+  });
+  if (isCold(lag)) return lag;
   return { committedOffset, nextOffset: log.stableOffset, lag };
 }
 

@@ -22,6 +22,8 @@ import type { TakeoverPoint } from "./dispatch/takeover.ts";
 import { LeaderQueue, type LeaderQueueOptions } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letters/dead_letter_writer.ts";
 import type { JobMemory } from "./dispatch/job_memory.ts";
+import { findOldestJob } from "./stats/queue_stats.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
 
 /** The time after an election within which live workers reconnect, and how often to check. */
@@ -118,6 +120,20 @@ export class LeaderQueues {
   /** Returns a queue if it is open. */
   get(ref: CursorRef): LeaderQueue | undefined {
     return this.#queues.get(toKey(ref));
+  }
+
+  /** Returns how long the oldest job of a queue has been due, or `Cold`. It opens no queue. */
+  measureOverdueMs(state: QueueState, log: ServedLog): number | Cold {
+    const { replica, clock } = this.#options;
+    const queue = this.get(state);
+    const oldest = findOldestJob({
+      replica,
+      state,
+      log,
+      queue,
+      nowMs: clock.wallMs(),
+    });
+    return isCold(oldest) ? oldest : oldest?.ageMs ?? 0;
   }
 
   /** Returns a queue, and opens it if necessary. Throws `not_found`. */

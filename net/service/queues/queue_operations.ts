@@ -326,8 +326,14 @@ async function describeQueue(
   return await readWhenWarm(leaderContext(raftGroup, call), () => {
     const openedLog = findListedLog(raftGroup, state, { call, logFilter });
     if (openedLog === undefined) return [];
-    const input = { state, log: openedLog.log, queue, nowMs: clock.wallMs() };
-    const description = describeWithStats(raftGroup, input);
+    const input = {
+      replica: raftGroup.replica,
+      state,
+      log: openedLog.log,
+      queue,
+      nowMs: clock.wallMs(),
+    };
+    const description = describeWithStats(input);
     return isCold(description)
       ? description
       : [{ ...description, log: openedLog.name }];
@@ -360,10 +366,11 @@ function findListedLog(
 }
 
 /** Returns the settings and statistics of a queue, or `Cold`. */
-function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
+function describeWithStats(input: QueueStatsInput) {
+  const { replica } = input;
   const stats = computeQueueStats(input);
   if (isCold(stats)) return stats;
-  const heldMs = retentionHeldMs(replica, input);
+  const heldMs = retentionHeldMs(input);
   if (isCold(heldMs)) return heldMs;
   const { oldest } = stats;
   return {

@@ -531,3 +531,40 @@ Deno.test("a renamed topic does not take the letters of a deleted one for its ow
     "ready",
   );
 });
+
+Deno.test("a renamed topic does not take the letter of a deleted one for that of a trimmed job", async () => {
+  const { world, client, settle } = await start();
+  for (const topic of ["draft", "mail"]) {
+    const queue = client.queue(topic);
+    const worker = queue.work((job) => job.dead("failed"), { worker: topic });
+    await settle(queue.add(topic, { id: topic }));
+    await runFor(world, 1_000);
+    await settle(worker.close());
+  }
+  await settle(client.trim({ log: "draft", before: 1 }));
+  await settle(client.topics.delete("mail"));
+  await settle(client.logs.rename("draft", "mail"));
+  const queue = client.queue("mail");
+  assert.notEqual((await settle(queue.get("draft"))).data, "mail");
+  await assert.rejects(settle(queue.retry("draft")), { code: "conflict" });
+});
+
+Deno.test("the lag of a queue has the age of a job that is overdue in its store", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("reminders");
+  const idle = queue.work(() => undefined, { worker: "idle" });
+  await settle(queue.add("a", { delayMs: DELAY_MS }));
+  await runFor(world, 2_000);
+  await settle(idle.close());
+  const readLag = async () => {
+    const [{ lagRecords, lagMs }] = await settle(
+      Array.fromAsync(client.cursors.list({ log: "reminders" })),
+    );
+    return [lagRecords, Math.round(lagMs / DELAY_MS)];
+  };
+  assert.deepEqual(await readLag(), [1, 0]);
+  await runFor(world, 2 * DELAY_MS);
+  assert.deepEqual(await readLag(), [1, 1]);
+  await settle(client.transferLeader());
+  assert.deepEqual(await readLag(), [1, 1]);
+});

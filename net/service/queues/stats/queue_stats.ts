@@ -12,15 +12,21 @@ import {
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
-import { readSingleRecord, type ServedLog } from "../../replica.ts";
+import {
+  type GroupReplica,
+  readSingleRecord,
+  type ServedLog,
+} from "../../replica.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
+import { JobStore } from "../store/job_store.ts";
 
 /** The time after which a stored job should have returned if the workers keep up. */
 const OVERDUE_MS = 500;
 
 /** The inputs of `computeQueueStats`. */
 export interface QueueStatsInput {
+  readonly replica: GroupReplica;
   readonly state: QueueState;
   readonly log: ServedLog;
   /**
@@ -36,7 +42,7 @@ export interface QueueStatsInput {
  */
 export function computeQueueStats(input: QueueStatsInput): QueueStats | Cold {
   const counts = countJobs(input);
-  const oldest = counts.open === 0 ? undefined : findOldest(input);
+  const oldest = counts.open === 0 ? undefined : findOldestJob(input);
   return isCold(oldest) ? oldest : { ...counts, oldest };
 }
 
@@ -105,7 +111,9 @@ function countGapOffsets(log: ServedLog, from: number): number {
  * and ready ones. A job that waits for an earlier one with the same key need
  * not be considered, since it always follows one of those.
  */
-function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
+export function findOldestJob(
+  input: QueueStatsInput,
+): OldestJob | undefined | Cold {
   const { state, log, queue, nowMs } = input;
   const running = queue?.listRunningJobs().map(({ offset }) => offset) ?? [];
   const findLowest = (offsets: Iterable<number>): number => {
@@ -122,6 +130,7 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
     findLowest(state.failed.keys()),
     queue?.firstReady?.offset ?? Infinity,
     queue?.firstHeld?.offset ?? Infinity,
+    queue?.isScanned ? Infinity : findFirstReturned(state),
   ].filter((offset) => offset < Infinity);
   const firstOpen = state.finished.nextOpenOffset(log.lowestOffset);
   const candidates = dueOffsets.length > 0 || firstOpen >= log.stableOffset
@@ -155,6 +164,12 @@ function findOldest(input: QueueStatsInput): OldestJob | undefined | Cold {
   return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
 }
 
+/** Returns the offset of the open job that has returned first, or Infinity. */
+function findFirstReturned({ store }: QueueState): number {
+  return store.returned.entries().find(([, { isOpen }]) => isOpen)?.[0] ??
+    Infinity;
+}
+
 /** Returns the first job of the store if it is due, or if the main line has no open job. */
 function listOldestStored(
   { state: { store }, nowMs }: QueueStatsInput,
@@ -170,13 +185,15 @@ function listOldestStored(
 
 /** Returns the time at which a job first became due. It reads no pack. */
 function readDueTime(
-  { state, log, queue }: QueueStatsInput,
+  { replica, state, log, queue }: QueueStatsInput,
   offset: number,
 ): number | undefined | Cold {
   // A job that has returned counts from its return, or from its last failure since.
   if (state.store.returned.has(offset)) {
-    const dueMs = queue?.describe(offset)?.dueMs;
-    return dueMs === SUPERSEDED_DUE_MS ? undefined : dueMs || undefined;
+    const job = queue?.describe(offset) ?? state.failed.get(offset) ??
+      new JobStore(replica, state, log).readReturned(offset);
+    if (isCold(job)) return job;
+    return job.dueMs === SUPERSEDED_DUE_MS ? undefined : job.dueMs || undefined;
   }
   const packedTimeMs = log.estimatePackedTimeMs(offset);
   if (packedTimeMs !== undefined) {

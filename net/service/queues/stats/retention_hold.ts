@@ -4,7 +4,6 @@
 import { effectiveLimits } from "../../../../core/cluster/retention/retention.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { estimateAppendTimeMs } from "../../append_times.ts";
-import type { GroupReplica } from "../../replica.ts";
 import type { QueueStatsInput } from "./queue_stats.ts";
 
 /**
@@ -12,8 +11,10 @@ import type { QueueStatsInput } from "./queue_stats.ts";
  * if that job is unreadable.
  */
 export function retentionHeldMs(
-  { logs, retention }: Pick<GroupReplica, "logs" | "retention">,
-  { state, log, nowMs }: Omit<QueueStatsInput, "queue">,
+  { replica: { logs, retention }, state, log, nowMs }: Omit<
+    QueueStatsInput,
+    "queue"
+  >,
 ): number | Cold {
   const logState = logs.get(state.logId);
   const ageMaxMs = logState

@@ -54,7 +54,13 @@ export class Fixture {
 
   get stats() {
     const { state, log, queue, time } = this;
-    return computeQueueStats({ state, log, queue, nowMs: time.wallMs() });
+    return computeQueueStats({
+      replica: this.replica,
+      state,
+      log,
+      queue,
+      nowMs: time.wallMs(),
+    });
   }
 
   lead(nodeBudget = undefined) {

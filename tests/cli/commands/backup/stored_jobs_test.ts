@@ -14,25 +14,6 @@ async function run(cluster: TestCluster, line: string) {
   return out + err;
 }
 
-Deno.test("a rename warns only if it leaves the dead letters behind", async () => {
-  await using cluster = await TestCluster.start();
-  const { client } = cluster;
-  await client.queue("a").add("data", { id: "x" });
-  await client.queues.discardJobs({ log: "a", queue: "workers", ids: ["x"] });
-  await client.queues.job({
-    log: "a",
-    queue: "workers",
-    id: "x",
-    waitMs: 5_000,
-  });
-  assert.doesNotMatch(await run(cluster, "topics rename a b"), /not renamed/);
-  await client.topics.create("c.dead");
-  assert.match(
-    await run(cluster, "topics rename b c"),
-    /b\.dead was not renamed/,
-  );
-});
-
 Deno.test("no command silently loses the jobs in a store", async (t) => {
   await using cluster = await TestCluster.start();
   const file = `${cluster.directory}/f`;

@@ -55,6 +55,8 @@ const QUOTAS = {
   stream_search: { cost: 256 * 1024, resumedMax: 16 },
   /** Blocks of packs that are searched for a key. A block may have thousands of runs. */
   key_search: { cost: 4, isTimed: true, resumedMax: 16 },
+  /** Jobs that move into or out of the store of their queue. */
+  job_move: { cost: 0, isTimed: true, resumedMax: 64 },
   /** Large messages that are encoded as JSON. */
   json: { cost: 1 },
   /** Batches of a replay, a repair or a deletion of files. */

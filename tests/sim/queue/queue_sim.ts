@@ -505,7 +505,8 @@ export class QueueSim {
       const attempts = Number(read(DEAD_HEADERS.attempts));
       const value = decoder.decode(job.value);
       assert.equal(parseInt(value), offset);
-      return { offset, letterOffset, attempts, reason: "", value, job };
+      const position = { letterLogId: log.id, letterOffset };
+      return { offset, ...position, attempts, reason: "", value, job };
     });
   }
 

@@ -73,7 +73,7 @@ export async function retryLetters(
       ) {
         const candidate = pending[index]!;
         const { letter } = candidate;
-        await timeSlicer.yieldIfDue();
+        await timeSlicer.take("job_move", 0);
         const death = await findDeath(raftGroup, write, candidate);
         if (death === undefined || retried.has(letter.offset)) continue;
         if (death !== "reopened") {

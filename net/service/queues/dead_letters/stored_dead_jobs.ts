@@ -42,7 +42,7 @@ export async function changeStoredDeadJobs(
       const { store, signal } = write;
       for (; index < offsets.length && !write.isFull; index++) {
         const offset = offsets[index]!;
-        await timeSlicer.yieldIfDue();
+        await timeSlicer.take("job_move", 0);
         const dead = await store.findDead(offset, signal);
         if (dead === undefined || store.queue.store.returned.has(offset)) {
           continue;

@@ -25,7 +25,7 @@ export async function releaseChains(
   });
   for (const record of records) {
     const key = record.key.slice(KEY_KINDS.chain.length);
-    await timeSlicer.yieldIfDue();
+    await timeSlicer.take("job_move", 0);
     if (await chains.load(key) === undefined) continue;
     if (!await chains.dissolve(key)) return record.position;
   }

@@ -521,7 +521,7 @@ export class JobMover implements StoreView {
       if (taken.size >= countMax || sizeBytes >= RETURNED_BYTES_MAX) return;
       const timer = await timers.takeDue({ nowMs, endOffset });
       if (timer === undefined) return;
-      await timeSlicer.yieldIfDue();
+      await timeSlicer.take("job_move", 0);
       const job = await timers.findJob(timer);
       if (job === undefined || taken.has(job.offset)) continue;
       write.takeBack(job);

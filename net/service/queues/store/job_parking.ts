@@ -101,7 +101,7 @@ export class JobParking {
     const jobs = [...dispatcher.arrivals.values().take(MOVED_JOBS_MAX)];
     for (const key of new Set(jobs.map(({ key }) => key!))) {
       await chains.load(key);
-      if (write.summary.chainCount > 0) await timeSlicer.yieldIfDue();
+      if (write.summary.chainCount > 0) await timeSlicer.take("job_move", 0);
     }
     const chained = jobs.filter(({ key }) => chains.has(key!));
     const contents = await this.#readContents(draft, chained);
@@ -141,7 +141,7 @@ export class JobParking {
       if (!contents.has(offset) || !dispatcher.isAdmitted(offset)) continue;
       await chains.load(key!);
       loadedKeys.add(key!);
-      await timeSlicer.yieldIfDue();
+      await timeSlicer.take("job_move", 0);
     }
     const demoted: number[][] = [];
     for (const job of jobs) {

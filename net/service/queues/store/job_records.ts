@@ -36,7 +36,7 @@ export class JobRecords {
     this.#wanted.delete(offset);
     const store = this.#store;
     if (store.queue.store.returned.has(offset)) {
-      await this.#context.timeSlicer.yieldIfDue();
+      await this.#context.timeSlicer.take("job_move", 0);
       return await readWhenWarm(this.#context, () => readRecord(store, offset));
     }
     if (!this.#buffered.has(offset)) await this.#readFrom(offset);
@@ -44,7 +44,7 @@ export class JobRecords {
   }
 
   async #readFrom(from: number): Promise<void> {
-    await this.#context.timeSlicer.yieldIfDue();
+    await this.#context.timeSlicer.take("job_move", 0);
     let last = from + SPAN_OFFSETS_MAX - 1;
     while (last > from && !this.#wanted.has(last)) last -= 1;
     this.#buffered.clear();

@@ -34,7 +34,7 @@ export async function forgetEndedJobs(
   for (const offset of ended) {
     if (write.isFull) return;
     if (write.summary.chainCount > 0) {
-      await timeSlicer.yieldIfDue();
+      await timeSlicer.take("job_move", 0);
       const { key } = await readWhenWarm(
         { signal },
         () => store.readReturned(offset),

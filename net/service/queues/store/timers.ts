@@ -74,7 +74,7 @@ export class Timers {
         return true;
       }
       await this.#take(run);
-      await timeSlicer.yieldIfDue();
+      await timeSlicer.take("job_move", 0);
     }
     return false;
   }

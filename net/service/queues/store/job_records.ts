@@ -1,4 +1,5 @@
 /** Reads the records of many active jobs. One read of the queue's log serves neighbors. */
+import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import {
   readRecord,
@@ -12,10 +13,12 @@ import type { JobStore } from "./job_store.ts";
 const SPAN_OFFSETS_MAX = 256;
 const SPAN_BYTES_MAX = 256 * 1024;
 
+type MoveContext = ScanContext & { readonly timeSlicer: TimeSlicer };
+
 /** The records of a batch of jobs, for the duration of one write. */
 export class JobRecords {
   readonly #store: JobStore;
-  readonly #context: ScanContext;
+  readonly #context: MoveContext;
   /** The jobs that have not been requested yet. */
   readonly #wanted: Set<number>;
   /** The records of the last read. */
@@ -24,7 +27,7 @@ export class JobRecords {
   constructor(
     store: JobStore,
     offsets: Iterable<number>,
-    context: ScanContext,
+    context: MoveContext,
   ) {
     this.#store = store;
     this.#wanted = new Set(offsets);

@@ -203,7 +203,9 @@ function parseTopics(variables: Variables): DeclaredTopic[] {
   const separator = characters
     ? new RegExp(`[${RegExp.escape(characters)}]`)
     : TOPIC_SEPARATOR;
-  const elements = variables.get(key)?.text.split(separator) ?? [];
+  // In Compose's form `- NAME="VALUE"`, the quotes are part of the value.
+  const list = variables.get(key)?.text.replace(/^(["'])(.*)\1$/s, "$2");
+  const elements = list?.split(separator) ?? [];
   return elements.map((text) => text.trim()).filter(Boolean).map((text) => {
     const [, name = "", partitions, policy] = DECLARED_TOPIC.exec(text) ??
       variables.reject(

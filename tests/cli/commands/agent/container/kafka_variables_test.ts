@@ -283,6 +283,10 @@ Deno.test("translateKafkaVariables() returns the declared topics", () => {
     const KAFKA_CREATE_TOPICS = entries.join(separator) + separator;
     assert.deepEqual(read({ KAFKA_CREATE_TOPICS }), expected, separator);
   }
+  for (const quote of [`"`, "'"]) {
+    const KAFKA_CREATE_TOPICS = quote + entries.join(",") + quote;
+    assert.deepEqual(read({ KAFKA_CREATE_TOPICS }), expected, quote);
+  }
   for (const [text, separator] of [[";", ";"], ["\n", "$'\n'"], [",", ""]]) {
     const variables = {
       KAFKA_CREATE_TOPICS: entries.join(text),
@@ -293,7 +297,7 @@ Deno.test("translateKafkaVariables() returns the declared topics", () => {
 });
 
 Deno.test("translateKafkaVariables() rejects topics that it would not create", () => {
-  for (const topics of ["a:0:1", "a:x:1", "a/b:1:1", "a:1:1:x", '"a:1:1"']) {
+  for (const topics of ["a:0:1", "a:x:1", "a/b:1:1", "a:1:1:x", '"a:1:1']) {
     assert.throws(
       () => translate(`${PLAIN} CREATE_TOPICS=${topics}`),
       /KAFKA_CREATE_TOPICS must be a list of NAME:PARTITIONS/,

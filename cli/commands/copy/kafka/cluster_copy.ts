@@ -32,7 +32,7 @@ import { listImportedGroups } from "./readers.ts";
 import { readScope, type SourceScope } from "./scope.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
-import { isStateOf } from "./topic_messages.ts";
+import { ownsState } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";
@@ -127,12 +127,20 @@ export class ClusterCopy {
 
   /** Returns the groups, the changes of access and the problems. */
   listFindings({ omitsOutages = false } = {}): Findings {
-    const { groups, problems: groupProblems, outages } = this.groups;
+    const { groups, problems: groupProblems, outages, sourceOffsets } =
+      this.groups;
     const missingGroups = outages.map(({ message }): Problem => (
       { kind: "source", name: "", message, isBlocking: true }
     ));
     const hasState = (group: string): boolean =>
-      this.metadata.topics.keys().some((topic) => isStateOf(group, topic));
+      ownsState(
+        group,
+        this.metadata.topics.keys(),
+        (topic) =>
+          sourceOffsets.get(group)?.keys().some((key) =>
+            key.startsWith(`${topic}/`)
+          ) ?? false,
+      );
     const problems = [
       ...this.scope.problems,
       ...this.topics.flatMap((it) =>

@@ -118,7 +118,9 @@ async function countTrimmed(
   const { log: { lowestOffset = 0, nextOffset }, ends } = partition;
   const start = Math.min(ends.startOffset, nextOffset);
   if (!topic.follows("deletions") || start <= lowestOffset) return 0;
-  return Math.max(0, await topic.limitTrim(partition, start) - lowestOffset);
+  // A real run first advances the groups that it has copied.
+  const end = await topic.limitTrim(partition, start, { protectsIdle: false });
+  return Math.max(0, end - lowestOffset);
 }
 
 /** Estimates the number of records that retention deletes when its pause ends. */

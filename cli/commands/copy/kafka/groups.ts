@@ -24,6 +24,7 @@ import {
 } from "./source_groups.ts";
 import {
   isStateOf,
+  ownsState,
   STREAMS_DIVERGED,
   STREAMS_TOPIC,
 } from "./topic_messages.ts";
@@ -198,10 +199,10 @@ async function planOffsets(
         stored: findStored(item),
         loss: findLoss(copied.get(item.topic)!, item),
       }));
-    // An application commits no offsets in its own changelogs.
-    const hasState = states.some((name) =>
-      !name.endsWith("-changelog") ||
-      !group.offsets.some((it) => it.topic === name)
+    const hasState = ownsState(
+      group.name,
+      states,
+      (name) => group.offsets.some(({ topic }) => topic === name),
     );
     const unplaced = listUnplaced(planned, copied);
     return {

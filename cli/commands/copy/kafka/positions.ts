@@ -27,7 +27,12 @@ export async function listPositions(
   const { commonEnd, log, ends: { startOffset } } = partition;
   // A group that has not moved gets its offset again, but not the records that the source lacks.
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
-  return (await listReaders(target, partition, idleEnd)).map((reader) => {
+  const readers = await listReaders(
+    target,
+    partition,
+    ({ nextOffset }) => nextOffset < idleEnd,
+  );
+  return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
     const skipsRecords = resetTo > reader.offset;
     return { ...reader, resetTo, limit: commonEnd, skipsRecords };

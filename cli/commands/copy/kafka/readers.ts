@@ -27,12 +27,12 @@ export type TargetPartition = Pick<
 
 /**
  * Returns the readers of a partition. It omits the idle groups that only the copy has
- * moved, unless their offset is below `idleEnd`.
+ * moved, unless `includesIdle` selects their cursor.
  */
 export async function listReaders(
   target: ProglogClient,
   { topic, partition, log }: TargetPartition,
-  idleEnd = 0,
+  includesIdle?: (cursor: CursorInfo) => boolean,
 ): Promise<Reader[]> {
   const cursors = await Array.fromAsync(target.cursors.list({ log: log.name }));
   if (cursors.length === 0) return [];
@@ -44,7 +44,7 @@ export async function listReaders(
     const known = byCursor.get(cursor);
     const group = known?.name ?? parseCursorName(cursor);
     const isIdle = isImported(info) && !known?.memberCount;
-    if (isIdle && nextOffset >= idleEnd) return [];
+    if (isIdle && !includesIdle?.(info)) return [];
     const [name, isGroup] = [group ?? cursor, group !== undefined];
     return { name, isGroup, topic, partition, offset: nextOffset };
   });

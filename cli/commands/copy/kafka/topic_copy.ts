@@ -11,7 +11,8 @@
  * 2. Retention is paused before records or settings are copied. The pause ends only if no
  *    reader is close to losing records and, without consent, if nothing is deleted at once.
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
- *    consent, it does not make such a reader skip offsets either.
+ *    consent, it does not make such a reader skip offsets either, and a copied group that
+ *    has yet to start on the target keeps its records too.
  * 4. Without consent, it adds no record that the target would compact sooner than the
  *    source. A pause does not stop compaction.
  */
@@ -94,6 +95,8 @@ export class TopicCopy {
   #positions: Position[] = [];
   /** The readers of all partitions, if they were needed since the last `inspect`. */
   #readerNames: Promise<Set<string>> | undefined;
+  /** Whether each partition without a pause had a late reader before this run copied groups. */
+  readonly #hadLateReader = new WeakMap<PartitionCopy, boolean>();
   /** The description of the first gap of this run. */
   #gapNotice: string | undefined;
 
@@ -215,6 +218,13 @@ export class TopicCopy {
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
     await this.#findPositions();
     this.#checkCompaction();
+    for (const partition of partitions) {
+      const { sourceId, pause } = partition.labels;
+      if (
+        sourceId === "" || pause !== "" || this.#hadLateReader.has(partition)
+      ) continue;
+      this.#hadLateReader.set(partition, await this.#hasLateReader(partition));
+    }
   }
 
   /** Stops the partitions whose new records the target would compact sooner (invariant 4). */
@@ -281,7 +291,9 @@ export class TopicCopy {
     const isDue = (partition: PartitionCopy): boolean =>
       (starts.get(partition) ?? 0) > partition.log.lowestOffset;
     await this.#forEach(isDue, async (partition) => {
-      const before = await this.limitTrim(partition, starts.get(partition)!);
+      const before = await this.limitTrim(partition, starts.get(partition)!, {
+        protectsIdle: !this.includes("deletions"),
+      });
       if (before <= partition.log.lowestOffset) return;
       await this.target.trim({ log: partition.log.name, before });
       partition.log = { ...partition.log, lowestOffset: before };
@@ -289,14 +301,25 @@ export class TopicCopy {
   }
 
   /** Returns the offset up to which a trim to `start` deletes nothing that is unread. */
-  async limitTrim(partition: PartitionCopy, start: number): Promise<number> {
+  async limitTrim(
+    partition: PartitionCopy,
+    start: number,
+    { protectsIdle }: { readonly protectsIdle: boolean },
+  ): Promise<number> {
     // A group that reads the topic here may need all of a partition without an offset.
     for (const group of await listUncommittedGroups(this.target, partition)) {
       if (group.memberCount > 0) return 0;
       this.#readerNames ??= this.#listReaderNames();
       if ((await this.#readerNames).has(group.name)) return 0;
     }
-    const readers = await listReaders(this.target, partition);
+    // A group that was before the source's start at the first copy holds nothing back.
+    const readers = await listReaders(
+      this.target,
+      partition,
+      ({ nextOffset, lagRecords }) =>
+        protectsIdle && lagRecords > 0 &&
+        nextOffset >= partition.log.lowestOffset,
+    );
     return readers.reduce((min, { offset }) => Math.min(min, offset), start);
   }
 
@@ -356,8 +379,9 @@ export class TopicCopy {
   async #decidePause(partition: PartitionCopy): Promise<string> {
     const { pause } = partition.labels;
     const hasConsent = this.includes("deletions");
-    // The operator may have ended the pause, so the copy only warns.
     if (pause === "" && await this.#hasLateReader(partition)) {
+      if (this.#hadLateReader.get(partition) === false) return pauses.CONFIRMED;
+      // The operator may have ended the pause despite this reader, so the copy only warns.
       this.hasUnprotectedReader = true;
     }
     if (pause === "" || (pause !== pauses.UNCHECKED && !hasConsent)) {

@@ -47,6 +47,19 @@ export function isStateOf(group: string, topic: string): boolean {
   return topic.startsWith(`${group}-`) && STREAMS_TOPIC.test(topic);
 }
 
+/** Reports whether a group is a Streams application with state, given the source's topics. */
+export function ownsState(
+  group: string,
+  topics: Iterable<string>,
+  hasOffsetsIn: (topic: string) => boolean,
+): boolean {
+  // An application commits no offsets in its own changelogs.
+  return Iterator.from(topics).some((topic) =>
+    isStateOf(group, topic) &&
+    !(topic.endsWith("-changelog") && hasOffsetsIn(topic))
+  );
+}
+
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
   topic: string,

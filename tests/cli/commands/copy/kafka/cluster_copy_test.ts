@@ -543,6 +543,54 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "pauses retention again for a group that was rewound",
+    async () => {
+      source.add("rewound", batches(0, 7, "v".repeat(1_000)));
+      source.configs.set("rewound", { "retention.bytes": "10000" });
+      source.groups.set("rewound", new Map([["rewound/0", 7]]));
+      await run("rewound", "release");
+      assert.equal(await pauseOf("rewound"), undefined);
+      source.groups.get("rewound").set("rewound/0", 0);
+      const copy = await start("rewound");
+      copy.options.follow = false;
+      await advance(copy);
+      await copy.forEachTopic((topic) => topic.finish("release"));
+      assert.equal(await pauseOf("rewound"), "confirmed");
+      source.groups.delete("rewound");
+    },
+  );
+
+  await t.step("the counts of a topic with gaps are upper bounds", async () => {
+    source.add("holes", [
+      ...batches(0, 2),
+      marker(2, 7, "commit"),
+      ...batches(3, 4),
+    ]);
+    await run("holes");
+    const listed = await cluster.run(["topics", "list"]);
+    assert.match(listed.out, /^holes +1 +<= 4 /m);
+    const plan = await cluster.run(["topics", "delete", "holes", "--dry-run"]);
+    assert.match(plan.out, /offsets without a record/);
+  });
+
+  await t.step("keeps the records of a group that is on its way", async () => {
+    const [partition] = source.add("stopped", batches(0, 9));
+    partition.startOffset = 2;
+    source.groups.set("stopped", new Map([["stopped/0", 3]]));
+    source.groups.set("abandoned", new Map([["stopped/0", 1]]));
+    const copy = await start("stopped");
+    await advance(copy);
+    assert.equal(await ends("stopped"), "2-9");
+    partition.startOffset = 8;
+    await advance(copy);
+    await advance(copy);
+    assert.equal(await ends("stopped"), "3-9");
+    await run("stopped", "keep", ["deletions"]);
+    assert.equal(await ends("stopped"), "8-9");
+    for (const name of ["stopped", "abandoned"]) source.groups.delete(name);
+  });
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

@@ -381,9 +381,13 @@ class Migration {
           !this.switched.has(topic) || include.includes("deletions"),
           `${key} lost ${value} after the verdict`,
         );
-        for (const group of partition.readers) {
+        for (const group of this.groups) {
+          const position = await partition.fetchOffset(group);
+          const mayLose = !partition.readers.has(group) &&
+            (include.includes("deletions") ||
+              position < before.logs[index].start);
           assert.ok(
-            offset < await partition.fetchOffset(group),
+            mayLose || offset < position,
             `${key} lost ${value} before ${group} read it`,
           );
         }

@@ -44,8 +44,10 @@ export interface TopicDefinition {
 
 /** A topic with the totals of its partitions, as reported by the leader. */
 export interface TopicInfo extends TopicDefinition {
-  /** The number of records. In a compacted topic it is an upper bound. */
+  /** The number of records. With `mayHaveGaps` it is an upper bound. */
   readonly recordCount: number;
+  /** Whether compaction, transactions or a copy may have left offsets without a record. */
+  readonly mayHaveGaps: boolean;
   /** Approximate size of the records on one node's disk, in bytes. */
   readonly sizeBytes: number;
   /**
@@ -341,6 +343,7 @@ function toTopicInfo(topic: WireTopic): TopicInfo {
   return {
     ...toDefinition(topic),
     recordCount: Number(topic.recordCount),
+    mayHaveGaps: topic.mayHaveGaps,
     sizeBytes: Number(topic.sizeBytes),
     hiddenBytes: Number(topic.hiddenBytes),
     appendedMs: Number(topic.appendedMs) || undefined,

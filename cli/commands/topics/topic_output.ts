@@ -120,9 +120,13 @@ export function formatPartitionCount(count: number): string {
   return `${count} ${count === 1 ? "partition" : "partitions"}`;
 }
 
-/** Formats a number of records, which is an upper bound in a compacted topic. */
-function formatCount({ configs }: TopicDefinition, count: number): string {
-  return isCompacted(configs) && count > 0 ? `<= ${count}` : `${count}`;
+/** Formats a number of records, which is an upper bound in a topic with gaps. */
+function formatCount(
+  { configs, mayHaveGaps }: TopicInfo,
+  count: number,
+): string {
+  const isBound = mayHaveGaps || isCompacted(configs);
+  return isBound && count > 0 ? `<= ${count}` : `${count}`;
 }
 
 /** Returns the fields of a topic's definition for `--json`. */

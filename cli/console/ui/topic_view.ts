@@ -102,7 +102,8 @@ function isCompacted({ log }: TopicState): boolean {
 
 function describeTopic(state: TopicState, defaults: Props["defaults"]): string {
   const { partitionCount, recordCount, sizeBytes } = state.topic;
-  const bound = isCompacted(state) && recordCount !== "0" ? "up to " : "";
+  const hasGaps = state.topic.mayHaveGaps || isCompacted(state);
+  const bound = hasGaps && recordCount !== "0" ? "up to " : "";
   const totals = [
     pluralize(partitionCount, "partition"),
     bound + pluralize(Number(recordCount), "record"),

@@ -5,6 +5,7 @@
  */
 import type { CursorState } from "../cursors/cursors.ts";
 import { averageRecordBytes } from "./retention.ts";
+import { mayHaveGaps } from "../logs/compaction_settings.ts";
 import type { LogState } from "../logs/logs.ts";
 import { ProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID } from "../../ids.ts";
@@ -109,7 +110,7 @@ export function planDeletion(
         describeDeletion(log, cursor, queuesByName.get(cursor.name))
       ),
     ),
-    remarks: describeStoredJobs(queues),
+    remarks: [...describeGaps([log]), ...describeStoredJobs(queues)],
     rejection: log.id === DEFAULT_LOG_ID ? DEFAULT_LOG_REJECTION : undefined,
   };
 }
@@ -125,6 +126,7 @@ export function planTopicDeletion(
     ...sumPlans(plans),
     remarks: [
       ...plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
+      ...describeGaps(partitions.map(({ log }) => log)),
       ...describeStoredJobs(partitions.flatMap(({ queues = [] }) => queues)),
     ],
     rejection: plans[0]?.rejection,
@@ -228,6 +230,14 @@ function describeDeletion(
   const skipped = Math.min(move.skipped, openCount) +
     countStoredJobs(queue.store);
   return { ...move, skipped };
+}
+
+/** Returns a remark if the numbers of records in a plan are only upper bounds. */
+function describeGaps(logs: readonly LogState[]): string[] {
+  const isBound = logs.some((log) =>
+    mayHaveGaps(log) && log.nextOffset > log.startOffset
+  );
+  return isBound ? ["the counts may include offsets without a record"] : [];
 }
 
 /** Returns a remark on the open jobs in the stores of queues that a change deletes. */

@@ -1,4 +1,5 @@
 /** Lists and describes topics on the leader, with the totals of their partitions. */
+import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
 import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
@@ -92,7 +93,7 @@ function sumPartitions(
   logs: readonly LogState[],
 ): Pick<
   Fields<api.TopicInfo>,
-  "recordCount" | "sizeBytes" | "appendedMs" | "hasTotals"
+  "recordCount" | "sizeBytes" | "appendedMs" | "hasTotals" | "mayHaveGaps"
 > {
   const totals = { recordCount: 0, sizeBytes: 0, appendedMs: 0 };
   for (const log of logs) {
@@ -100,7 +101,7 @@ function sumPartitions(
     totals.sizeBytes += log.sizeBytes;
     totals.appendedMs = Math.max(totals.appendedMs, log.appendedMs);
   }
-  return { ...totals, hasTotals: true };
+  return { ...totals, hasTotals: true, mayHaveGaps: logs.some(mayHaveGaps) };
 }
 
 function describePartition(

@@ -44,7 +44,7 @@ interface Run extends StoredSchedule {
   readonly nextMs: number;
 }
 
-/** Runs a schedule, and updates its item. The item stays due if the schedule changes meanwhile. */
+/** Runs a schedule, and updates its item. The item stays due if its times change meanwhile. */
 export async function runSchedule(
   raftGroup: RaftGroup,
   item: IndexItem,
@@ -53,16 +53,21 @@ export async function runSchedule(
   const { ledgers, schedules, timeSlicer, clock } = raftGroup;
   // The keys to lock depend on the entry, so it is read before and after the lock.
   const seen = await readSchedule(ledgers, item, term);
-  const run = seen &&
-    await timeSlicer.run(planRun(seen, Math.floor(clock.wallMs())), term);
-  const idKeys = (run?.timesMs ?? []).map((timeMs) =>
+  const nowMs = Math.floor(clock.wallMs());
+  const plan = (schedule: StoredSchedule | undefined) =>
+    schedule && timeSlicer.run(planRun(schedule, nowMs), term);
+  const expected = await plan(seen);
+  const lockedTimesMs = expected?.timesMs ?? [];
+  const idKeys = lockedTimesMs.map((timeMs) =>
     toIdKey(item.ownerId, toJobId(item.id, timeMs))
   );
   await ledgers.withLocks([toLedgerKey(item), ...idKeys], async () => {
     const stored = await readSchedule(ledgers, item, term);
-    if (stored?.offset !== seen?.offset) return;
+    const isUnchanged = stored?.offset === seen?.offset;
+    const run = isUnchanged ? expected : await plan(stored);
     if (run === undefined) return void schedules.delete(toIndexKey(item));
-    if (run.progress !== seen?.progress) {
+    if (run.timesMs.some((timeMs) => !lockedTimesMs.includes(timeMs))) return;
+    if (run.progress !== (isUnchanged ? seen : stored)?.progress) {
       const timesMs = await selectNew(raftGroup, { ...item, ...run }, term);
       const lastMs = timesMs.at(-1) ?? run.progress.lastMs;
       const progress = { ...run.progress, lastMs };

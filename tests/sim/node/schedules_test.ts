@@ -30,6 +30,23 @@ Deno.test("a schedule adds each occurrence once through crashes of the leader, e
   assertSpacing(timesMs, 1_000);
 });
 
+Deno.test("a schedule runs on time while its data keeps changing", async () => {
+  const f = await start(3);
+  let isDone = false;
+  const declaring = Array.from({ length: 4 }, async (_, client) => {
+    for (let n = 0; !isDone; n++) {
+      const schedule = { everyMs: 1_000, data: [client, n] };
+      await f.client.queues.putSchedule(TOPIC, "tick", schedule);
+    }
+  });
+  await f.wait(3_500);
+  const timesMs = await f.times("tick");
+  isDone = true;
+  await f.run(Promise.all(declaring));
+  assert.ok(timesMs.length >= 3, `${timesMs.length} jobs`);
+  assertSpacing(timesMs, 1_000);
+});
+
 Deno.test("PutSchedule moves no occurrence unless the times change", async () => {
   const f = await start();
   const { nextMs } = await f.put("a", { everyMs: 10_000, data: 1 });

@@ -137,6 +137,25 @@ export function waitsAtStartup(
     (pool?.hasReachedCluster === true || failure.code === "overloaded");
 }
 
+/**
+ * Returns the `shouldRetry` for the requests that start an operation now. With a time limit,
+ * they wait that long for agents that have responded before, and refuse connections.
+ */
+export function createStartupFilter(
+  options: StartupOptions & {
+    readonly clock: Clock;
+    readonly timeoutMs: number;
+  },
+): (failure: ProglogError) => boolean {
+  const { clock, timeoutMs } = options;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  return (failure) => {
+    const mayWaitAtStartup = options.mayWaitAtStartup ||
+      (failure.code === "unavailable" && clock.monotonicMs() < deadlineMs);
+    return waitsAtStartup(failure, { ...options, mayWaitAtStartup });
+  };
+}
+
 /** Settles like `operation`, or resolves to undefined when the signal is aborted. */
 export function abandonOnAbort<T>(
   operation: Promise<T>,

@@ -23,11 +23,11 @@ import {
 } from "./subscription.ts";
 import {
   abandonOnAbort,
+  createStartupFilter,
   isHandledByStreams,
   outageWarning,
   retryDuringOutage,
   throttleWarnings,
-  waitsAtStartup,
 } from "./outages.ts";
 import type { Cursors } from "./cursors.ts";
 import type { Groups } from "./groups.ts";
@@ -302,7 +302,7 @@ export class TopicSubscription
       ...this.#deps,
       reconnectTimeoutMs,
       signal: this.#change.signal,
-      shouldRetry: (error) => waitsAtStartup(error, startup),
+      shouldRetry: createStartupFilter(startup),
       onWait: (error) => this.#warn(outageWarning(error)),
     });
   }

@@ -265,21 +265,23 @@ async function selectJobs(
   if (state === undefined) {
     return { ...target, isLetter: values.letter };
   }
-  const offsets: number[] = [];
-  const letters: number[] = [];
+  const jobs: { offset: number; letter: number | undefined }[] = [];
   let noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
   for await (const job of client.queues.jobs({ log, queue, state })) {
     if (performance.now() >= noticeAtMs) {
       printNotice(
         `still selecting: ${
-          formatCount(offsets.length, "job")
+          formatCount(jobs.length, "job")
         } of log ${log} so far`,
       );
       noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
     }
-    offsets.push(job.offset);
-    if (job.letter !== undefined) letters.push(job.letter);
+    jobs.push({ offset: job.offset, letter: job.letter });
   }
+  // The change may take several requests, and the jobs of each become due before the next.
+  jobs.sort((a, b) => a.offset - b.offset);
+  const offsets = jobs.map(({ offset }) => offset);
+  const letters = jobs.flatMap(({ letter }) => letter ?? []);
   // Agents before 0.9.0 find a dead job faster by its letter, but not every job has one.
   const isLetter = state === "dead" && letters.length === offsets.length;
   return { log, queue, offsets: isLetter ? letters : offsets, isLetter, state };

@@ -81,6 +81,20 @@ Deno.test("queues retry and discard print a plan, and fail for a job that they s
     assert.equal((await run("queues retry jobs --all dead")).code, 0);
   }));
 
+Deno.test("queues retry --all dead runs the jobs in the order of their offsets", () =>
+  withCli(async (client, run) => {
+    const count = 1_001;
+    await produce(client, Array.from({ length: count }, (_, n) => `${n}`));
+    await client.queues.put(MAIL);
+    // The letter of the first job is beyond the first request.
+    const later = Array.from({ length: count - 1 }, (_, n) => n + 1);
+    for (const offsets of [later, [0]]) {
+      await client.queues.discardJobs({ ...MAIL, offsets });
+    }
+    const { out } = await run("queues retry jobs --all dead --yes --json");
+    assert.equal(JSON.parse(out).jobs.at(-1).offset, count - 1);
+  }));
+
 Deno.test("queues explains bad arguments", () =>
   withCli(async (client, run) => {
     await client.logs.create("plain");

@@ -46,6 +46,7 @@ export interface AtomicWriterParts {
   readonly pendingEntries: PendingEntries;
   readonly leadership: Readonly<Leadership>;
   readonly space: Pick<DiskSpace, "spareBytes">;
+  readonly reports: { readonly fullError: ProglogError | undefined };
 }
 
 /** The disk space that a write may take: only free space, or also a part of the reserve. */
@@ -100,6 +101,16 @@ export class AtomicWriter {
     return sections.atomicWrites.partCount > 0 &&
       leadership.role === "leader" &&
       this.#publishedGeneration !== this.#generation;
+  }
+
+  /**
+   * Returns the error with which a request that frees no space is rejected, if any. Unlike
+   * a write, a plain command may use the space that an agent keeps free.
+   */
+  getSpaceError(kind: "write" | "command"): ProglogError | undefined {
+    return kind === "write"
+      ? this.#queue.spaceError
+      : this.#parts.reports.fullError;
   }
 
   /**

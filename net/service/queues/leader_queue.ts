@@ -474,10 +474,9 @@ export class LeaderQueue {
     this.#pump.run();
   }
 
-  /**
-   * Validates the results of a worker, and starts to commit the accepted ones.
-   */
+  /** Validates a worker's results, and starts to commit the accepted ones. Throws `disk_full`. */
   settle(name: string, results: readonly JobResult[]): Settlement {
+    this.#outcomeWriter.checkSpace(results);
     const lost: number[] = [];
     const outcomes: Outcome[] = [];
     for (const result of results) {

@@ -88,6 +88,21 @@ export class OutcomeWriter {
     return this.#lastBatchApplied;
   }
 
+  /**
+   * Throws `disk_full` if a worker's results cannot be stored now. The worker then keeps its
+   * jobs, whereas a write that fails ends the queue for all workers.
+   */
+  checkSpace(results: readonly JobResult[]): void {
+    const { atomicWriter } = this.#options.replica;
+    for (const { outcome, result } of results) {
+      if (outcome === "released") continue;
+      const isPlain = (outcome === "done" && result === undefined) ||
+        outcome === "postponed";
+      const error = atomicWriter.getSpaceError(isPlain ? "command" : "write");
+      if (error !== undefined) throw error;
+    }
+  }
+
   /** Resolves when the outcomes are committed. A rejection need not be handled. */
   write(outcomes: readonly JobOutcome[]): Promise<void> {
     if (outcomes.length === 0) return Promise.resolve();

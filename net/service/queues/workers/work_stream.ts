@@ -165,6 +165,9 @@ export class WorkerCall implements WorkerLink {
       call: { link: this, capacity: 0 },
     });
     let endedCleanly = false;
+    let abortReason: "unknown" | "broken" = call.peer.isForwarded
+      ? "unknown"
+      : "broken";
     try {
       this.#send({
         ready: true,
@@ -179,8 +182,10 @@ export class WorkerCall implements WorkerLink {
         this.#ended.promise,
       ]);
       endedCleanly = !call.isClosed;
+    } catch (error) {
+      if (isProglogError(error, "disk_full")) abortReason = "unknown";
+      throw error;
     } finally {
-      const abortReason = call.peer.isForwarded ? "unknown" : "broken";
       const isDrained = this.#drainError !== undefined && this.#isIdle;
       queue.callEnded(
         this.#worker,

@@ -44,3 +44,32 @@ Deno.test("topic.trim() frees a disk that waiting jobs have filled", () =>
     assert.ok((await client.topics.describe(TOPIC)).hiddenBytes < 50_000);
     assert.equal((await queue.get("kept")).state, "delayed");
   }));
+
+Deno.test("jobs stay running while a full disk refuses the results of their worker", () =>
+  withSmallDisks(async ({ client, fixture, fill }) => {
+    const queue = client.queue(TOPIC);
+    const ending = Promise.withResolvers();
+    let runCount = 0;
+    const worker = queue.work(({ id }) => {
+      runCount += 1;
+      return id === "slow" ? fixture.sleep(60_000) : ending.promise;
+    }, { concurrency: 2, onWarning: () => undefined });
+    await queue.addBulk(
+      ["fast", "slow"].map((id) => ({ id, key: "k", data: 0 })),
+    );
+    await fixture.sleep(1_000);
+    await fill();
+    ending.resolve("sent");
+    for (let round = 0; round < 20; round++) {
+      await fixture.sleep(700);
+      const infos = await Array.fromAsync(client.queues.list());
+      assert.equal(infos.reduce((sum, { running }) => sum + running, 0), 2);
+      assert.equal((await queue.get("slow")).state, "running");
+    }
+    for (const { disk } of fixture.cluster.world.nodes.values()) {
+      disk.setFreeBytes(Infinity);
+    }
+    assert.equal(await queue.waitFor("fast"), "sent");
+    await worker.close();
+    assert.equal(runCount, 2);
+  }));

@@ -76,18 +76,20 @@ async function trimStore(
   { state, storeWriter, mover }: LeaderQueue,
   { startOffset, lowestOffset, beforeTimeMs = Infinity }: CommittedTrim,
 ): Promise<void> {
+  // Retention may have deleted the record of a job that is younger than the time.
+  const isTrimmed = (offset: number, appendTimeMs: number): boolean =>
+    offset < startOffset &&
+    (offset >= lowestOffset || appendTimeMs < beforeTimeMs);
   await mover.waitForLoad();
   await endStoredJobs(storeWriter, {
-    // Retention may have deleted the record of a job that is younger than the time.
-    selects: ({ offset, appendTimeMs }) =>
-      offset < startOffset &&
-      (offset >= lowestOffset || appendTimeMs < beforeTimeMs),
+    selects: ({ offset, appendTimeMs }) => isTrimmed(offset, appendTimeMs),
     outcome: "dropped",
     // A trim that exhausts the reserve of a full disk must have freed some space by then.
     afterStep: () => mover.forget([...state.store.returned.keys()]),
   });
   await expireDeadJobs(storeWriter, {
-    lowestOffset: startOffset,
+    selects: ({ offset, copy }) =>
+      isTrimmed(offset, copy?.appendTimeMs ?? -Infinity),
     scope: "all",
   });
 }

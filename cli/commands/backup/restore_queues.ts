@@ -45,7 +45,7 @@ export function listExpiredJobs(
   const offsets = queues.flatMap((
     queue,
   ) => [...stored.get(queue) ?? [], ...toStoredJobs(ended.get(queue) ?? [])])
-    .filter(({ offset, isDead }) => offset < fromOffset && !isDead)
+    .filter((job) => job.offset < fromOffset && hasOwnRecord(job))
     .map(({ offset }) => offset);
   return [...new Set(offsets)].sort((a, b) => a - b);
 }
@@ -244,6 +244,11 @@ export async function restoreQueueLimits(
   }
 }
 
+/** Reports whether a job outlasts its record in the log. */
+function hasOwnRecord({ isDead, record }: ImportedJob): boolean {
+  return !isDead || record.length > 0;
+}
+
 /** Yields the jobs of a store with their new offsets, in parts that fit into a request. */
 function* toRequests(
   jobs: readonly ImportedJob[],
@@ -252,8 +257,7 @@ function* toRequests(
   const mapOffset = createOffsetMap(range);
   let [part, sizeBytes] = [[] as ReturnType<typeof toMessage>[], 0];
   for (const job of jobs) {
-    // A dead job ends with its record.
-    if (job.offset < range.fromOffset && job.isDead) continue;
+    if (job.offset < range.fromOffset && !hasOwnRecord(job)) continue;
     const jobBytes = job.record.length + 3 * job.reason.length +
       JOB_OVERHEAD_BYTES;
     if (part.length > 0 && sizeBytes + jobBytes > REQUEST_BYTES_MAX) {

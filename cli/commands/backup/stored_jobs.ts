@@ -114,9 +114,17 @@ function listJobs(queue: QueueState, values: StoreValues): ImportedJob[] {
       const job = decodeOpenJob(queue, value);
       if (job !== undefined) jobs.set(job.offset, job);
     } else if (key.startsWith(KEY_KINDS.deadJob)) {
-      const unused = { dueMs: 0, appendTimeMs: 0, record: NO_RECORD };
-      const job = decodeValue(DEAD_JOB, value);
-      deadJobs.push({ ...job, ...unused, isAdmitted: false, isDead: true });
+      const { copy, ...job } = decodeValue(DEAD_JOB, value);
+      const { keptUntilMs: dueMs = 0, appendTimeMs = 0, record = NO_RECORD } =
+        copy ?? {};
+      deadJobs.push({
+        ...job,
+        dueMs,
+        appendTimeMs,
+        record,
+        isAdmitted: false,
+        isDead: true,
+      });
     } else if (key.startsWith(KEY_KINDS.link)) {
       const link = Number.parseInt(key.slice(KEY_KINDS.link.length));
       links.push({ link, offset: decodeValue(varint, value) });

@@ -245,7 +245,8 @@ function parseStoredJobs(
 ): ImportedJob[] {
   return stored.map((job) => {
     const check = checkRecords(job.record);
-    const isValid = check.ok && check.count === (job.isDead ? 0 : 1) &&
+    const isValid = check.ok &&
+      (check.count === 1 || (job.isDead && check.count === 0)) &&
       job.record.length <= STORED_RECORD_BYTES_MAX;
     if (!isValid || job.offset >= log.endOffset) {
       throw new ProglogError(

@@ -17,16 +17,24 @@ import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import { JobStore } from "./store/job_store.ts";
 import { expireDeadJobs } from "./store/store_cleanup.ts";
+import type { StoredDeadJob } from "./store/store_format.ts";
 
 /** The pause between two passes over all queues. */
 const PASS_INTERVAL_MS = 15_000;
+
+/** The state in which the dead jobs of a queue were last examined. */
+interface Examination {
+  readonly lowestOffset: number;
+  readonly deadCount: number;
+  /** The time at which the oldest of them expires, if nothing else changes. */
+  readonly expiryMs: number;
+}
 
 /** The periodic sweep of all stores. It runs until it is stopped. */
 export class StoreSweeper {
   readonly #raftGroup: RaftGroup;
   readonly #fail: (cause: unknown) => void;
-  /** The start of each queue's log when its dead jobs were last examined. */
-  readonly #examinedOffsets = new WeakMap<QueueState, number>();
+  readonly #examinations = new WeakMap<QueueState, Examination>();
   #cancelTimer: (() => void) | undefined;
 
   /** Starts the sweeps. `fail` receives unexpected errors. */
@@ -96,18 +104,29 @@ export class StoreSweeper {
       await queues.open(state).mover.waitForLoad();
       queues.get(state)?.mover.wake();
     }
+    if (summary.dead > 0 && !needsRepair) await this.#expireDeadJobs(state);
+  }
+
+  async #expireDeadJobs(state: QueueState): Promise<void> {
+    const { replica, consumers: { queues }, clock } = this.#raftGroup;
     const lowestOffset = replica.logs.startOffset(state.logId) ?? 0;
-    const isExamined = lowestOffset === (this.#examinedOffsets.get(state) ?? 0);
-    if (summary.dead === 0 || isExamined || needsRepair) return;
+    const [deadCount, nowMs] = [state.store.summary.dead, clock.wallMs()];
+    const last = this.#examinations.get(state);
+    const isExamined = last?.lowestOffset === lowestOffset &&
+      last.deadCount === deadCount && nowMs < last.expiryMs;
+    if (lowestOffset === 0 || isExamined) return;
+    const getExpiryMs = ({ offset, copy }: StoredDeadJob): number =>
+      offset < lowestOffset ? copy?.keptUntilMs ?? 0 : Infinity;
     try {
-      await expireDeadJobs(queues.open(state).storeWriter, {
-        lowestOffset,
+      const kept = await expireDeadJobs(queues.open(state).storeWriter, {
+        selects: (job) => getExpiryMs(job) <= nowMs,
         scope: "oldest",
       });
+      const expiryMs = kept === undefined ? 0 : getExpiryMs(kept);
+      this.#examinations.set(state, { lowestOffset, deadCount, expiryMs });
     } finally {
-      if (state.store.summary.dead < summary.dead) await reclaimIfFull(replica);
+      if (state.store.summary.dead < deadCount) await reclaimIfFull(replica);
     }
-    this.#examinedOffsets.set(state, lowestOffset);
   }
 }
 

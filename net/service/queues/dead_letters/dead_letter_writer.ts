@@ -23,6 +23,7 @@ import type { JobStore } from "../store/job_store.ts";
 import {
   DEAD_JOB,
   STORED_RECORD_BYTES_MAX,
+  type StoredDeadJob,
   toDeadKey,
 } from "../store/store_format.ts";
 import {
@@ -41,10 +42,14 @@ import type {
   DeadJob,
   QueueState,
 } from "../../../../core/cluster/queues/queues.ts";
-import type { Scheduler } from "../../../../core/env.ts";
+import { effectiveLimits } from "../../../../core/cluster/retention/retention.ts";
+import type { Clock, Scheduler } from "../../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
-import { RECORD_BYTES_DEFAULT } from "../../../../core/limits.ts";
+import {
+  QUEUE_RESULT_TTL_MAX_MS,
+  RECORD_BYTES_DEFAULT,
+} from "../../../../core/limits.ts";
 import { encodeLetter } from "../../../../core/log/record/dead_letter.ts";
 import {
   executeCommand,
@@ -79,6 +84,7 @@ export interface DeadLetterWriterOptions {
   readonly signal: AbortSignal;
   readonly findLog: (name: string) => ServedLog | undefined;
   readonly replica: GroupReplica;
+  readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly recordBytesMax?: number | undefined;
   /** Called with the offsets of jobs once their dead letters are written. */
@@ -175,15 +181,43 @@ export class DeadLetterWriter {
     const { write } = draft;
     const jobs = state.dead.slice(0, MOVED_JOBS_MAX);
     if (this.#wasAppended(jobs[0])) return [];
-    if (!isShareQueue(replica, state)) await this.#addLetters(draft, jobs);
-    else {
-      for (const job of jobs) {
-        write.put(toDeadKey(job.offset), DEAD_JOB, job);
-        write.summary.dead += 1;
-        await this.#index(write, job, undefined);
-      }
-    }
+    if (isShareQueue(replica, state)) await this.#addDeadJobs(draft, jobs);
+    else await this.#addLetters(draft, jobs);
     return jobs.slice(0, write.letterCount).map(({ offset }) => offset);
+  }
+
+  /** Adds as many dead jobs of a share group as fit into a write. */
+  async #addDeadJobs(
+    { write }: Draft,
+    jobs: readonly DeadJob[],
+  ): Promise<void> {
+    for (const job of jobs) {
+      const copy = this.#options.state.store.returned.has(job.offset)
+        ? await this.#copyRecord(job.offset)
+        : undefined;
+      if (!write.fits(copy?.record.length ?? 0)) return;
+      write.put(toDeadKey(job.offset), DEAD_JOB, { ...job, copy });
+      write.summary.dead += 1;
+      await this.#index(write, job, undefined);
+    }
+  }
+
+  /** Returns the record of a returned job, to which the topic's age limit applies from now on. */
+  async #copyRecord(offset: number): Promise<StoredDeadJob["copy"]> {
+    const { store, state, replica, clock, signal } = this.#options;
+    const { record, appendTimeMs } = await readWhenWarm(
+      { signal },
+      () => store.readReturned(offset),
+    );
+    const settings = replica.logs.settings(state.logId);
+    if (record.length === 0 || settings === undefined) return undefined;
+    const { ageMaxMs } = effectiveLimits(settings, replica.retention);
+    const keptMs = Math.min(ageMaxMs, QUEUE_RESULT_TTL_MAX_MS);
+    return {
+      keptUntilMs: Math.floor(clock.wallMs() + keptMs),
+      appendTimeMs,
+      record,
+    };
   }
 
   /** Reports whether a letter is in the dead-letter log, and lacks only its confirmation. */

@@ -1,9 +1,7 @@
 /** Retries and discards the dead jobs of a share group, which are in its queue's store. */
 import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
-import { readWhenWarm } from "../../cold_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { readRecord } from "../../record_scan.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { readDeath } from "../outcomes/job_entries.ts";
 import { decodeValue } from "../store/job_store.ts";
@@ -12,6 +10,7 @@ import {
   DEAD_JOB,
   KEY_KINDS,
   STORED_RECORD_BYTES_MAX,
+  type StoredDeadJob,
   toDeadKey,
 } from "../store/store_format.ts";
 import type { StoreWrite } from "../store/store_write.ts";
@@ -80,11 +79,11 @@ export async function retryOldestStoredJobs(
         draft,
         { from, selects },
         (record) => {
-          const { offset } = decodeValue(DEAD_JOB, record.value);
+          const { offset, copy } = decodeValue(DEAD_JOB, record.value);
           // The next request can start at the first job that is still dead.
           if (isUnbroken) draft.write.summary.deadPosition = record.position;
           isUnbroken = false;
-          const isDeleted =
+          const isDeleted = copy === undefined &&
             offset < (raftGroup.replica.logs.startOffset(logId) ?? 0);
           if (record.appendTimeMs <= untilMs && !isDeleted) {
             offsets.push(offset);
@@ -104,17 +103,13 @@ export async function retryOldestStoredJobs(
 async function addRetry(
   raftGroup: RaftGroup,
   write: StoreWrite,
-  { value, ...dead }: {
-    readonly offset: number;
-    readonly attempts: number;
-    readonly reason: string;
+  { value, ...dead }: StoredDeadJob & {
     readonly value: Uint8Array | undefined;
   },
 ): Promise<"added" | "write_full" | "record_deleted"> {
   const { store, signal } = write;
   const [{ queue }, { offset }] = [store, dead];
-  const job = (await readWhenWarm({ signal }, () => readRecord(store, offset)))
-    ?.record;
+  const job = (await store.readDeadRecord(dead, { signal }))?.record;
   if (job === undefined) return "record_deleted";
   const record = encodeRecords([{ ...job, value: value ?? job.value }]);
   if (record.length > STORED_RECORD_BYTES_MAX) {

@@ -268,8 +268,11 @@ export class JobInspector {
     const { attempts, reason } = death;
     if (death.letter === undefined) {
       const stored = await this.store.findDead(offset, this.#call.signal);
-      const state = stored ? JobState.DEAD : JobState.RESOLVED;
-      return { ...job, state, attempts, reason };
+      if (stored === undefined) {
+        return { ...job, state: JobState.RESOLVED, attempts, reason };
+      }
+      const scanned = await this.store.readDeadRecord(stored, this.context);
+      return describeFinishedJob(offset, scanned, death);
     }
     const deadLetterLog = this.#openDeadLetterLog();
     if (deadLetterLog && this.#isUnpublished(deadLetterLog, death.letter)) {

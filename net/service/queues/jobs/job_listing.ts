@@ -259,10 +259,9 @@ export class JobListing {
     if (value === undefined || !key.startsWith(kind)) return undefined;
     if (state === JobState.DEAD) {
       const dead = decodeValue(DEAD_JOB, value);
-      if (dead.offset < inspector.openedLog.log.lowestOffset) return undefined;
       const job = describeFinishedJob(
         dead.offset,
-        await inspector.read(dead.offset),
+        await inspector.store.readDeadRecord(dead, inspector.context),
         dead,
       );
       return { ...job, appendTimeMs };

@@ -38,7 +38,10 @@ export async function importStoredJobs(
         if (!job.isDead) await addWaitingJob(draft, job);
         else {
           const { offset, attempts, reason } = job;
-          write.put(toDeadKey(offset), DEAD_JOB, job);
+          const copy = job.record.length > 0
+            ? { ...job, keptUntilMs: job.dueMs }
+            : undefined;
+          write.put(toDeadKey(offset), DEAD_JOB, { ...job, copy });
           write.summary.dead += 1;
           const death = {
             attempts,

@@ -20,7 +20,13 @@ import {
   decodeRecord,
 } from "../../../../core/log/record/record_walk.ts";
 import { UnpublishedEntries } from "../../ledger/unpublished_entries.ts";
-import { type ScanContext, scanRecords } from "../../record_scan.ts";
+import { type ReadContext, readWhenWarm } from "../../cold_reads.ts";
+import {
+  readRecord,
+  type ScanContext,
+  type ScannedRecord,
+  scanRecords,
+} from "../../record_scan.ts";
 import { waitForPublication } from "../../records/publication.ts";
 import { batchRecords } from "../../records/record_batch.ts";
 import {
@@ -152,15 +158,30 @@ export class JobStore {
     return store.returned.has(offset) ? undefined : record && decodeJob(record);
   }
 
-  /** Returns a dead job of a share group, unless its record has been deleted. */
+  /** Returns a dead job of a share group. */
   async findDead(
     offset: number,
     signal: AbortSignal,
   ): Promise<StoredDeadJob | undefined> {
-    const { store } = this.queue;
-    const isDeleted = offset < this.source.lowestOffset;
-    if (store.summary.dead === 0 || isDeleted) return undefined;
+    if (this.queue.store.summary.dead === 0) return undefined;
     return await this.find(toDeadKey(offset), DEAD_JOB, signal);
+  }
+
+  /** Returns the record of a dead job, or undefined if it has been deleted. */
+  async readDeadRecord(
+    { offset, copy }: StoredDeadJob,
+    context: ReadContext,
+  ): Promise<ScannedRecord | undefined> {
+    if (copy === undefined) {
+      return await readWhenWarm(context, () => readRecord(this.source, offset));
+    }
+    const { appendTimeMs, record } = copy;
+    return {
+      offset,
+      appendTimeMs,
+      record: decodeRecord(record, 0),
+      sizeBytes: record.length,
+    };
   }
 
   /** Returns the entry of a job that has a row in `returned`. Throws like `ServedLog.read`. */

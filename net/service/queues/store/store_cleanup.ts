@@ -8,6 +8,7 @@ import {
   DEAD_JOB,
   KEY_KINDS,
   type PlacedJob,
+  type StoredDeadJob,
   toJobKey,
 } from "./store_format.ts";
 import type { Draft, StoreWriter } from "./store_writer.ts";
@@ -122,21 +123,21 @@ export async function endStoredJobs(
 }
 
 /**
- * Deletes the dead jobs whose records are below `lowestOffset`. With the scope "oldest",
- * it stops at the first other dead job, because jobs die roughly in offset order.
+ * Deletes the dead jobs that `selects` accepts, and returns the first other one. With the
+ * scope "oldest", it stops there, because jobs expire roughly in the order of their deaths.
  */
 export async function expireDeadJobs(
   writer: StoreWriter,
-  { lowestOffset, scope }: {
-    readonly lowestOffset: number;
+  { selects, scope }: {
+    readonly selects: (job: StoredDeadJob) => boolean;
     readonly scope: "oldest" | "all";
   },
-): Promise<void> {
+): Promise<StoredDeadJob | undefined> {
   const { store } = writer.store.queue;
-  const selects = ({ key }: StoreRecord): boolean =>
+  const isDeadJob = ({ key }: StoreRecord): boolean =>
     key.startsWith(KEY_KINDS.deadJob);
   let next: number | undefined = store.summary.deadPosition;
-  let hasKeptJob = false;
+  let kept: StoredDeadJob | undefined;
   while (next !== undefined && store.summary.dead > 0) {
     const from: number = next;
     next = await writer.run(async (draft) => {
@@ -144,10 +145,11 @@ export async function expireDeadJobs(
       write.space = "reserve";
       const position = await visitRecords(
         draft,
-        { from, selects },
+        { from, selects: isDeadJob },
         (record) => {
-          if (decodeValue(DEAD_JOB, record.value).offset >= lowestOffset) {
-            hasKeptJob = true;
+          const job = decodeValue(DEAD_JOB, record.value);
+          if (!selects(job)) {
+            kept ??= job;
             return scope === "all";
           }
           write.delete(record.key);
@@ -157,7 +159,8 @@ export async function expireDeadJobs(
       );
       if (scope === "all") return position;
       write.summary.deadPosition = position ?? write.store.log?.endOffset ?? 0;
-      return hasKeptJob ? undefined : position;
+      return kept === undefined ? position : undefined;
     });
   }
+  return kept;
 }

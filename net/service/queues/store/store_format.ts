@@ -70,6 +70,17 @@ export const DEAD_JOB = struct({
   offset: varint,
   attempts: varint,
   reason: text,
+  /**
+   * The record of a job that had returned from the store, which may be older than the
+   * topic's retention. The job stays at least until `keptUntilMs`.
+   */
+  copy: optional(
+    struct({
+      keptUntilMs: varint,
+      appendTimeMs: varint,
+      record: remainingBytes,
+    }),
+  ),
 });
 
 /** A dead job of a share group. */

@@ -231,10 +231,18 @@ testSingle(
     await reject(0, 0, 1);
     await reject(3, 4, 3);
 
+    // These jobs have died with a copy of their record, which outlasts the topic's.
     await expireRecords(broker, 4);
-    assert.deepEqual(await listDead(), [4]);
     const sweeper = new StoreSweeper(group, assert.ifError);
+    await time.run(20_000);
+    assert.deepEqual(await listDead(), [0, 3, 4]);
+    const kept = await send("getJob", { offset: 3, id: "", waitMs: 0 });
+    assert.equal(kept.state, JobState.DEAD);
+    assert.equal(new TextDecoder().decode(kept.record.value), "v3");
+    assert.equal((await change("retryJobs", [3])).changed.length, 1);
+    time.stepWallClock(31 * 86_400_000);
     await time.until(() => getQueue(broker).store.summary.dead === 1, 60_000);
+    assert.deepEqual(await listDead(), [4]);
     sweeper.stop();
     assert.equal(group.replica.logs.findId("a.dead"), undefined);
     assert.equal(broker.node.replica.findLog("a").endOffset, 5);

@@ -676,14 +676,15 @@ export type PutQueueRequest_StoredJob = Message<"proglog.v1.PutQueueRequest.Stor
   reason: string;
 
   /**
-   * Time of the next attempt, in milliseconds since the epoch.
+   * Time of the next attempt, or until which a dead job with a record is kept, in
+   * milliseconds since the epoch.
    *
    * @generated from field: uint64 due_ms = 4;
    */
   dueMs: bigint;
 
   /**
-   * The job's record in its stored encoding, and its append time. A dead job has none.
+   * The job's record in its stored encoding, and its append time. A dead job may have none.
    *
    * @generated from field: bytes record = 5;
    */

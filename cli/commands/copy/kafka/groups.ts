@@ -10,11 +10,14 @@
  *    early repeats records, and skips none.
  * 2. The result is complete only if the target has an offset wherever the source has one,
  *    and the records from each offset on that has not moved.
+ * 3. It is complete for the state topics of a Streams application only if that has stopped.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
+import { findEarlyPartitions } from "./early_consumers.ts";
+import { OtherTopics } from "./other_topics.ts";
 import { formatReset, type Position } from "./positions.ts";
 import {
   readGroups,
@@ -69,6 +72,8 @@ interface Sighting {
 interface PlannedOffset extends SourceOffset {
   /** The offset for the target, or undefined if none is known to be safe. */
   readonly stored: number | undefined;
+  /** Whether a consumer on the target reads the partition without an offset. */
+  readonly isEarly: boolean;
   /** The records that the group has yet to read and that the target has deleted, if any. */
   readonly loss: Loss | undefined;
 }
@@ -86,6 +91,8 @@ interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
   readonly planned: readonly PlannedOffset[];
   /** Whether it is a Streams application with state. */
   readonly hasState: boolean;
+  /** The selected topics that hold its state. */
+  readonly stateTopics: readonly string[];
   /** The partitions with records in which it has no offset, or one before the source's start. */
   readonly unplaced: readonly string[];
 }
@@ -105,6 +112,8 @@ const NOTICES = new Map([
 const EMPTY_STATES = ["Empty", "Dead"];
 const DIVERGED =
   "It has moved, but has members or other offsets on the source; stop any consumers there";
+const STILL_RUNNING =
+  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, and wait for their sessions to expire";
 const OLD_AGENT =
   "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
 
@@ -131,6 +140,7 @@ export async function copyGroups(
   const metadata = await clusters.source.fetchMetadata(clusters.signal);
   const copied = new Map(topics.map((topic) => [topic.name, topic]));
   const result = createCopiedGroups();
+  const otherTopics = new OtherTopics(clusters, metadata);
   for await (const page of readGroups(clusters, metadata)) {
     if (isProglogError(page)) {
       result.outages.push(page);
@@ -144,19 +154,35 @@ export async function copyGroups(
         offsets.some(({ topic }) => copied.has(topic));
       if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
     }
-    const groups = await planOffsets(clusters, { metadata, copied }, page);
+    const concerned = await planOffsets(clusters, { metadata, copied }, page);
+    const groups = concerned.filter(({ planned }) => planned.length > 0);
     const outcomes = await importGroups(clusters, groups, { isDryRun });
     for (const [index, group] of groups.entries()) {
       addGroup(result, { group, outcome: outcomes[index]!, history });
+    }
+    for (const group of concerned) {
+      const { name, state, stateTopics } = group;
+      if (state === "" || EMPTY_STATES.includes(state)) {
+        const message = await otherTopics.check(group).catch(ignoreDenial);
+        addProblem(result, { name, message, isBlocking: true });
+      } else if (stateTopics.length > 0) {
+        for (const topic of stateTopics) result.waitingTopics.add(topic);
+        addProblem(result, { name, message: STILL_RUNNING });
+      }
     }
   }
   result.groups.sort((a, b) => a.name < b.name ? -1 : 1);
   return result;
 }
 
-/** Returns the groups that have offsets in the copied topics (invariant 1). */
+/** Ignores the denial of a group, which its import reports. */
+function ignoreDenial(error: unknown): undefined {
+  if (!isProglogError(error, "permission_denied")) throw error;
+}
+
+/** Returns the groups that have offsets or state in the copied topics (invariant 1). */
 async function planOffsets(
-  { source, signal }: Clusters,
+  { source, target, signal }: Clusters,
   { metadata, copied }: {
     readonly metadata: ClusterMetadata;
     readonly copied: ReadonlyMap<string, CopiedTopic>;
@@ -187,6 +213,10 @@ async function planOffsets(
   const names = [...metadata.topics.keys()].filter((it) =>
     STREAMS_TOPIC.test(it)
   );
+  const early = await findEarlyPartitions(
+    target,
+    groups.filter(({ offsets }) => offsets.some(isSelected)),
+  );
   return groups.map((group) => {
     const states = names.filter((name) => isStateOf(group.name, name));
     const others = new Set([
@@ -194,11 +224,13 @@ async function planOffsets(
       ...states.filter((name) => !copied.has(name)),
     ]);
     const planned = group.offsets.filter(isSelected)
-      .map((item) => ({
-        ...item,
-        stored: findStored(item),
-        loss: findLoss(copied.get(item.topic)!, item),
-      }));
+      .map((item) => {
+        const isEarly = early.get(group.name)?.has(toKey(item)) ?? false;
+        // Without an offset, the problem lasts until the consumer has stopped.
+        const stored = isEarly ? undefined : findStored(item);
+        const loss = findLoss(copied.get(item.topic)!, item);
+        return { ...item, isEarly, stored, loss };
+      });
     const hasState = ownsState(
       group.name,
       states,
@@ -209,10 +241,13 @@ async function planOffsets(
       ...group,
       planned,
       hasState,
+      stateTopics: hasState ? states.filter((name) => copied.has(name)) : [],
       unplaced,
       otherTopics: [...others].sort(),
     };
-  }).filter(({ planned }) => planned.length > 0);
+  }).filter(({ planned, stateTopics }) =>
+    planned.length + stateTopics.length > 0
+  );
 }
 
 /** Returns the partitions of a group's topics in which its offset does not select a record. */
@@ -343,6 +378,7 @@ function addGroup(
   );
   const message = overtaken && describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });
+  addProblem(result, { name, message: describeEarly(group), isBlocking: true });
   addProblem(result, { name, message: describeOtherTopics(group) });
   if (moved.size === 0) {
     addProblem(result, { name, message: describeUnplaced(group) });
@@ -373,7 +409,17 @@ function describeOtherTopics(
 ): string | undefined {
   if (otherTopics.length === 0) return undefined;
   const names = formatNames(otherTopics, otherTopics.length);
-  return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics are copied`;
+  return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
+}
+
+/** Returns a problem if consumers of a group have started on the target without an offset. */
+function describeEarly({ name, planned }: PlannedGroup): string | undefined {
+  const commands = planned.filter(({ isEarly }) => isEarly)
+    .map((item) => formatReset({ ...item, name, resetTo: item.offset }));
+  if (commands.length === 0) return undefined;
+  return `Its consumers have started on the target without an offset, so they may skip records. Stop them, and run ${
+    commands.join(" and ")
+  }`;
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {

@@ -24,6 +24,8 @@ import type {
 import { type CopyLabels, readLabels } from "./labels.ts";
 import type { Verdict } from "./verify.ts";
 
+const FIRST_DIFFERENCE = ". The first difference is at offset ";
+
 type Range = Omit<CommittedRange, "ends">;
 
 /** The stable offset of the source at a time. */
@@ -186,9 +188,9 @@ export class PartitionCopy {
     if (offset === undefined || this.searchEnd !== undefined) return;
     const { first } = this.#difference!;
     if (first === offset) return;
-    const message = `${
-      this.error!.message
-    }. The first difference is at offset ${first}`;
+    // The error may be the result of an earlier search.
+    const [conflict] = this.error!.message.split(FIRST_DIFFERENCE);
+    const message = `${conflict}${FIRST_DIFFERENCE}${first}`;
     this.fail(new ProglogError("conflict", message, { details: { offset } }));
   }
 

@@ -49,7 +49,7 @@ export function judge(
   }
   if (waitingTopics.size > 0 || outages.length > 0) {
     const text =
-      `${CORRECT}. Producers cannot switch until all groups have their offsets`;
+      `${CORRECT}. Producers cannot switch until all groups have their offsets and state`;
     return { event: "caught_up", text, pendingTopics };
   }
   const names = copy.topics.map(({ name }) => name);

@@ -9,12 +9,14 @@
  * 1. A log gets its labels before it gets a record, so an unlabeled log is adopted only if
  *    it is empty. The phase "switched" is stored before its verdict is printed.
  * 2. Retention is paused before records or settings are copied. The pause ends only if no
- *    reader is close to losing records and, without consent, if nothing is deleted at once.
+ *    reader is close to losing records and, without consent, if nothing is deleted at once
+ *    or sooner than on the source.
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
  *    consent, it does not make such a reader skip offsets either, and a copied group that
  *    has yet to start on the target keeps its records too.
  * 4. Without consent, it adds no record that the target would compact sooner than the
  *    source. A pause does not stop compaction.
+ * 5. It adds nothing to the changelog of a Streams application that runs on the target.
  */
 import { assert } from "../../../../core/assert.ts";
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
@@ -30,6 +32,7 @@ import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
+import { findRunningOwner } from "./early_consumers.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { PartitionCopy } from "./partition_copy.ts";
 import {
@@ -42,6 +45,7 @@ import {
   BOTH_WRITTEN,
   COMPACTS_SOONER,
   formatConflictRemedy,
+  formatRunningOwner,
   listNotices,
 } from "./topic_messages.ts";
 import {
@@ -50,6 +54,7 @@ import {
   getSafeLagMs,
   getTombstoneMs,
   listChanges,
+  retainsLess,
   type TopicSettings,
 } from "./topic_settings.ts";
 import type { CopyOptions, Problem } from "./types.ts";
@@ -218,6 +223,7 @@ export class TopicCopy {
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
     await this.#findPositions();
     this.#checkCompaction();
+    await this.#checkOwner();
     for (const partition of partitions) {
       const { sourceId, pause } = partition.labels;
       if (
@@ -231,10 +237,26 @@ export class TopicCopy {
   #checkCompaction(): void {
     if (this.follows("settings") || this.includes("deletions")) return;
     if (!compactsSooner(this.targetConfigs, this.settings.configs)) return;
-    for (const partition of this.partitions) {
-      const { state, nextOffset, ends: { stableOffset } } = partition;
-      if (state !== "copying" || nextOffset >= stableOffset) continue;
-      partition.fail(new ProglogError("invalid_argument", COMPACTS_SOONER));
+    this.#stopAppends(COMPACTS_SOONER);
+  }
+
+  /** Stops the partitions of a changelog that a running application would not read (invariant 5). */
+  async #checkOwner(): Promise<void> {
+    if (this.#listGrowing().length === 0) return;
+    const owner = await findRunningOwner(this.target, this.name);
+    if (owner !== undefined) this.#stopAppends(formatRunningOwner(owner));
+  }
+
+  /** Returns the partitions that have records to copy. */
+  #listGrowing(): PartitionCopy[] {
+    return this.partitions.filter(({ state, nextOffset, ends }) =>
+      state === "copying" && nextOffset < ends.stableOffset
+    );
+  }
+
+  #stopAppends(reason: string): void {
+    for (const partition of this.#listGrowing()) {
+      partition.fail(new ProglogError("invalid_argument", reason));
     }
   }
 
@@ -389,6 +411,7 @@ export class TopicCopy {
     }
     const { records, cursorCount } = await this.planRelease(partition);
     const isAtRisk = (hasConsent ? cursorCount : records) > 0 ||
+      (!hasConsent && retainsLess(this.targetConfigs, this.settings.configs)) ||
       await this.#hasLateReader(partition);
     return isAtRisk ? pauses.CONFIRMED : "";
   }

@@ -19,7 +19,7 @@ const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has; `proglog copy --topic TOPIC --to OTHER` saves them first";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
-  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. After the copy, give each of those groups a position with `proglog groups reset NAME --topic OUTPUT --to earliest`";
+  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. Those that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
 const RESTART_STREAMS =
   `. For Kafka Streams, that is enough unless the application has run on the target. If it has, ${RESET_STREAMS}`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
@@ -27,7 +27,7 @@ export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
-  "Its retention stays paused, because it would delete records at once, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+  "Its retention stays paused, because it would delete records at once or sooner than the source, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
 const READER_AT_RISK =
   "Its retention runs, and a group is so far behind that unread records or tombstones could expire. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const KEEPS_RECORDS =
@@ -58,6 +58,13 @@ export function ownsState(
     isStateOf(group, topic) &&
     !(topic.endsWith("-changelog") && hasOffsetsIn(topic))
   );
+}
+
+/** Returns the problem of a changelog whose application has started on the target too early. */
+export function formatRunningOwner(group: string): string {
+  return `The Streams application ${
+    formatNames([group], 1)
+  } runs on the target, and would not restore the state that the copy adds. Stop it, wait until its group has no members, and copy again`;
 }
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */

@@ -81,6 +81,20 @@ export function getSafeLagBytes(configs: Record<string, string>): number {
   return bytesMax < 0 ? Infinity : bytesMax / 2;
 }
 
+/** Reports whether retention deletes records earlier in one topic than in another. */
+export function retainsLess(
+  configs: Record<string, string>,
+  other: Record<string, string>,
+): boolean {
+  return ["retention.ms", "retention.bytes"].some((key) => {
+    const getLimit = (it: Record<string, string>): number => {
+      const limit = Number(it[key] ?? -1);
+      return limit < 0 ? Infinity : limit;
+    };
+    return getLimit(configs) < getLimit(other);
+  });
+}
+
 /** Reports whether compaction removes records earlier in one topic than in another. */
 export function compactsSooner(
   configs: Record<string, string>,

@@ -591,6 +591,114 @@ Deno.test("ClusterCopy", async (t) => {
     for (const name of ["stopped", "abandoned"]) source.groups.delete(name);
   });
 
+  await t.step(
+    "moves a Streams application only with its current state and offsets",
+    async () => {
+      source.add("input", batches(0, 10));
+      const [state] = source.add("tally-s-changelog", batches(0, 2));
+      source.groups.set("tally", new Map([["input/0", 2]]));
+      source.groupState = "Stable";
+      const whileRunning = await run("tally-*");
+      source.groupState = "Empty";
+      assert.match(whileRunning, /^caught_up\ntally: .*still has members/);
+      state.batches.push(...batches(2, 4));
+      assert.match(
+        await run("input"),
+        /^blocked\n.*tally: .*or state in tally-s-changelog/s,
+      );
+      source.groups.set("tally", new Map([["input/0", 4]]));
+      assert.match(
+        await run("tally-*"),
+        /^blocked\n.*tally: .*or state in input/s,
+      );
+      for (const selection of ["input", "tally-*"]) {
+        assert.match(await run(selection), /^can_switch/);
+      }
+      source.groups.delete("tally");
+    },
+  );
+
+  await t.step(
+    "blocks a group that has lost its offsets in another copied topic",
+    async () => {
+      for (const name of ["pair1", "pair2"]) source.add(name, batches(0, 5));
+      source.groups.set("pair", new Map([["pair1/0", 2], ["pair2/0", 2]]));
+      await run("pair*");
+      await client.groups.delete({ names: ["pair"] });
+      assert.match(
+        await run("pair1"),
+        /^blocked\n.*pair: The target lacks its offsets in pair2/s,
+      );
+      assert.match(await run("pair2"), /^can_switch/);
+      source.groups.delete("pair");
+    },
+  );
+
+  await t.step(
+    "blocks a group whose consumer has started without an offset",
+    async () => {
+      source.add("early", batches(0, 9));
+      await run("early");
+      source.groups.set("early", new Map([["early/0", 6]]));
+      const partitions = [{
+        memberId: "m",
+        committedOffset: undefined,
+        nextOffset: 9,
+      }];
+      const groups = {
+        importOffsets: (request) => client.groups.importOffsets(request),
+        list: (filter) =>
+          filter.names
+            ? [{ name: "early", memberCount: 1 }]
+            : client.groups.list(filter),
+        describe: () =>
+          Promise.resolve({ topics: [{ topic: "early", partitions }] }),
+      };
+      assert.match(
+        await advance(await start("early", { groups })),
+        /^blocked\nearly: .*without an offset.*groups reset early --topic early --partition 0 --to 6/,
+      );
+      assert.equal(await run("early"), "can_switch");
+      source.groups.delete("early");
+    },
+  );
+
+  await t.step(
+    "adds no state under an application that runs on the target",
+    async () => {
+      source.add("idle-s-changelog", batches(0, 3));
+      const running = [{
+        name: "idle",
+        memberCount: 1,
+        topics: [{ topic: "x" }],
+      }];
+      const groups = {
+        list: (filter) =>
+          filter.names?.includes("idle") ? running : client.groups.list(filter),
+      };
+      const copy = await start("idle-s-changelog", { groups });
+      assert.match(
+        await advance(copy),
+        /^blocked\n.*application idle runs on the target/,
+      );
+      assert.equal(await ends("idle-s-changelog"), "0-0");
+      assert.equal(await run("idle-s-changelog"), "can_switch");
+    },
+  );
+
+  await t.step(
+    "keeps the pause if the source now keeps records longer",
+    async () => {
+      const [partition] = source.add("longer", batches(0, 2));
+      source.configs.set("longer", { "retention.bytes": "1000000" });
+      await run("longer", "release");
+      source.configs.set("longer", { "retention.bytes": "-1" });
+      partition.batches.push(...batches(2, 4));
+      await run("longer", "release");
+      assert.equal(await pauseOf("longer"), "confirmed");
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

@@ -12,6 +12,7 @@ export class ModelSource extends KafkaSource {
   /** The topics that the client may not describe. */
   readonly hidden = new Set<string>();
   groupType = "consumer";
+  groupState = "Empty";
   describesBrokers = true;
   partitionBytes = 0;
 
@@ -29,7 +30,7 @@ export class ModelSource extends KafkaSource {
         return { results: this.describesBrokers ? [this.#listFiles()] : [] };
       case "ListGroups": {
         const groups = [...this.groups.keys()].map((groupId) => (
-          { groupId, protocolType: this.groupType, groupState: "Empty" }
+          { groupId, protocolType: this.groupType, groupState: this.groupState }
         ));
         return { errorCode: 0, groups };
       }

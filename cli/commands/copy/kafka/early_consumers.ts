@@ -1,0 +1,60 @@
+/**
+ * Finds the applications that have started on the target too early. They read their offsets
+ * and their state only at their start, so they would not notice what the copy adds now.
+ */
+import { isProglogError } from "../../../../core/errors.ts";
+import type { ProglogClient } from "../../../../net/client/mod.ts";
+import { type SourceGroup, toKey } from "./source_groups.ts";
+
+/**
+ * Returns the partitions of each group that a member reads without an offset, and that have
+ * records after the group's offset on the source. A partition is named as in `toKey`.
+ */
+export async function findEarlyPartitions(
+  target: ProglogClient,
+  groups: readonly Pick<SourceGroup, "name" | "offsets">[],
+): Promise<Map<string, Set<string>>> {
+  const early = new Map<string, Set<string>>();
+  const byName = new Map(groups.map(({ name, offsets }) => [name, offsets]));
+  for await (
+    const { name, memberCount } of target.groups.list({
+      names: [...byName.keys()],
+    })
+  ) {
+    if (memberCount === 0) continue;
+    const info = await target.groups.describe(name).catch((error) => {
+      // Its last member may have left since the listing.
+      if (!isProglogError(error, "not_found")) throw error;
+    });
+    const offsets = byName.get(name)!.filter(({ topic, partition, offset }) => {
+      const found = info?.topics.find((it) => it.topic === topic)
+        ?.partitions[partition];
+      return found?.memberId !== undefined &&
+        found.committedOffset === undefined &&
+        offset >= 0 && offset < found.nextOffset;
+    });
+    early.set(name, new Set(offsets.map(toKey)));
+  }
+  return early;
+}
+
+/** Returns the Streams application that owns a changelog, if it has members on the target. */
+export async function findRunningOwner(
+  target: ProglogClient,
+  topic: string,
+): Promise<string | undefined> {
+  if (!topic.endsWith("-changelog")) return undefined;
+  const names = Array.from(
+    topic.matchAll(/(?<=.)-/g),
+    ({ index }) => topic.slice(0, index),
+  );
+  for await (
+    const { name, memberCount, topics } of target.groups.list({ names })
+  ) {
+    // An application is not assigned its own changelogs.
+    if (memberCount > 0 && !topics.some((it) => it.topic === topic)) {
+      return name;
+    }
+  }
+  return undefined;
+}

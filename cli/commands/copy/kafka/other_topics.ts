@@ -1,0 +1,105 @@
+/**
+ * Checks a group in the topics that earlier runs have copied, and this one does not select.
+ * Its offsets there may be missing. A Streams application also needs its offsets and its
+ * state from one point in time, or it would lose input or process it twice.
+ */
+import { isProglogError } from "../../../../core/errors.ts";
+import type { GroupInfo, LogInfo } from "../../../../net/client/mod.ts";
+import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
+import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import { formatNames } from "../../../text/names.ts";
+import { readLabels } from "./labels.ts";
+import type { SourceGroup } from "./source_groups.ts";
+import { listLogs } from "./topic_copy.ts";
+import { isStateOf } from "./topic_messages.ts";
+import type { Clusters } from "./types.ts";
+
+/** A group that has stopped on the source. */
+export interface StoppedGroup extends Pick<SourceGroup, "name" | "offsets"> {
+  /** The topics that it reads or owns, and that are not selected. */
+  readonly otherTopics: readonly string[];
+  /** Whether it is a Streams application with state. */
+  readonly hasState: boolean;
+}
+
+/** The topics of the target that are not selected, for the duration of one copy of the groups. */
+export class OtherTopics {
+  readonly #clusters: Clusters;
+  readonly #metadata: ClusterMetadata;
+  #logs: Promise<Map<string, LogInfo[]>> | undefined;
+
+  constructor(clusters: Clusters, metadata: ClusterMetadata) {
+    this.#clusters = clusters;
+    this.#metadata = metadata;
+  }
+
+  /** Returns the problem of a group that cannot move until some topics are copied again. */
+  async check(group: StoppedGroup): Promise<string | undefined> {
+    const stale = await this.#listStale(group);
+    if (stale.length === 0) return undefined;
+    const names = formatNames(stale, stale.length);
+    const reason = group.hasState
+      ? `It is a Kafka Streams application, by the names of its topics, and the target lacks its latest offsets or state in ${names}`
+      : `The target lacks its offsets in ${names}`;
+    return `${reason}, which this run does not select. Copy those topics again before it moves`;
+  }
+
+  async #listStale(group: StoppedGroup): Promise<string[]> {
+    if (group.otherTopics.length === 0) return [];
+    const all = await (this.#logs ??= listLogs(this.#clusters.target));
+    const prefix = `${this.#metadata.clusterId}/`;
+    const copied = group.otherTopics.filter((topic) =>
+      all.get(topic)?.some((log) => readLabels(log).sourceId.startsWith(prefix))
+    );
+    if (copied.length === 0) return [];
+    const positions = await this.#readPositions(group.name);
+    const stale: string[] = [];
+    for (const topic of copied) {
+      const isState = group.hasState && isStateOf(group.name, topic);
+      const isStale = lacksOffsets(group, { topic, positions }) ||
+        (isState && await this.#lacksRecords(topic, all.get(topic)!));
+      if (isStale) stale.push(topic);
+    }
+    return stale;
+  }
+
+  async #readPositions(name: string): Promise<GroupInfo["topics"]> {
+    try {
+      return (await this.#clusters.target.groups.describe(name)).topics;
+    } catch (error) {
+      if (isProglogError(error, "not_found")) return [];
+      throw error;
+    }
+  }
+
+  async #lacksRecords(
+    topic: string,
+    logs: readonly LogInfo[],
+  ): Promise<boolean> {
+    const { source, signal } = this.#clusters;
+    const partitions = (this.#metadata.topics.get(topic)?.leaderIds ?? [])
+      .map((_, partition) => ({ topic, partition }));
+    const ends = await listEnds(source, this.#metadata, partitions, { signal });
+    // A partition whose end is unknown cannot count as complete.
+    return ends.some((end, partition) =>
+      isProglogError(end) ||
+      end.stableOffset > (logs[partition]?.nextOffset ?? 0)
+    );
+  }
+}
+
+/** Reports whether a group lacks an offset in a topic or, if it has state, has an older one. */
+function lacksOffsets(
+  { offsets, hasState }: StoppedGroup,
+  { topic, positions }: {
+    readonly topic: string;
+    readonly positions: GroupInfo["topics"];
+  },
+): boolean {
+  const partitions = positions.find((it) => it.topic === topic)?.partitions;
+  return offsets.some((item) => {
+    if (item.topic !== topic || item.offset < 0) return false;
+    const stored = partitions?.[item.partition]?.committedOffset;
+    return stored === undefined || (hasState && stored < item.offset);
+  });
+}

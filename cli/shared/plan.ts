@@ -253,8 +253,9 @@ function toPastTense(change: string): string {
   );
 }
 
-function formatCursorChanges({ cursors, cursorCount }: Plan): string[] {
+function formatCursorChanges({ change, cursors, cursorCount }: Plan): string[] {
   if (cursorCount === 0) return [];
+  const isDeletion = /^delete (topic|log) /.test(change);
   const headings = [
     "CURSOR",
     "LOG",
@@ -277,7 +278,13 @@ function formatCursorChanges({ cursors, cursorCount }: Plan): string[] {
   const omittedLines = omittedCount > 0
     ? [`and ${omittedCount} more cursors`]
     : [];
-  return [...formatTable([headings, ...rows]), ...omittedLines];
+  return [
+    ...isDeletion
+      ? ["the deletion includes the positions of these readers:"]
+      : [],
+    ...formatTable([headings, ...rows]),
+    ...omittedLines,
+  ];
 }
 
 function formatVoters(set: VoterSet): string {

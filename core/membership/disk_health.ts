@@ -25,7 +25,7 @@ const STREAK_SYNCS_MIN = 5;
  * Hysteresis: the low-space state clears only at 10% above the threshold, so
  * that it does not flap with each segment.
  */
-const LOW_SPACE_CLEAR_FACTOR = 1.1;
+export const LOW_SPACE_CLEAR_FACTOR = 1.1;
 
 /** One sample of a disk's free space and sync latency. */
 export interface DiskSample {

@@ -10,6 +10,7 @@
 import {
   DiskHealth,
   type DiskProblem,
+  LOW_SPACE_CLEAR_FACTOR,
 } from "../../core/membership/disk_health.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -220,7 +221,9 @@ function lowSpaceError(
     "disk_full",
     `Cannot append: the disk is full but for ${formatMiB(freeBytes)}, and ${
       formatMiB(requiredFreeBytes)
-    } of space are kept free`,
+    } of space are kept free; appends resume at ${
+      formatMiB(requiredFreeBytes * LOW_SPACE_CLEAR_FACTOR)
+    }`,
     { outcome: "not_done" },
   );
 }

@@ -104,13 +104,11 @@ export class AtomicWriter {
   }
 
   /**
-   * Returns the error with which a request that frees no space is rejected, if any. Unlike
-   * a write, a plain command may use the space that an agent keeps free.
+   * The error of a disk that is really full, if there is one. Appends are rejected earlier,
+   * while an agent still keeps some space free.
    */
-  getSpaceError(kind: "write" | "command"): ProglogError | undefined {
-    return kind === "write"
-      ? this.#queue.spaceError
-      : this.#parts.reports.fullError;
+  get fullError(): ProglogError | undefined {
+    return this.#parts.reports.fullError;
   }
 
   /**

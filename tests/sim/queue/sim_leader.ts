@@ -26,7 +26,6 @@ export function interceptWrites(group, commit) {
         commit(() => atomicWriter.execute(...args), "atomic"),
       flush: (...args) => commit(() => atomicWriter.flush(...args)),
       publish: (...args) => atomicWriter.publish(...args),
-      getSpaceError: (kind) => atomicWriter.getSpaceError(kind),
       get copyBytesMax() {
         return atomicWriter.copyBytesMax;
       },

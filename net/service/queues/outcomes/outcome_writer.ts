@@ -93,14 +93,9 @@ export class OutcomeWriter {
    * jobs, whereas a write that fails ends the queue for all workers.
    */
   checkSpace(results: readonly JobResult[]): void {
-    const { atomicWriter } = this.#options.replica;
-    for (const { outcome, result } of results) {
-      if (outcome === "released") continue;
-      const isPlain = (outcome === "done" && result === undefined) ||
-        outcome === "postponed";
-      const error = atomicWriter.getSpaceError(isPlain ? "command" : "write");
-      if (error !== undefined) throw error;
-    }
+    const { fullError } = this.#options.replica.atomicWriter;
+    if (fullError === undefined) return;
+    if (results.some(({ outcome }) => outcome !== "released")) throw fullError;
   }
 
   /** Resolves when the outcomes are committed. A rejection need not be handled. */

@@ -4,6 +4,9 @@
  * A result or cancellation is written by the atomic write that completes its job. A
  * failure is written before the command that counts it, so readers must check it
  * against the state of the queue.
+ *
+ * These writes may use the space that an agent keeps free, because a backlog that has filled
+ * a disk is freed only after its jobs have ended. They leave the reserve to trims.
  */
 import { assert } from "../../../../core/assert.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
@@ -36,6 +39,8 @@ import { hasEntry, type JobOutcome, truncateReason } from "./outcome_writer.ts";
 
 /** The size of the entries at which a write is full. */
 const WRITE_THRESHOLD_BYTES = 1024 * 1024;
+/** The approximate size that an entry and the end of its job add to a write. */
+const ENTRY_OVERHEAD_BYTES = 64;
 
 type LastFailure = Pick<FailedJob, "attempts" | "reason">;
 
@@ -155,10 +160,13 @@ export class ResultWriter {
     if (replica.queues.get(state) !== state) throw queueChangedError(name);
     const completions = new Map<number, JobOutcome>();
     const entries: NewEntry[] = [];
+    const { copyBytesMax, fullError } = replica.atomicWriter;
+    const thresholdBytes = Math.min(WRITE_THRESHOLD_BYTES, copyBytesMax / 2);
+    const space = copyBytesMax < Infinity && !fullError ? "reserve" : "free";
     let [count, sizeBytes] = [0, 0];
     for (const outcome of outcomes) {
       if (count === ATOMIC_WRITE_PARTS_MAX) break;
-      if (sizeBytes >= WRITE_THRESHOLD_BYTES) break;
+      if (sizeBytes > thresholdBytes) break;
       count += 1;
       const { offset } = outcome;
       if (!isJobActive(state, offset) || completions.has(offset)) {
@@ -168,7 +176,7 @@ export class ResultWriter {
       if (outcome.kind === "done") completions.set(offset, outcome);
       const entry = this.#toEntry(outcome, state.failed.get(offset));
       entries.push(entry);
-      sizeBytes += entry.value.length;
+      sizeBytes += entry.key.length + entry.value.length + ENTRY_OVERHEAD_BYTES;
     }
     if (entries.length === 0) return outcomes.slice(count);
     const jobs = [...completions.keys()]
@@ -176,7 +184,7 @@ export class ResultWriter {
     // Without the locks, the sweeper could append an earlier outcome after this one.
     const result = await ledgers.withLocks(
       entries,
-      () => ledgers.write({ jobs }, entries),
+      () => ledgers.write({ jobs, space }, entries),
     );
     // A transaction has completed one of the jobs. The next write omits it.
     if (result.kind === "job_lost") return [...outcomes];

@@ -72,6 +72,8 @@ interface Sighting {
 interface PlannedOffset extends SourceOffset {
   /** The offset for the target, or undefined if none is known to be safe. */
   readonly stored: number | undefined;
+  /** Whether it is beyond the end of the source's partition. */
+  readonly isBeyondEnd: boolean;
   /** Whether a consumer on the target reads the partition without an offset. */
   readonly isEarly: boolean;
   /** The records that the group has yet to read and that the target has deleted, if any. */
@@ -150,7 +152,7 @@ export async function copyGroups(
       result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
       addProblem(result, { name, message: error, isBlocking: true });
       // A share group shows no offsets, so it may read any topic.
-      const isConcerned = offsets.length === 0 ||
+      const isConcerned = type === "share" ||
         offsets.some(({ topic }) => copied.has(topic));
       if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
     }
@@ -229,7 +231,9 @@ async function planOffsets(
         // Without an offset, the problem lasts until the consumer has stopped.
         const stored = isEarly ? undefined : findStored(item);
         const loss = findLoss(copied.get(item.topic)!, item);
-        return { ...item, isEarly, stored, loss };
+        const isBeyondEnd =
+          item.offset > (sourceEnds.get(toKey(item)) ?? Infinity);
+        return { ...item, isEarly, isBeyondEnd, stored, loss };
       });
     const hasState = ownsState(
       group.name,
@@ -274,6 +278,14 @@ function describeUnplaced({ unplaced }: PlannedGroup): string | undefined {
   if (unplaced.length === 0) return undefined;
   const names = formatNames(unplaced, unplaced.length);
   return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
+}
+
+/** Returns a notice if a group that has not moved is beyond the end of a partition. */
+function describeExceeded({ planned }: PlannedGroup): string | undefined {
+  const keys = planned.filter(({ isBeyondEnd }) => isBeyondEnd).map(toKey);
+  if (keys.length === 0) return undefined;
+  const names = formatNames(keys, keys.length);
+  return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
 }
 
 /** Returns what a group would miss if it continued on the target. */
@@ -382,6 +394,7 @@ function addGroup(
   addProblem(result, { name, message: describeOtherTopics(group) });
   if (moved.size === 0) {
     addProblem(result, { name, message: describeUnplaced(group) });
+    addProblem(result, { name, message: describeExceeded(group) });
   }
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));

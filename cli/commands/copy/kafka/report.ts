@@ -238,7 +238,9 @@ function describeGroup(
   { state, hasMembers, isStopped, otherTopics }: CopiedGroup,
 ): string {
   if (state === "moved") return "have moved";
-  if (hasMembers) return "can move after their consumers stop on the source";
+  if (hasMembers) {
+    return "can move after their consumers stop on the source, and their last offsets are copied";
+  }
   if (state === "behind") return "wait for their records";
   if (otherTopics.length > 0) {
     return "can move if their other topics are copied too";

@@ -699,6 +699,16 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step("notes a group that is beyond the end", async () => {
+    source.add("beyond", batches(0, 3));
+    source.groups.set("beyond", new Map([["beyond/0", 5]]));
+    assert.match(
+      await run("beyond"),
+      /^can_switch\nbeyond: .*beyond the source's end in beyond\/0/,
+    );
+    source.groups.delete("beyond");
+  });
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));
@@ -714,12 +724,13 @@ Deno.test("ClusterCopy", async (t) => {
   await t.step("notes a streams group only with its topics", async () => {
     for (const name of ["typed", "untyped"]) source.add(name, batches(0, 1));
     source.groups.set("typed", new Map([["typed/0", 1]]));
+    source.groups.set("starting", new Map());
     source.groupType = "streams";
     const results = [await run("typed"), await run("untyped")];
     source.groupType = "consumer";
-    source.groups.delete("typed");
+    for (const name of ["typed", "starting"]) source.groups.delete(name);
     assert.match(results[0], /typed: .*group.protocol=classic/);
-    assert.doesNotMatch(results[1], /^typed: /m);
+    assert.equal(results[1], "can_switch");
   });
 
   await t.step("blocks while a coordinator is missing", async () => {

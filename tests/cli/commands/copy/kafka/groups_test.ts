@@ -52,7 +52,11 @@ testGroups(
     // The last offset is beyond the source's end, so no records will come for it.
     for (const offset of [9, 2, 99]) {
       await there.commit("orders", offset);
-      assert.deepEqual(await copy(), ["g current"]);
+      const [state, ...notices] = await copy();
+      assert.deepEqual([state, notices.length], [
+        "g current",
+        offset === 99 ? 1 : 0,
+      ]);
       assert.equal(await here.fetch("orders"), offset);
     }
   },

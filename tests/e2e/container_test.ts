@@ -447,6 +447,15 @@ async function unusableServices(createProject): Promise<void> {
         { environment: { ...environment, KAFKA_CREATE_TOPICS: "a:9999999:1" } },
         /Cannot create the declared topic "a"/,
       ],
+      [
+        {
+          environment: {
+            ...environment,
+            "KAFKA_CFG_SSL.CLIENT.AUTH": "required",
+          },
+        },
+        /KAFKA_CFG_SSL_CLIENT_AUTH asks for security/,
+      ],
       // In these cases the agent needs its usual certificates.
       [
         { read_only: false, volumes: ["secret:/etc/proglog/secret"] },

@@ -127,8 +127,13 @@ export class ClusterCopy {
 
   /** Returns the groups, the changes of access and the problems. */
   listFindings({ omitsOutages = false } = {}): Findings {
-    const { groups, problems: groupProblems, outages, sourceOffsets } =
-      this.groups;
+    const {
+      groups,
+      problems: groupProblems,
+      outages,
+      sourceOffsets,
+      irreplaceable,
+    } = this.groups;
     const missingGroups = outages.map(({ message }): Problem => (
       { kind: "source", name: "", message, isBlocking: true }
     ));
@@ -144,7 +149,7 @@ export class ClusterCopy {
     const problems = [
       ...this.scope.problems,
       ...this.topics.flatMap((it) =>
-        it.listProblems({ omitsOutages, hasState })
+        it.listProblems({ omitsOutages, hasState, irreplaceable })
       ),
       ...this.deletions,
       ...groupProblems,
@@ -367,6 +372,7 @@ export class ClusterCopy {
         copiedEnds: partitions.map((partition) => partition.nextOffset),
         unchecked,
         deleted,
+        targetStarts: partitions.map(({ log }) => log.lowestOffset ?? 0),
         expiredOffsets: partitions.map((it) => it.verdict?.expiredOffset ?? -1),
         isCompacted,
       };

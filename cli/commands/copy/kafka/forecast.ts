@@ -15,6 +15,9 @@ import type { Problem } from "./types.ts";
 /** The actions that a copy needs on an existing topic of the target. */
 const ACTIONS = ["admin", "produce", "consume"] as const;
 
+const MAY_EXCEED_SIZE =
+  "After the verdict, retention may delete records at once, because the target counts retention.bytes before compression. To see how many, copy without `--include deletions`, and run `proglog topics release TOPIC --dry-run`";
+
 /** Returns the problems and notices of all open topics. It changes nothing. */
 export async function forecast(copy: ClusterCopy): Promise<Problem[]> {
   const problems: Problem[] = [];
@@ -94,8 +97,21 @@ async function listChanges(
         ? `After the verdict, retention will delete ${records} at once, unless a reader still needs them`
         : `Its retention will stay paused, because it would delete ${records} at once`,
     );
+  } else if (topic.includes("deletions") && mayExceedSizeLimit(topic)) {
+    changes.push(MAY_EXCEED_SIZE);
   }
   return changes;
+}
+
+/** Reports whether a topic has a size limit, and records whose size on the target is unknown. */
+function mayExceedSizeLimit(topic: TopicCopy): boolean {
+  const configs = topic.follows("settings")
+    ? topic.settings.configs
+    : topic.targetConfigs;
+  return Number(configs["retention.bytes"] ?? -1) >= 0 &&
+    topic.partitions.some(({ nextOffset, ends }) =>
+      nextOffset < ends.stableOffset
+    );
 }
 
 async function sum(

@@ -27,6 +27,7 @@ import {
 } from "./source_groups.ts";
 import {
   isStateOf,
+  KEEP_STREAMS,
   ownsState,
   STREAMS_DIVERGED,
   STREAMS_TOPIC,
@@ -54,6 +55,8 @@ export interface CopiedGroups {
   readonly sourceOffsets: Map<string, Set<string>>;
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
+  /** The Streams applications that have processed input which the target has since deleted. */
+  readonly irreplaceable: Set<string>;
   /** The reasons why some groups could not be read. They are expected to pass. */
   readonly outages: ProglogError[];
 }
@@ -80,10 +83,12 @@ interface PlannedOffset extends SourceOffset {
   readonly loss: Loss | undefined;
 }
 
-/** Records that only the source still has. */
+/** Records that the target has deleted. */
 interface Loss {
   /** The phrase that names them. */
   readonly records: string;
+  /** Whether the source has none of them. */
+  readonly isFinal?: boolean;
   /** The position to which a reset accepts their loss. */
   readonly resetTo: Position["resetTo"];
 }
@@ -126,6 +131,7 @@ export function createCopiedGroups(): CopiedGroups {
     problems: [],
     sourceOffsets: new Map(),
     waitingTopics: new Set(),
+    irreplaceable: new Set(),
     outages: [],
   };
 }
@@ -157,6 +163,11 @@ export async function copyGroups(
       if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
     }
     const concerned = await planOffsets(clusters, { metadata, copied }, page);
+    for (const group of concerned.filter(({ hasState }) => hasState)) {
+      if (await otherTopics.isIrreplaceable(group).catch(ignoreDenial)) {
+        result.irreplaceable.add(group.name);
+      }
+    }
     const groups = concerned.filter(({ planned }) => planned.length > 0);
     const outcomes = await importGroups(clusters, groups, { isDryRun });
     for (const [index, group] of groups.entries()) {
@@ -290,7 +301,7 @@ function describeExceeded({ planned }: PlannedGroup): string | undefined {
 
 /** Returns what a group would miss if it continued on the target. */
 function findLoss(
-  { deleted, expiredOffsets }: CopiedTopic,
+  { deleted, targetStarts, expiredOffsets }: CopiedTopic,
   { partition, offset }: SourceOffset,
 ): Loss | undefined {
   const { fromOffset = 0, endOffset = 0 } = deleted?.[partition] ?? {};
@@ -298,6 +309,14 @@ function findLoss(
     return {
       records: `the source's records before ${endOffset}`,
       resetTo: "earliest",
+    };
+  }
+  const targetStart = targetStarts?.[partition] ?? 0;
+  if (offset >= fromOffset && offset < targetStart) {
+    return {
+      records: `its own records before ${targetStart}`,
+      resetTo: "earliest",
+      isFinal: true,
     };
   }
   const expiredOffset = expiredOffsets?.[partition] ?? -1;
@@ -401,7 +420,10 @@ function addGroup(
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
   const hasRun = wasBehind || changed.some((item) => moved.has(item));
   if (hasRun && group.hasState) {
-    addProblem(result, { name, message: STREAMS_DIVERGED, isBlocking: true });
+    const message = result.irreplaceable.has(name)
+      ? `It is a Kafka Streams application that has run on both clusters. ${KEEP_STREAMS}`
+      : STREAMS_DIVERGED;
+    addProblem(result, { name, message, isBlocking: true });
   } else if (hasRun || (hasMembers && isWhollyMoved)) {
     addProblem(result, { name, message: DIVERGED });
   }
@@ -436,11 +458,12 @@ function describeEarly({ name, planned }: PlannedGroup): string | undefined {
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {
-  const { records, resetTo } = item.loss!;
+  const { records, resetTo, isFinal } = item.loss!;
+  const remedy = isFinal ? "Skip" : "Let it read them on the source, or skip";
   const reset = formatReset({ ...item, name, resetTo });
   return `It is at offset ${item.offset} of ${
     toKey(item)
-  }, but the target has deleted ${records}. Let it read them on the source, or skip all that the target has deleted with ${reset}`;
+  }, but the target has deleted ${records}. ${remedy} all that the target has deleted with ${reset}`;
 }
 
 /** Adds a group to the history, and returns the offsets that have changed since the last call. */

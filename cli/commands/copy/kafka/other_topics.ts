@@ -6,7 +6,10 @@
 import { isProglogError } from "../../../../core/errors.ts";
 import type { GroupInfo, LogInfo } from "../../../../net/client/mod.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import type {
+  ClusterMetadata,
+  TopicPartition,
+} from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
 import type { SourceGroup } from "./source_groups.ts";
@@ -44,9 +47,29 @@ export class OtherTopics {
     return `${reason}, which this run does not select. Copy those topics again before it moves`;
   }
 
+  /** Reports whether an application has processed input on the target that is now deleted. */
+  async isIrreplaceable(
+    { name, offsets }: Pick<SourceGroup, "name" | "offsets">,
+  ): Promise<boolean> {
+    const all = await this.#listLogs();
+    const trimmed = offsets.filter(({ topic, partition, offset }) =>
+      !isStateOf(name, topic) &&
+      (all.get(topic)?.[partition]?.lowestOffset ?? -1) > offset
+    );
+    if (trimmed.length === 0) return false;
+    const positions = await this.#readPositions(name);
+    return trimmed.some((item) =>
+      (findOffset(positions, item) ?? -1) > item.offset
+    );
+  }
+
+  #listLogs(): Promise<Map<string, LogInfo[]>> {
+    return this.#logs ??= listLogs(this.#clusters.target);
+  }
+
   async #listStale(group: StoppedGroup): Promise<string[]> {
     if (group.otherTopics.length === 0) return [];
-    const all = await (this.#logs ??= listLogs(this.#clusters.target));
+    const all = await this.#listLogs();
     const prefix = `${this.#metadata.clusterId}/`;
     const copied = group.otherTopics.filter((topic) =>
       all.get(topic)?.some((log) => readLabels(log).sourceId.startsWith(prefix))
@@ -96,10 +119,17 @@ function lacksOffsets(
     readonly positions: GroupInfo["topics"];
   },
 ): boolean {
-  const partitions = positions.find((it) => it.topic === topic)?.partitions;
   return offsets.some((item) => {
     if (item.topic !== topic || item.offset < 0) return false;
-    const stored = partitions?.[item.partition]?.committedOffset;
+    const stored = findOffset(positions, item);
     return stored === undefined || (hasState && stored < item.offset);
   });
+}
+
+function findOffset(
+  positions: GroupInfo["topics"],
+  { topic, partition }: TopicPartition,
+): number | undefined {
+  return positions.find((it) => it.topic === topic)?.partitions[partition]
+    ?.committedOffset;
 }

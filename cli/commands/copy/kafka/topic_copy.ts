@@ -42,6 +42,7 @@ import {
 } from "./positions.ts";
 import { listReaders, listUncommittedGroups } from "./readers.ts";
 import {
+  type Applications,
   BOTH_WRITTEN,
   COMPACTS_SOONER,
   formatConflictRemedy,
@@ -75,10 +76,8 @@ export async function listLogs(
 }
 
 /** The selection of the problems of a topic. */
-interface ProblemOptions {
+interface ProblemOptions extends Applications {
   readonly omitsOutages: boolean;
-  /** Reports whether a group is a Streams application with state. */
-  readonly hasState: (group: string) => boolean;
 }
 
 /** The copy of one topic. */
@@ -509,14 +508,14 @@ export class TopicCopy {
 
   /** Returns the message of the topic's first failure, if it has one. */
   #findFailure(
-    { omitsOutages, hasState }: ProblemOptions,
+    { omitsOutages, ...applications }: ProblemOptions,
   ): string | undefined {
     const errors = this.partitions.flatMap((p) => [p.error, p.verdict?.error]);
     for (const error of [this.error, ...errors]) {
       if (error === undefined || (omitsOutages && isOutage(error))) continue;
       if (error.code !== "conflict") return error.message;
       return error.message +
-        formatConflictRemedy(this.name, this.#positions, hasState);
+        formatConflictRemedy(this.name, this.#positions, applications);
     }
     return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : undefined;
   }

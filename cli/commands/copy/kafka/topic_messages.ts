@@ -20,6 +20,9 @@ const START_AGAIN =
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
   "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. Those that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
+/** The remedy for a Streams application whose state cannot be built again. */
+export const KEEP_STREAMS =
+  "The target has deleted input that the application has processed there, so it has the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
 const RESTART_STREAMS =
   `. For Kafka Streams, that is enough unless the application has run on the target. If it has, ${RESET_STREAMS}`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
@@ -32,6 +35,14 @@ const READER_AT_RISK =
   "Its retention runs, and a group is so far behind that unread records or tombstones could expire. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
+
+/** The facts about Streams applications on which a remedy depends. */
+export interface Applications {
+  /** Reports whether a group is a Streams application with state. */
+  readonly hasState: (group: string) => boolean;
+  /** The applications that have processed input which the target has since deleted. */
+  readonly irreplaceable: ReadonlySet<string>;
+}
 
 /** The state of a topic from which its notices follow. */
 export interface NoticedTopic {
@@ -71,8 +82,14 @@ export function formatRunningOwner(group: string): string {
 export function formatConflictRemedy(
   topic: string,
   positions: readonly Position[],
-  hasState: (group: string) => boolean,
+  { hasState, irreplaceable }: Applications,
 ): string {
+  const isNeeded = irreplaceable.values().some((group) =>
+    isStateOf(group, topic) || positions.some(({ name }) => name === group)
+  );
+  if (isNeeded) {
+    return `. A Streams application depends on this topic. ${KEEP_STREAMS}`;
+  }
   // The state of an application is valid only with all of its topics and offsets.
   const { applications = [], others = [] } = Object.groupBy(
     positions,

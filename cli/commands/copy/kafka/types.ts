@@ -53,6 +53,8 @@ export interface CopiedTopic {
   readonly unchecked?: ReadonlySet<number>;
   /** The range of source offsets that the target has deleted, by partition. */
   readonly deleted?: readonly OffsetRange[];
+  /** The start of each partition on the target. It may be beyond the source's end. */
+  readonly targetStarts?: readonly number[];
   /** The offset of the last tombstone that has expired only on the target, by partition. */
   readonly expiredOffsets?: readonly number[];
   /** Whether the source is compacted. After the switch, the target may differ. */

@@ -709,6 +709,46 @@ Deno.test("ClusterCopy", async (t) => {
     source.groups.delete("beyond");
   });
 
+  await t.step(
+    "never advises to delete state whose input the target has deleted",
+    async () => {
+      source.add("only-input", batches(0, 6));
+      const [state] = source.add("only-s-changelog", batches(0, 2));
+      source.groups.set("only", new Map([["only-input/0", 5]]));
+      await run("only-*", "release");
+      await client.produce(["a", "b", "c"], { log: "only-input" });
+      await write("only-s-changelog");
+      await client.groups.reset("only", { topics: ["only-input"], offset: 9 });
+      await client.trim({ log: "only-input", before: 9 });
+      source.groups.set("only", new Map([["only-input/0", 6]]));
+      state.batches.push(...batches(2, 3));
+      const result = await run("only-s-*");
+      assert.match(result, /^blocked\n.*only correct state/);
+      assert.doesNotMatch(result, /topics delete/);
+      await client.groups.delete({ names: ["only"] });
+      assert.match(
+        await run("only-input"),
+        /^blocked\n.*only: It is at offset 6 .* before 9/s,
+      );
+      source.groups.delete("only");
+    },
+  );
+
+  await t.step(
+    "foresees that a size limit may delete compressed records",
+    async () => {
+      source.add("packed", batches(0, 2));
+      source.configs.set("packed", { "retention.bytes": "1000000" });
+      const copy = await start("packed", { include: ["deletions"] });
+      copy.options.dryRun = true;
+      const { problems } = await planCopy(copy);
+      assert.match(
+        problems.at(-1).message,
+        /retention may delete records at once/,
+      );
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

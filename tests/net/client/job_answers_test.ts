@@ -568,3 +568,31 @@ Deno.test("the lag of a queue has the age of a job that is overdue in its store"
   await settle(client.transferLeader());
   assert.deepEqual(await readLag(), [1, 1]);
 });
+
+Deno.test("a job that is postponed in memory counts as delayed", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail");
+  const worker = queue.work((job) => job.postpone({ afterMs: 50_000 }), {
+    worker: "w",
+  });
+  await settle(queue.add("data"));
+  await runFor(world, 12_000);
+  const [{ open, delayed, failed, oldest }] = await settle(
+    Array.fromAsync(client.queues.list()),
+  );
+  assert.deepEqual([open, delayed, failed, oldest.ageMs], [1, 1, 0, 0]);
+  await settle(worker.close());
+});
+
+Deno.test("a retry of a job that is done says so, even if its record is deleted", async () => {
+  const { client, settle } = await start();
+  const queue = client.queue("mail");
+  const worker = queue.work(() => "sent", { worker: "w" });
+  await settle(queue.waitFor(await settle(queue.add("data", { id: "a" }))));
+  await settle(worker.close());
+  await settle(client.trim({ log: "mail", before: 1 }));
+  const { skipped } = await settle(
+    client.queues.retryJobs({ log: "mail", queue: "workers", ids: ["a"] }),
+  );
+  assert.match(skipped[0].reason, /^it is done now/);
+});

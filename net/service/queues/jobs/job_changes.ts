@@ -4,7 +4,7 @@
 import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isRetriable } from "../../../../core/outcomes.ts";
-import { readDeath } from "../outcomes/job_entries.ts";
+import { readDeath, readEntry } from "../outcomes/job_entries.ts";
 import { listSupersededJobs } from "../outcomes/superseded_jobs.ts";
 import { changeStoredDeadJobs } from "../dead_letters/stored_dead_jobs.ts";
 import type { Call } from "../../types.ts";
@@ -15,7 +15,11 @@ import {
 import type { Plain } from "../../../rpc/types.ts";
 import { authorizeCursor } from "../../cursors/cursor_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import type { InspectedJob } from "./inspected_job.ts";
+import {
+  addOutcome,
+  describeFinishedJob,
+  type InspectedJob,
+} from "./inspected_job.ts";
 import { type InspectorScope, JobInspector } from "./job_inspector.ts";
 import type {
   DeadLetterLog,
@@ -304,14 +308,23 @@ export class JobChange {
     this.#skipMissing(missing);
   }
 
-  /** Returns why a job is not dead, if it was dead before. */
+  /** Returns why a job is not dead, if its entries tell. */
   async #explainMissing(offset: number): Promise<string | undefined> {
     if (await this.#inspector.findOpenJob(offset) !== undefined) {
       return "another request has just retried it";
     }
-    const { queue } = this.#inspector;
+    const { queue, openedLog } = this.#inspector;
     const { signal } = this.#options.call;
-    const death = await readDeath(this.#raftGroup, { queue, offset }, signal);
+    const job = { queue, offset, kind: "outcome" } as const;
+    // The deletion of its record must not pass for the loss of a job that has ended.
+    const outcome = offset < openedLog.log.lowestOffset &&
+      await readEntry(this.#raftGroup, job, signal);
+    if (outcome) {
+      return describeEnding(
+        addOutcome(describeFinishedJob(offset, undefined), outcome),
+      );
+    }
+    const death = await readDeath(this.#raftGroup, job, signal);
     return death?.letter === undefined || queue.deadOffsets.has(offset)
       ? undefined
       : "it has no unresolved dead letter, which was discarded or deleted, or has stayed under the former name of its topic";

@@ -77,6 +77,10 @@ export function countJobs(
       0,
     );
   const storedDelayedCount = Math.max(0, store.summary.delayed - maybeDueCount);
+  const postponedCount = state.failed.values().reduce(
+    (sum, { attempts, dueMs }) => sum + Number(attempts === 0 && dueMs > nowMs),
+    0,
+  );
   const isPartial = !queue?.isScanned ||
     storedDelayedCount < store.summary.delayed;
   return {
@@ -88,7 +92,7 @@ export function countJobs(
         (sum, { attempts }) => sum + Math.min(attempts, 1),
         0,
       ) - running.filter((it) => state.failed.get(it)?.attempts).length,
-    delayed: (queue?.delayedCount ?? 0) + storedDelayedCount,
+    delayed: (queue?.delayedCount ?? 0) + storedDelayedCount + postponedCount,
     ...(open > 0 && isPartial && { isDelayedPartial: true }),
     dead: state.deadLetterCount,
     deleted: state.deletedCount + trimmedCount - recoverableCount,
@@ -127,7 +131,11 @@ export function findOldestJob(
   };
   const dueOffsets = [
     findLowest(running),
-    findLowest(state.failed.keys()),
+    findLowest(
+      state.failed.keys().filter((offset) =>
+        state.failed.get(offset)!.attempts > 0
+      ),
+    ),
     queue?.firstReady?.offset ?? Infinity,
     queue?.firstHeld?.offset ?? Infinity,
     queue?.isScanned ? Infinity : findFirstReturned(state),
@@ -188,6 +196,9 @@ function readDueTime(
   { replica, state, log, queue }: QueueStatsInput,
   offset: number,
 ): number | undefined | Cold {
+  const { attempts, dueMs = 0 } = state.failed.get(offset) ?? {};
+  // A job that was postponed, and has never failed, is like a delayed one.
+  if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) return dueMs;
   // A job that has returned counts from its return, or from its last failure since.
   if (state.store.returned.has(offset)) {
     const job = queue?.describe(offset) ?? state.failed.get(offset) ??

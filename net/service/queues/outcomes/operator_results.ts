@@ -156,6 +156,10 @@ export class OperatorResults {
     const { storeWriter, state } = this.#options;
     const changed = new Set<number>();
     await storeWriter.run(async ({ write, timeSlicer }: Draft) => {
+      // A job that is made due is stored again.
+      if (results.every(({ outcome }) => outcome !== "released")) {
+        write.space = "margin";
+      }
       for (const result of results) {
         const { offset } = result;
         await timeSlicer.yieldIfDue();

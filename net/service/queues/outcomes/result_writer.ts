@@ -4,9 +4,6 @@
  * A result or cancellation is written by the atomic write that completes its job. A
  * failure is written before the command that counts it, so readers must check it
  * against the state of the queue.
- *
- * These writes may use the space that an agent keeps free, because a backlog that has filled
- * a disk is freed only after its jobs have ended. They leave the reserve to trims.
  */
 import { assert } from "../../../../core/assert.ts";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
@@ -160,9 +157,8 @@ export class ResultWriter {
     if (replica.queues.get(state) !== state) throw queueChangedError(name);
     const completions = new Map<number, JobOutcome>();
     const entries: NewEntry[] = [];
-    const { copyBytesMax, fullError } = replica.atomicWriter;
+    const { copyBytesMax } = replica.atomicWriter;
     const thresholdBytes = Math.min(WRITE_THRESHOLD_BYTES, copyBytesMax / 2);
-    const space = copyBytesMax < Infinity && !fullError ? "reserve" : "free";
     let [count, sizeBytes] = [0, 0];
     for (const outcome of outcomes) {
       if (count === ATOMIC_WRITE_PARTS_MAX) break;
@@ -184,7 +180,7 @@ export class ResultWriter {
     // Without the locks, the sweeper could append an earlier outcome after this one.
     const result = await ledgers.withLocks(
       entries,
-      () => ledgers.write({ jobs, space }, entries),
+      () => ledgers.write({ jobs, space: "margin" }, entries),
     );
     // A transaction has completed one of the jobs. The next write omits it.
     if (result.kind === "job_lost") return [...outcomes];

@@ -517,7 +517,8 @@ export class JobMover implements StoreView {
     const endOffset = this.#options.getOrderedEnd();
     const taken = new Set<number>();
     let sizeBytes = 0;
-    for (let count = 0; count < MOVED_JOBS_MAX; count++) {
+    write.space = "margin";
+    for (let count = 0; count < MOVED_JOBS_MAX && !write.isFull; count++) {
       if (taken.size >= countMax || sizeBytes >= RETURNED_BYTES_MAX) return;
       const timer = await timers.takeDue({ nowMs, endOffset });
       if (timer === undefined) return;

@@ -27,9 +27,8 @@ import {
   type NewRecord,
   TOMBSTONE_FLAG,
 } from "../../../../core/log/record/record.ts";
-import type { Space } from "../../../../core/replica/proposals/atomic_writer.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
-import type { Ledgers } from "../../ledger/ledgers.ts";
+import type { Ledgers, WriteSpace } from "../../ledger/ledgers.ts";
 import type { NewEntry } from "../../ledger/types.ts";
 import { executeCommand, type GroupReplica } from "../../replica.ts";
 import type { JobStore } from "./job_store.ts";
@@ -103,8 +102,8 @@ export class StoreWrite {
   letterCount = 0;
   /** The records for the dead-letter log. They are the first append. */
   letters: Omit<AtomicAppend, "position"> | undefined;
-  /** "reserve" if the write deletes jobs, so that it must work on a full disk. */
-  space: Space = "free";
+  /** The disk space that the write may take. A write that stores records needs "free". */
+  space: WriteSpace = "free";
   readonly #host: StoreWriteHost;
   readonly #initialSummary: StoreSummary;
   readonly #records: NewRecord[] = [];
@@ -130,7 +129,8 @@ export class StoreWrite {
   /** Whether the write has taken its part of the reserve of a full disk. */
   get #fillsReserve(): boolean {
     if (this.space === "free") return false;
-    const itemCount = this.#records.length + this.outcomes.length;
+    const itemCount = this.#records.length + this.outcomes.length +
+      this.returned.length + this.ledgerEntries.length;
     const sizeBytes = this.#sizeBytes + itemCount * ITEM_BYTES;
     const { copyBytesMax } = this.#host.replica.atomicWriter;
     return sizeBytes > RESERVE_FRACTION * copyBytesMax;

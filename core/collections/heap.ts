@@ -25,6 +25,11 @@ export class Heap<T extends HeapItem> {
     return this.#items[0];
   }
 
+  /** Returns the items in no particular order. */
+  values(): IteratorObject<T> {
+    return this.#items.values();
+  }
+
   /** Inserts an item, which must not be in any heap. */
   add(item: T): void {
     this.#siftUp(item, this.#items.length);

@@ -248,6 +248,11 @@ export class JobDispatcher {
     );
   }
 
+  /** Returns the ready jobs that have not been lost, roughly by offset. */
+  listReady(): IteratorObject<JobStatus> {
+    return this.#ready.values();
+  }
+
   /** The ready job with the lowest offset. */
   get firstReady(): JobStatus | undefined {
     const suspect = selectFirst(this.#suspects.first, this.#isolated.first);

@@ -23,6 +23,9 @@ import { countStoredJobs } from "../queues/store_state.ts";
  */
 const LISTED_CURSORS_MAX = 100;
 
+const QUEUE_RESTARTS =
+  "if an application opens the queue again, it takes the topic's records as new jobs and runs them again, even canceled ones";
+
 /** A log together with its cursors. */
 export interface LogWithCursors {
   readonly log: LogState;
@@ -212,7 +215,10 @@ export function planCursorDeletion(
 ): Plan {
   return {
     ...NO_EFFECT,
-    remarks: describeStoredJobs(queue ? [queue] : []),
+    remarks: queue === undefined ? [] : [
+      ...describeStoredJobs([queue]),
+      ...log.nextOffset > log.startOffset ? [QUEUE_RESTARTS] : [],
+    ],
     change: `delete cursor ${cursor.name} of ${log.name}`,
     ...summarizeAffectedCursors([describeDeletion(log, cursor, queue)]),
   };

@@ -314,6 +314,11 @@ export class LeaderQueue {
     return this.#dispatcher.firstReady;
   }
 
+  /** Returns the ready jobs that have not been lost, roughly by offset. */
+  listReady(): IteratorObject<JobStatus> {
+    return this.#dispatcher.listReady();
+  }
+
   /** The job with the lowest offset that waits for `absentWorker`. */
   get firstHeld(): JobStatus | undefined {
     return this.#dispatcher.firstHeld;

@@ -596,3 +596,30 @@ Deno.test("a retry of a job that is done says so, even if its record is deleted"
   );
   assert.match(skipped[0].reason, /^it is done now/);
 });
+
+Deno.test("the oldest job is the one that has been due longest, whatever its offset", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("reminders");
+  await settle(
+    queue.addBulk([20_000, 2_000, 0].map((delayMs) => ({ data: 0, delayMs }))),
+  );
+  await runFor(world, 22_000);
+  const findOldest = async () =>
+    (await settle(Array.fromAsync(client.queues.list())))[0].oldest.offset;
+  const name = { log: "reminders", queue: "workers" };
+  assert.equal(await findOldest(), 2);
+  await settle(
+    client.queues.discardJobs({ ...name, offsets: [2], drop: true }),
+  );
+  assert.equal(await findOldest(), 1);
+  const worker = queue.work((job) => job.retry({ afterMs: 30_000 }), {
+    worker: "w",
+  });
+  await runFor(world, 1_000);
+  assert.equal(await findOldest(), 1);
+  await settle(worker.close());
+  const plan = await settle(
+    client.cursors.delete({ log: name.log, cursor: name.queue }, "dry_run"),
+  );
+  assert.match(plan.remarks.join(), /runs them again, even canceled ones/);
+});

@@ -24,6 +24,11 @@ import { JobStore } from "../store/job_store.ts";
 /** The time after which a stored job should have returned if the workers keep up. */
 const OVERDUE_MS = 500;
 
+/** Maximum number of ready jobs whose due times a search for the oldest job compares. */
+const COMPARED_JOBS_MAX = 10_000;
+/** Maximum number of failed jobs whose records that search reads. */
+const READ_FAILURES_MAX = 16;
+
 /** The inputs of `computeQueueStats`. */
 export interface QueueStatsInput {
   readonly replica: GroupReplica;
@@ -110,36 +115,12 @@ function countGapOffsets(log: ServedLog, from: number): number {
   return log.stableOffset - from - log.countRecords(from);
 }
 
-/**
- * Returns the job that has been due longest, among the first running, failed
- * and ready ones. A job that waits for an earlier one with the same key need
- * not be considered, since it always follows one of those.
- */
+/** Returns the job that has been due longest. */
 export function findOldestJob(
   input: QueueStatsInput,
 ): OldestJob | undefined | Cold {
   const { state, log, queue, nowMs } = input;
-  const running = queue?.listRunningJobs().map(({ offset }) => offset) ?? [];
-  const findLowest = (offsets: Iterable<number>): number => {
-    let lowest = Infinity;
-    for (const offset of offsets) {
-      const exists = offset >= log.lowestOffset ||
-        state.store.returned.has(offset);
-      if (exists) lowest = Math.min(lowest, offset);
-    }
-    return lowest;
-  };
-  const dueOffsets = [
-    findLowest(running),
-    findLowest(
-      state.failed.keys().filter((offset) =>
-        state.failed.get(offset)!.attempts > 0
-      ),
-    ),
-    queue?.firstReady?.offset ?? Infinity,
-    queue?.firstHeld?.offset ?? Infinity,
-    queue?.isScanned ? Infinity : findFirstReturned(state),
-  ].filter((offset) => offset < Infinity);
+  const dueOffsets = listOldestCandidates(input);
   const firstOpen = state.finished.nextOpenOffset(log.lowestOffset);
   const candidates = dueOffsets.length > 0 || firstOpen >= log.stableOffset
     ? dueOffsets
@@ -170,6 +151,41 @@ export function findOldestJob(
     });
   }
   return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
+}
+
+/**
+ * Returns the running, failed and ready jobs that may have been due longest. A job that waits
+ * for an earlier one with the same key need not be considered, since it follows one of those.
+ */
+function listOldestCandidates(
+  { state, log, queue }: QueueStatsInput,
+): number[] {
+  const exists = (offset: number): boolean =>
+    offset >= log.lowestOffset || state.store.returned.has(offset);
+  const live = [
+    ...queue?.listRunningJobs() ?? [],
+    ...queue?.listReady().take(COMPARED_JOBS_MAX) ?? [],
+  ].filter(({ offset, attempts }) => attempts === 0 && exists(offset));
+  // Only its record tells when a job without a delay, or one that has failed, was first due.
+  let [plain, delayed] = [Infinity, { offset: Infinity, dueMs: Infinity }];
+  for (const job of live) {
+    if (job.dueMs === 0) plain = Math.min(plain, job.offset);
+    else if (job.dueMs < delayed.dueMs) delayed = job;
+  }
+  const failed = Float64Array.from(
+    state.failed.keys().filter((offset) =>
+      state.failed.get(offset)!.attempts > 0 && exists(offset)
+    ),
+  ).sort().subarray(0, READ_FAILURES_MAX);
+  const offsets = new Set([
+    plain,
+    delayed.offset,
+    ...failed,
+    queue?.firstReady?.offset ?? Infinity,
+    queue?.firstHeld?.offset ?? Infinity,
+    queue?.isScanned ? Infinity : findFirstReturned(state),
+  ]);
+  return [...offsets].filter((offset) => offset < Infinity);
 }
 
 /** Returns the offset of the open job that has returned first, or Infinity. */

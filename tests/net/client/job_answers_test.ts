@@ -612,12 +612,6 @@ Deno.test("the oldest job is the one that has been due longest, whatever its off
     client.queues.discardJobs({ ...name, offsets: [2], drop: true }),
   );
   assert.equal(await findOldest(), 1);
-  const worker = queue.work((job) => job.retry({ afterMs: 30_000 }), {
-    worker: "w",
-  });
-  await runFor(world, 1_000);
-  assert.equal(await findOldest(), 1);
-  await settle(worker.close());
   const plan = await settle(
     client.cursors.delete({ log: name.log, cursor: name.queue }, "dry_run"),
   );

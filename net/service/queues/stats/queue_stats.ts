@@ -26,8 +26,6 @@ const OVERDUE_MS = 500;
 
 /** Maximum number of ready jobs whose due times a search for the oldest job compares. */
 const COMPARED_JOBS_MAX = 10_000;
-/** Maximum number of failed jobs whose records that search reads. */
-const READ_FAILURES_MAX = 16;
 
 /** The inputs of `computeQueueStats`. */
 export interface QueueStatsInput {
@@ -172,15 +170,14 @@ function listOldestCandidates(
     if (job.dueMs === 0) plain = Math.min(plain, job.offset);
     else if (job.dueMs < delayed.dueMs) delayed = job;
   }
-  const failed = Float64Array.from(
-    state.failed.keys().filter((offset) =>
-      state.failed.get(offset)!.attempts > 0 && exists(offset)
-    ),
-  ).sort().subarray(0, READ_FAILURES_MAX);
+  let failed = Infinity;
+  for (const [offset, { attempts }] of state.failed) {
+    if (attempts > 0 && exists(offset)) failed = Math.min(failed, offset);
+  }
   const offsets = new Set([
     plain,
     delayed.offset,
-    ...failed,
+    failed,
     queue?.firstReady?.offset ?? Infinity,
     queue?.firstHeld?.offset ?? Infinity,
     queue?.isScanned ? Infinity : findFirstReturned(state),

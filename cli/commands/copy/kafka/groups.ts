@@ -171,7 +171,11 @@ export async function copyGroups(
     const groups = concerned.filter(({ planned }) => planned.length > 0);
     const outcomes = await importGroups(clusters, groups, { isDryRun });
     for (const [index, group] of groups.entries()) {
-      addGroup(result, { group, outcome: outcomes[index]!, history });
+      const outcome = outcomes[index]!;
+      addGroup(result, { group, outcome, history });
+      if (outcome.moved.size > 0) continue;
+      const message = await otherTopics.checkObsoleteState(group.name);
+      addProblem(result, { name: group.name, message, isBlocking: true });
     }
     for (const group of concerned) {
       const { name, state, stateTopics } = group;

@@ -47,6 +47,22 @@ export class OtherTopics {
     return `${reason}, which this run does not select. Copy those topics again before it moves`;
   }
 
+  /** Returns the problem of an application that was reset on the source after its state was copied. */
+  async checkObsoleteState(group: string): Promise<string | undefined> {
+    const { clusterId, topics } = this.#metadata;
+    const obsolete = [...await this.#listLogs()].filter(([topic, [log]]) => {
+      if (!isStateOf(group, topic)) return false;
+      const { sourceId, offset } = readLabels(log!);
+      // An application that has written its state on the target has moved.
+      return log!.nextOffset <= offset &&
+        sourceId.startsWith(`${clusterId}/`) &&
+        sourceId !== `${clusterId}/${topics.get(topic)?.id}`;
+    }).map(([topic]) => topic);
+    if (obsolete.length === 0) return undefined;
+    const names = formatNames(obsolete, obsolete.length);
+    return `The target has its state in ${names}, which the source has since deleted or recreated, so that state may not match its offsets. If the application was reset there, run \`proglog topics delete\` on the target for each, and copy again. Otherwise the target has its only state, so delete its group on the source`;
+  }
+
   /** Reports whether an application has processed input on the target that is now deleted. */
   async isIrreplaceable(
     { name, offsets }: Pick<SourceGroup, "name" | "offsets">,

@@ -16,7 +16,7 @@ export const COMPACTS_SOONER =
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out with `--exclude TOPIC`";
 const START_AGAIN =
-  ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has; `proglog copy --topic TOPIC --to OTHER` saves them first";
+  ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has. An application that has moved does not write them again, and `proglog copy --topic TOPIC --to OTHER` saves them first";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
   "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. Those that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";

@@ -749,6 +749,25 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "blocks an application whose state the source has deleted",
+    async () => {
+      source.add("redo-input", batches(0, 6));
+      source.add("redo-s-changelog", batches(0, 2));
+      source.groups.set("redo", new Map([["redo-input/0", 6]]));
+      await run("redo-*", "release");
+      source.topics.delete("redo-s-changelog");
+      source.groups.set("redo", new Map([["redo-input/0", 0]]));
+      assert.match(
+        await run("redo-input"),
+        /^blocked\nredo: .*redo-s-changelog.*deleted/,
+      );
+      await client.topics.delete("redo-s-changelog");
+      assert.equal(await run("redo-input"), "can_switch");
+      source.groups.delete("redo");
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

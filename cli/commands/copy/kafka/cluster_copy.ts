@@ -24,15 +24,16 @@ import {
   type CopiedGroups,
   copyGroups,
   createCopiedGroups,
+  findStateOwners,
   type GroupHistory,
 } from "./groups.ts";
 import { readLabels } from "./labels.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { listImportedGroups } from "./readers.ts";
 import { readScope, type SourceScope } from "./scope.ts";
-import { toKey } from "./source_groups.ts";
+import { readGroups, toKey } from "./source_groups.ts";
+import { StateOwners } from "./state_owners.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
-import { ownsState } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";
@@ -137,8 +138,9 @@ export class ClusterCopy {
     const missingGroups = outages.map(({ message }): Problem => (
       { kind: "source", name: "", message, isBlocking: true }
     ));
+    const owners = new StateOwners(sourceOffsets.keys());
     const hasState = (group: string): boolean =>
-      ownsState(
+      owners.hasState(
         group,
         this.metadata.topics.keys(),
         (topic) =>
@@ -149,7 +151,7 @@ export class ClusterCopy {
     const problems = [
       ...this.scope.problems,
       ...this.topics.flatMap((it) =>
-        it.listProblems({ omitsOutages, hasState, irreplaceable })
+        it.listProblems({ omitsOutages, owners, hasState, irreplaceable })
       ),
       ...this.deletions,
       ...groupProblems,
@@ -157,7 +159,37 @@ export class ClusterCopy {
       ...omitsOutages ? [] : missingGroups,
       ...this.#access?.problems ?? [],
     ];
-    return { groups, accessChanges: this.#access?.changes ?? [], problems };
+    return {
+      groups: groups.map((group) =>
+        group.state === "current" &&
+          this.#isHeldBack(group.name, { problems, owners })
+          ? { ...group, state: "behind" }
+          : group
+      ),
+      accessChanges: this.#access?.changes ?? [],
+      problems,
+    };
+  }
+
+  /** Reports whether a group must not move, because of a problem or of state that is not copied. */
+  #isHeldBack(
+    group: string,
+    { problems, owners }: {
+      readonly problems: readonly Problem[];
+      readonly owners: StateOwners;
+    },
+  ): boolean {
+    const isBlocked = problems.some(({ kind, name, isBlocking }) =>
+      isBlocking &&
+      (kind === "group" ? name === group : owners.isStateOf(group, name))
+    );
+    return isBlocked ||
+      this.topics.some(({ name, partitions }) =>
+        owners.isStateOf(group, name) &&
+        partitions.some(({ nextOffset, ends }) =>
+          nextOffset < ends.stableOffset
+        )
+      );
   }
 
   /** Finds out what the source stores, and what it hides. */
@@ -217,7 +249,12 @@ export class ClusterCopy {
       return { kind: "topic", name, message, isBlocking };
     });
     await this.#check();
-    await this.forEachTopic((topic) => topic.inspect());
+    let owners: Promise<StateOwners> | undefined;
+    const readOwners = () =>
+      owners ??= Array.fromAsync(readGroups(this.clusters, this.metadata)).then(
+        findStateOwners,
+      );
+    await this.forEachTopic((topic) => topic.inspect(readOwners));
     if (mode === "dry_run") return;
     await this.forEachTopic((topic) => topic.maintain());
     const lacksGroups = this.partitions.some((partition) =>

@@ -5,6 +5,7 @@
 import { isProglogError } from "../../../../core/errors.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";
 import { type SourceGroup, toKey } from "./source_groups.ts";
+import { listPossibleOwners, type StateOwners } from "./state_owners.ts";
 
 /**
  * Returns the partitions of each group that a member reads without an offset, and that have
@@ -42,19 +43,16 @@ export async function findEarlyPartitions(
 export async function findRunningOwner(
   target: ProglogClient,
   topic: string,
+  readOwners: () => Promise<StateOwners>,
 ): Promise<string | undefined> {
   if (!topic.endsWith("-changelog")) return undefined;
-  const names = Array.from(
-    topic.matchAll(/(?<=.)-/g),
-    ({ index }) => topic.slice(0, index),
-  );
+  const names = listPossibleOwners(topic);
   for await (
     const { name, memberCount, topics } of target.groups.list({ names })
   ) {
     // An application is not assigned its own changelogs.
-    if (memberCount > 0 && !topics.some((it) => it.topic === topic)) {
-      return name;
-    }
+    if (memberCount === 0 || topics.some((it) => it.topic === topic)) continue;
+    if ((await readOwners()).isStateOf(name, topic)) return name;
   }
   return undefined;
 }

@@ -25,13 +25,8 @@ import {
   type SourceOffset,
   toKey,
 } from "./source_groups.ts";
-import {
-  isStateOf,
-  KEEP_STREAMS,
-  ownsState,
-  STREAMS_DIVERGED,
-  STREAMS_TOPIC,
-} from "./topic_messages.ts";
+import { StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
+import { KEEP_STREAMS, STREAMS_DIVERGED } from "./topic_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
 /** A consumer group that has offsets in the copied topics. */
@@ -148,8 +143,10 @@ export async function copyGroups(
   const metadata = await clusters.source.fetchMetadata(clusters.signal);
   const copied = new Map(topics.map((topic) => [topic.name, topic]));
   const result = createCopiedGroups();
-  const otherTopics = new OtherTopics(clusters, metadata);
-  for await (const page of readGroups(clusters, metadata)) {
+  const pages = await Array.fromAsync(readGroups(clusters, metadata));
+  const owners = findStateOwners(pages);
+  const otherTopics = new OtherTopics(clusters, metadata, owners);
+  for (const page of pages) {
     if (isProglogError(page)) {
       result.outages.push(page);
       continue;
@@ -162,7 +159,11 @@ export async function copyGroups(
         offsets.some(({ topic }) => copied.has(topic));
       if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
     }
-    const concerned = await planOffsets(clusters, { metadata, copied }, page);
+    const concerned = await planOffsets(
+      clusters,
+      { metadata, copied, owners },
+      page,
+    );
     for (const group of concerned.filter(({ hasState }) => hasState)) {
       if (await otherTopics.isIrreplaceable(group).catch(ignoreDenial)) {
         result.irreplaceable.add(group.name);
@@ -192,6 +193,17 @@ export async function copyGroups(
   return result;
 }
 
+/** Returns the owners of state topics, given the pages of `readGroups`. */
+export function findStateOwners(
+  pages: readonly (readonly SourceGroup[] | ProglogError)[],
+): StateOwners {
+  return new StateOwners(
+    pages.flatMap((page) =>
+      isProglogError(page) ? [] : page.map(({ name }) => name)
+    ),
+  );
+}
+
 /** Ignores the denial of a group, which its import reports. */
 function ignoreDenial(error: unknown): undefined {
   if (!isProglogError(error, "permission_denied")) throw error;
@@ -200,7 +212,8 @@ function ignoreDenial(error: unknown): undefined {
 /** Returns the groups that have offsets or state in the copied topics (invariant 1). */
 async function planOffsets(
   { source, target, signal }: Clusters,
-  { metadata, copied }: {
+  { metadata, copied, owners }: {
+    readonly owners: StateOwners;
     readonly metadata: ClusterMetadata;
     readonly copied: ReadonlyMap<string, CopiedTopic>;
   },
@@ -235,7 +248,7 @@ async function planOffsets(
     groups.filter(({ offsets }) => offsets.some(isSelected)),
   );
   return groups.map((group) => {
-    const states = names.filter((name) => isStateOf(group.name, name));
+    const states = names.filter((name) => owners.isStateOf(group.name, name));
     const others = new Set([
       ...group.offsets.filter((it) => !isSelected(it)).map((it) => it.topic),
       ...states.filter((name) => !copied.has(name)),
@@ -250,7 +263,7 @@ async function planOffsets(
           item.offset > (sourceEnds.get(toKey(item)) ?? Infinity);
         return { ...item, isEarly, isBeyondEnd, stored, loss };
       });
-    const hasState = ownsState(
+    const hasState = owners.hasState(
       group.name,
       states,
       (name) => group.offsets.some(({ topic }) => topic === name),

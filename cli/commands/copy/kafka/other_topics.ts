@@ -13,8 +13,8 @@ import type {
 import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
 import type { SourceGroup } from "./source_groups.ts";
+import type { StateOwners } from "./state_owners.ts";
 import { listLogs } from "./topic_copy.ts";
-import { isStateOf } from "./topic_messages.ts";
 import type { Clusters } from "./types.ts";
 
 /** A group that has stopped on the source. */
@@ -29,9 +29,15 @@ export interface StoppedGroup extends Pick<SourceGroup, "name" | "offsets"> {
 export class OtherTopics {
   readonly #clusters: Clusters;
   readonly #metadata: ClusterMetadata;
+  readonly #owners: StateOwners;
   #logs: Promise<Map<string, LogInfo[]>> | undefined;
 
-  constructor(clusters: Clusters, metadata: ClusterMetadata) {
+  constructor(
+    clusters: Clusters,
+    metadata: ClusterMetadata,
+    owners: StateOwners,
+  ) {
+    this.#owners = owners;
     this.#clusters = clusters;
     this.#metadata = metadata;
   }
@@ -51,7 +57,7 @@ export class OtherTopics {
   async checkObsoleteState(group: string): Promise<string | undefined> {
     const { clusterId, topics } = this.#metadata;
     const obsolete = [...await this.#listLogs()].filter(([topic, [log]]) => {
-      if (!isStateOf(group, topic)) return false;
+      if (!this.#owners.isStateOf(group, topic)) return false;
       const { sourceId, offset } = readLabels(log!);
       // An application that has written its state on the target has moved.
       return log!.nextOffset <= offset &&
@@ -69,7 +75,7 @@ export class OtherTopics {
   ): Promise<boolean> {
     const all = await this.#listLogs();
     const trimmed = offsets.filter(({ topic, partition, offset }) =>
-      !isStateOf(name, topic) &&
+      !this.#owners.isStateOf(name, topic) &&
       (all.get(topic)?.[partition]?.lowestOffset ?? -1) > offset
     );
     if (trimmed.length === 0) return false;
@@ -94,7 +100,8 @@ export class OtherTopics {
     const positions = await this.#readPositions(group.name);
     const stale: string[] = [];
     for (const topic of copied) {
-      const isState = group.hasState && isStateOf(group.name, topic);
+      const isState = group.hasState &&
+        this.#owners.isStateOf(group.name, topic);
       const isStale = lacksOffsets(group, { topic, positions }) ||
         (isState && await this.#lacksRecords(topic, all.get(topic)!));
       if (isStale) stale.push(topic);

@@ -41,6 +41,7 @@ import {
   type Position,
 } from "./positions.ts";
 import { listReaders, listUncommittedGroups } from "./readers.ts";
+import type { StateOwners } from "./state_owners.ts";
 import {
   type Applications,
   BOTH_WRITTEN,
@@ -209,7 +210,7 @@ export class TopicCopy {
   }
 
   /** Reads what the target has to lose: its settings, and the positions of its readers. */
-  async inspect(): Promise<void> {
+  async inspect(readOwners: () => Promise<StateOwners>): Promise<void> {
     const { name, target, partitions, settings: { configs } } = this;
     this.#readerNames = undefined;
     const exists = partitions.some(({ log }) => log !== MISSING_LOG);
@@ -222,7 +223,7 @@ export class TopicCopy {
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
     await this.#findPositions();
     this.#checkCompaction();
-    await this.#checkOwner();
+    await this.#checkOwner(readOwners);
     for (const partition of partitions) {
       const { sourceId, pause } = partition.labels;
       if (
@@ -240,9 +241,9 @@ export class TopicCopy {
   }
 
   /** Stops the partitions of a changelog that a running application would not read (invariant 5). */
-  async #checkOwner(): Promise<void> {
+  async #checkOwner(readOwners: () => Promise<StateOwners>): Promise<void> {
     if (this.#listGrowing().length === 0) return;
-    const owner = await findRunningOwner(this.target, this.name);
+    const owner = await findRunningOwner(this.target, this.name, readOwners);
     if (owner !== undefined) this.#stopAppends(formatRunningOwner(owner));
   }
 

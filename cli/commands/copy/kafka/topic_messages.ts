@@ -3,9 +3,8 @@ import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { formatPositions, type Position } from "./positions.ts";
+import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
 
-/** The end of the names of the topics in which Kafka Streams keeps its state. */
-export const STREAMS_TOPIC = /-(changelog|repartition)$/;
 /** The problem of a topic that has moved, and still grows on the source. */
 export const BOTH_WRITTEN =
   "Producers write to both clusters; stop those of one, and copy again";
@@ -38,6 +37,7 @@ const KEEPS_RECORDS =
 
 /** The facts about Streams applications on which a remedy depends. */
 export interface Applications {
+  readonly owners: StateOwners;
   /** Reports whether a group is a Streams application with state. */
   readonly hasState: (group: string) => boolean;
   /** The applications that have processed input which the target has since deleted. */
@@ -53,24 +53,6 @@ export interface NoticedTopic {
   follows(kind: "settings" | "deletions"): boolean;
 }
 
-/** Reports whether a topic holds the state of the Streams application that has a group. */
-export function isStateOf(group: string, topic: string): boolean {
-  return topic.startsWith(`${group}-`) && STREAMS_TOPIC.test(topic);
-}
-
-/** Reports whether a group is a Streams application with state, given the source's topics. */
-export function ownsState(
-  group: string,
-  topics: Iterable<string>,
-  hasOffsetsIn: (topic: string) => boolean,
-): boolean {
-  // An application commits no offsets in its own changelogs.
-  return Iterator.from(topics).some((topic) =>
-    isStateOf(group, topic) &&
-    !(topic.endsWith("-changelog") && hasOffsetsIn(topic))
-  );
-}
-
 /** Returns the problem of a changelog whose application has started on the target too early. */
 export function formatRunningOwner(group: string): string {
   return `The Streams application ${
@@ -82,10 +64,11 @@ export function formatRunningOwner(group: string): string {
 export function formatConflictRemedy(
   topic: string,
   positions: readonly Position[],
-  { hasState, irreplaceable }: Applications,
+  { owners, hasState, irreplaceable }: Applications,
 ): string {
   const isNeeded = irreplaceable.values().some((group) =>
-    isStateOf(group, topic) || positions.some(({ name }) => name === group)
+    owners.isStateOf(group, topic) ||
+    positions.some(({ name }) => name === group)
   );
   if (isNeeded) {
     return `. A Streams application depends on this topic. ${KEEP_STREAMS}`;

@@ -768,6 +768,39 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "gives a state topic to the group with the longest name",
+    async () => {
+      source.add("short-input", batches(0, 6));
+      const [state] = source.add("short-v2-s-changelog", batches(0, 2));
+      for (const name of ["short", "short-v2"]) {
+        source.groups.set(name, new Map([["short-input/0", 6]]));
+      }
+      await run("short-*");
+      state.batches.push(...batches(2, 3));
+      const copy = await start("short-input");
+      assert.doesNotMatch(await advance(copy), /^short: /m);
+      const states = copy.listFindings().groups.map(({ name, state }) =>
+        `${name} ${state}`
+      );
+      assert.deepEqual(states, ["short current", "short-v2 behind"]);
+      const running = [{ name: "short", memberCount: 1, topics: [] }];
+      const groups = {
+        importOffsets: (request) => client.groups.importOffsets(request),
+        describe: (name) => client.groups.describe(name),
+        list: (filter) =>
+          filter.names?.join() === "short"
+            ? running
+            : client.groups.list(filter),
+      };
+      assert.match(
+        await advance(await start("short-v2-*", { groups })),
+        /^can_switch/,
+      );
+      for (const name of ["short", "short-v2"]) source.groups.delete(name);
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

@@ -27,6 +27,9 @@ import { toOutcome } from "../outcomes/attempts.ts";
 /** The end of the reason of a failure that a worker has reported itself. */
 const RELEASED_SUFFIX = " released the job";
 
+/** The time after a request for which a worker counts as present. */
+const REQUEST_GAP_MAX_MS = 2_000;
+
 /** The dependencies of `TransientWorkers`. */
 export interface TransientWorkersOptions {
   readonly state: QueueState;
@@ -66,6 +69,8 @@ export class TransientWorkers {
   readonly #options: TransientWorkersOptions;
   /** The leases that have jobs, each with the function that cancels its timer. */
   readonly #leases = new Map<JobLease, () => void>();
+  /** The time of each worker's last request, oldest first, until it is forgotten. */
+  readonly #requestTimesMs = new Map<string, number>();
   /** The lease of the latest request, if there has been one. */
   #leaseMs: number | undefined;
   #isRegistering = false;
@@ -74,15 +79,32 @@ export class TransientWorkers {
     this.#options = options;
   }
 
-  /** The number of workers that hold jobs or wait for one. */
+  /** The number of workers that hold jobs, wait for one, or have just asked for one. */
   get size(): number {
-    const names = new Set(this.#leases.keys().map(({ worker }) => worker));
+    this.#forgetRequests();
+    const names = new Set(this.#requestTimesMs.keys());
+    for (const { worker } of this.#leases.keys()) names.add(worker);
     return Math.max(names.size, this.#options.pump.readyListeners.size);
   }
 
   /** Whether a transient worker has asked for jobs. */
   get isUsed(): boolean {
     return this.#leaseMs !== undefined;
+  }
+
+  /** Records that a worker asks for jobs, so that it counts until its next request. */
+  noteRequest(worker: string): void {
+    this.#requestTimesMs.delete(worker);
+    this.#requestTimesMs.set(worker, this.#options.clock.monotonicMs());
+    this.#forgetRequests();
+  }
+
+  #forgetRequests(): void {
+    const oldestMs = this.#options.clock.monotonicMs() - REQUEST_GAP_MAX_MS;
+    for (const [worker, timeMs] of this.#requestTimesMs) {
+      if (timeMs >= oldestMs) return;
+      this.#requestTimesMs.delete(worker);
+    }
   }
 
   /** Returns how many consecutive jobs from one on may be taken now, given rule 1. */

@@ -248,3 +248,16 @@ testSingle(
     assert.equal(broker.node.replica.findLog("a").endOffset, 5);
   },
 );
+
+testSingle(
+  "a member counts as a worker between two of its fetches",
+  async (broker) => {
+    const [x] = await setUp(broker, 0);
+    await poll(x, 0);
+    const countWorkers = () =>
+      broker.group.consumers.queues.get(getQueue(broker)).workerCount;
+    assert.equal(countWorkers(), 1);
+    await broker.world.time.run(5_000);
+    assert.equal(countWorkers(), 0);
+  },
+);

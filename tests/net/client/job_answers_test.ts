@@ -617,3 +617,21 @@ Deno.test("the oldest job is the one that has been due longest, whatever its off
   );
   assert.match(plan.remarks.join(), /runs them again, even canceled ones/);
 });
+
+Deno.test("a job that has waited for its key in the store keeps its age", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("hooks", { byKey: true });
+  const ending = Promise.withResolvers();
+  const worker = queue.work((job) => {
+    if (job.data === "second") return ending.promise;
+    if (job.attempt === 1) return job.retry({ afterMs: DELAY_MS });
+  }, { worker: "w" });
+  await settle(
+    queue.addBulk(["first", "second"].map((data) => ({ key: "k", data }))),
+  );
+  await runFor(world, DELAY_MS + 5_000);
+  const [{ oldest }] = await settle(Array.fromAsync(client.queues.list()));
+  assert.deepEqual([oldest.offset, oldest.ageMs >= DELAY_MS], [1, true]);
+  ending.resolve();
+  await settle(worker.close());
+});

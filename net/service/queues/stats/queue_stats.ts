@@ -212,12 +212,12 @@ function readDueTime(
   const { attempts, dueMs = 0 } = state.failed.get(offset) ?? {};
   // A job that was postponed, and has never failed, is like a delayed one.
   if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) return dueMs;
-  // A job that has returned counts from its return, or from its last failure since.
+  // `OldestRetries` knows when a job that has failed in the store was first due.
   if (state.store.returned.has(offset)) {
-    const job = queue?.describe(offset) ?? state.failed.get(offset) ??
+    const job = queue?.describe(offset) ??
       new JobStore(replica, state, log).readReturned(offset);
     if (isCold(job)) return job;
-    return job.dueMs === SUPERSEDED_DUE_MS ? undefined : job.dueMs || undefined;
+    return Math.max(job.dueMs, job.appendTimeMs) || undefined;
   }
   const packedTimeMs = log.estimatePackedTimeMs(offset);
   if (packedTimeMs !== undefined) {

@@ -407,6 +407,11 @@ export class ClusterCopy {
         fromOffsets,
         nextOffsets,
         copiedEnds: partitions.map((partition) => partition.nextOffset),
+        closed: new Set(
+          partitions.filter(({ labels }) => labels.isClosed).map((
+            { partition },
+          ) => partition),
+        ),
         unchecked,
         deleted,
         targetStarts: partitions.map(({ log }) => log.lowestOffset ?? 0),

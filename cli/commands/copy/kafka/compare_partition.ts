@@ -7,7 +7,8 @@
  * 3. It is a tombstone of such a topic, and the other side has no value for its key.
  *
  * The target may have its own records from `copiedEnd` on. A record of the source that it
- * lacks there is _uncopied_, and only a later record of the source explains it.
+ * lacks there is _uncopied_, and only a later record of the source explains it. Unless a copy
+ * may have appended it, compaction explains no record there that only the target has.
  */
 import { ProglogError } from "../../../../core/errors.ts";
 import { RecordScan, type Sides } from "./record_scan.ts";
@@ -82,9 +83,11 @@ async function compareWindow(
     totals.nextOffset = Math.min(offset, end);
     if (offset >= end || orphans.size >= ORPHANS_MAX) break;
     const isOrphan = source.offset !== target.offset;
+    const isForeign = side === "target" && sides.isClosed &&
+      offset >= sides.copiedEnd;
     if (isOrphan && offset < lowestOffset && first.timeMs <= expiredMs) {
       totals.removedCount++;
-    } else if (isOrphan && isCompacted && hasKey) {
+    } else if (isOrphan && isCompacted && hasKey && !isForeign) {
       totals.removedCount++;
       const isUncopied = side === "source" && offset >= sides.copiedEnd;
       const key = first.hashKey();

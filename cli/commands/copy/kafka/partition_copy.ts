@@ -142,13 +142,25 @@ export class PartitionCopy {
     const tailEnd = Math.min(end, ends.stableOffset);
     if (tailEnd > ends.startOffset) return tailEnd;
     // The source has deleted the tail, so only the label can vouch for it.
-    if (tailEnd > Math.max(copied, this.log.lowestOffset ?? 0)) {
+    const hasUnknownTail =
+      tailEnd > Math.max(copied, this.log.lowestOffset ?? 0);
+    if (hasUnknownTail && !this.#mayResumeUnseen) {
       const reason = `the target has records from offset ${
         Math.max(copied, this.log.lowestOffset ?? 0)
       } that another writer or a killed copy has added, and the source has deleted its own, so they cannot be compared`;
       return this.#diverge(reason, copied);
     }
     this.#resumeAt(tailEnd);
+  }
+
+  /**
+   * Whether a killed copy may continue without a comparison. A Streams application purges its
+   * repartition topics as it reads them, and writes to the target only after a verdict.
+   */
+  get #mayResumeUnseen(): boolean {
+    const { sourceId, isSwitched, isClosed } = this.labels;
+    return this.topic.endsWith("-repartition") && sourceId !== "" &&
+      !isSwitched && !isClosed;
   }
 
   /** Takes the result of comparing the tails. */

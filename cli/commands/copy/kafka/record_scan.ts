@@ -22,6 +22,8 @@ export interface Sides extends Clusters, kafka.TopicPartition {
   readonly info: TopicInfo;
   /** The end of the offsets that the target is known to have got from the source. */
   readonly copiedEnd: number;
+  /** Whether no copy has appended beyond `copiedEnd`. */
+  readonly isClosed: boolean;
   /** Whether the source is compacted. */
   readonly isCompacted?: boolean | undefined;
 }

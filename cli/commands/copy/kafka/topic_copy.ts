@@ -129,6 +129,12 @@ export class TopicCopy {
     return listChanges(this.targetConfigs, this.settings.configs);
   }
 
+  /** Whether retention runs on the target, and deletes records sooner than on the source. */
+  get deletesSooner(): boolean {
+    return this.partitions.some(({ labels }) => labels.pause === "") &&
+      retainsLess(this.targetConfigs, this.settings.configs);
+  }
+
   /** Reports whether the operator has agreed to changes of a kind. */
   includes(kind: "settings" | "deletions"): boolean {
     return this.options.include?.includes(kind) ?? false;
@@ -289,6 +295,7 @@ export class TopicCopy {
         : partition.labels.offset;
       await this.#label(partition, needsPause ? pauses.UNCHECKED : pause, {
         offset,
+        isClosed: partition.labels.isClosed && !needsPause,
       });
     });
     if (changesSettings) {
@@ -303,7 +310,7 @@ export class TopicCopy {
     );
     if (this.phase !== "moved") return;
     this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
-    await this.finish("release");
+    await this.#storePositions("release", { isLast: false });
   }
 
   /** Deletes the records before the start that each partition has in `starts`, if it may. */
@@ -371,7 +378,14 @@ export class TopicCopy {
    * Stores the positions, from which a later run detects a truncated source. With "release",
    * the topic has switched, and the retention of its complete partitions resumes.
    */
-  async finish(retention: "release" | "keep"): Promise<void> {
+  finish(retention: "release" | "keep"): Promise<void> {
+    return this.#storePositions(retention, { isLast: true });
+  }
+
+  async #storePositions(
+    retention: "release" | "keep",
+    { isLast }: { readonly isLast: boolean },
+  ): Promise<void> {
     const isSwitched = retention === "release";
     this.hasUnprotectedReader = false;
     await forEachConcurrently(
@@ -383,7 +397,10 @@ export class TopicCopy {
         const pause = isSwitched && isComplete
           ? await this.#decidePause(partition)
           : partition.labels.pause;
-        await this.#label(partition, pause, { isSwitched });
+        // An unchecked partition may have records of an append whose response was lost.
+        const isClosed = partition.labels.isClosed ||
+          (isLast && partition.state !== "unchecked");
+        await this.#label(partition, pause, { isSwitched, isClosed });
       },
     );
   }
@@ -490,7 +507,11 @@ export class TopicCopy {
   async #label(
     partition: PartitionCopy,
     pause: string,
-    { isSwitched = false, offset = partition.nextOffset },
+    {
+      isSwitched = false,
+      isClosed = partition.labels.isClosed,
+      offset = partition.nextOffset,
+    },
   ): Promise<void> {
     const { log } = partition;
     assert(log !== MISSING_LOG, "a dry run changes a label");
@@ -498,6 +519,7 @@ export class TopicCopy {
       sourceId: this.#sourceId,
       offset,
       isSwitched: isSwitched || this.phase !== "mirroring",
+      isClosed,
       pause,
     });
     const isCurrent = Object.entries(labels)

@@ -32,6 +32,8 @@ const STAYS_PAUSED =
   "Its retention stays paused, because it would delete records at once or sooner than the source, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
 const READER_AT_RISK =
   "Its retention runs, and a group is so far behind that unread records or tombstones could expire. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
+const DELETES_SOONER =
+  "Its retention runs, and deletes records that the source keeps";
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
@@ -50,6 +52,7 @@ export interface NoticedTopic {
   readonly partitions: readonly PartitionCopy[];
   readonly settingChanges: readonly string[];
   readonly hasUnprotectedReader: boolean;
+  readonly deletesSooner: boolean;
   follows(kind: "settings" | "deletions"): boolean;
 }
 
@@ -110,6 +113,7 @@ export function listNotices(
   if (keepsRecords && !topic.follows("deletions")) notices.push(KEEPS_RECORDS);
   if (settingChanges.length > 0 && !topic.follows("settings")) {
     const changes = settingChanges.join(", ");
+    if (topic.deletesSooner) notices.push(DELETES_SOONER);
     notices.push(
       `The target keeps its settings; \`--include settings\` changes ${changes}`,
     );

@@ -47,6 +47,8 @@ export interface CopiedTopic {
   readonly nextOffsets: readonly number[];
   /** The ends of the offsets that are known to be from the source. The default is `nextOffsets`. */
   readonly copiedEnds?: readonly number[];
+  /** The partitions in which no copy has appended beyond `copiedEnds`. */
+  readonly closed?: ReadonlySet<number>;
   /** The offset from which each partition is verified. The default is its start. */
   readonly fromOffsets?: readonly number[];
   /** The partitions whose ends on the target have not been checked. */

@@ -22,6 +22,7 @@ export type Verdict = readonly Row[];
 interface Task extends TopicPartition, Pick<CopiedTopic, "isCompacted"> {
   readonly end: number;
   readonly copiedEnd: number;
+  readonly isClosed: boolean;
   readonly row: Row;
 }
 
@@ -50,7 +51,8 @@ export async function verifyCopy(
       Object.assign(row, known.get(toKey(row)));
       const isCompacted = copied.isCompacted ?? false;
       const copiedEnd = copied.copiedEnds?.[partition] ?? end;
-      return { topic, partition, end, copiedEnd, row, isCompacted };
+      const isClosed = copied.closed?.has(partition) ?? false;
+      return { topic, partition, end, copiedEnd, isClosed, row, isCompacted };
     })
   );
   let pending = tasks.filter(({ row, end }) =>

@@ -423,6 +423,40 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step(
+    "blocks if the source's compaction hides early records of the target",
+    async () => {
+      for (const retention of ["release", "keep"]) {
+        const name = `early-${retention}`;
+        const keyed = (offset) =>
+          storedBatch([record(offset, "k", `v${offset}`)]);
+        const [partition] = source.add(name, [keyed(0)]);
+        source.configs.set(name, { "cleanup.policy": "compact" });
+        await run(name, retention);
+        await client.produce([{ key: "k", value: "own" }], { log: name });
+        partition.batches.push(keyed(5));
+        assert.match(
+          await run(name),
+          /^blocked\n.*offset 1: only the target has a record/,
+        );
+      }
+    },
+  );
+
+  await t.step(
+    "resumes a killed copy of a repartition topic that was purged",
+    async () => {
+      const [partition] = source.add("killed-r-repartition", batches(0, 5));
+      await advance(await start("killed-*"));
+      partition.batches.push(...batches(5, 9));
+      partition.startOffset = 7;
+      assert.match(
+        await run("killed-*"),
+        /^can_switch\n.*deleted offsets 5 to 6/,
+      );
+    },
+  );
+
   await t.step("names every reader that a new copy affects", async () => {
     const [partition] = source.add("named", batches(0, 20));
     source.groups.set("unmoved", new Map([["named/0", 4]]));
@@ -696,6 +730,13 @@ Deno.test("ClusterCopy", async (t) => {
       partition.batches.push(...batches(2, 4));
       await run("longer", "release");
       assert.equal(await pauseOf("longer"), "confirmed");
+      await client.logs.alter("longer", { labels: { [PAUSE_LABEL]: "" } });
+      const copy = await start("longer");
+      copy.options.follow = false;
+      assert.match(
+        await advance(copy),
+        /retention runs, and deletes records that the source keeps/,
+      );
     },
   );
 

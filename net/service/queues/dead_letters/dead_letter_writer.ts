@@ -181,6 +181,8 @@ export class DeadLetterWriter {
     const { write } = draft;
     const jobs = state.dead.slice(0, MOVED_JOBS_MAX);
     if (this.#wasAppended(jobs[0])) return [];
+    // Until its letter is written, a job holds back its key and the retention of its log.
+    write.space = "margin";
     if (isShareQueue(replica, state)) await this.#addDeadJobs(draft, jobs);
     else await this.#addLetters(draft, jobs);
     return jobs.slice(0, write.letterCount).map(({ offset }) => offset);
@@ -239,15 +241,20 @@ export class DeadLetterWriter {
     const logId = getLogId(await this.#ensureDeadLetterLog());
     const parts: Uint8Array[] = [];
     let [count, sizeBytes] = [0, 0];
-    const { store, signal } = this.#options;
+    const { store, signal, replica } = this.#options;
+    const bytesMax = Math.min(
+      MOVED_BYTES_MAX,
+      replica.atomicWriter.copyBytesMax / 2,
+    );
     const offsets = jobs.map(({ offset }) => offset);
     const records = new JobRecords(store, offsets, { signal, timeSlicer });
     for (const job of jobs) {
       const letter = this.#encode(job, await records.take(job.offset));
       sizeBytes += letter.records.length;
-      if (
-        sizeBytes > (count === 0 ? STORED_RECORD_BYTES_MAX : MOVED_BYTES_MAX)
-      ) break;
+      const isFull = count === 0
+        ? sizeBytes > STORED_RECORD_BYTES_MAX
+        : sizeBytes > bytesMax || write.isFull;
+      if (isFull) break;
       await this.#index(write, job, { logId, record: count });
       parts.push(letter.records);
       count += letter.count;

@@ -102,7 +102,7 @@ export class StoreWrite {
   letterCount = 0;
   /** The records for the dead-letter log. They are the first append. */
   letters: Omit<AtomicAppend, "position"> | undefined;
-  /** The disk space that the write may take. A write that stores records needs "free". */
+  /** The disk space that the write may take. One that stores waiting jobs needs "free". */
   space: WriteSpace = "free";
   readonly #host: StoreWriteHost;
   readonly #initialSummary: StoreSummary;

@@ -31,6 +31,10 @@ Deno.test("workers drain a backlog while the agent rejects appends for lack of s
     return nextOffset === 2;
   });
   await idle.close();
+  const hooks = cluster.client.queue("hooks", { byKey: true });
+  await hooks.addBulk(
+    ["bad", "next"].map((id) => ({ id, key: "k", data: id })),
+  );
   await cluster.stop();
   using _ = advanceWallClock(DELAY_MS);
   options.diskFreeMinBytes = Number.MAX_SAFE_INTEGER;
@@ -56,4 +60,13 @@ Deno.test("workers drain a backlog while the agent rejects appends for lack of s
   const signal = AbortSignal.timeout(20_000);
   assert.equal(await reminders.waitFor("due", { signal }), "sent");
   await sender.close();
+  const caller = hooks.work((job) => job.id === "bad" ? job.dead("no") : "ok");
+  assert.equal(await hooks.waitFor("next", { signal }), "ok");
+  await caller.close();
+  const dead = cluster.client.queues.jobs({
+    log: "hooks",
+    queue: "workers",
+    state: "dead",
+  });
+  assert.deepEqual(await Array.fromAsync(dead, ({ id }) => id), ["bad"]);
 });

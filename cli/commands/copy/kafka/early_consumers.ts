@@ -2,41 +2,48 @@
  * Finds the applications that have started on the target too early. They read their offsets
  * and their state only at their start, so they would not notice what the copy adds now.
  */
-import { isProglogError } from "../../../../core/errors.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";
+import { readPositions } from "./readers.ts";
 import { type SourceGroup, toKey } from "./source_groups.ts";
 import { listPossibleOwners, type StateOwners } from "./state_owners.ts";
 
-/**
- * Returns the partitions of each group that a member reads without an offset, and that have
- * records after the group's offset on the source. A partition is named as in `toKey`.
- */
-export async function findEarlyPartitions(
+/** The use that a group has made of the target without the copy's offsets. */
+export interface EarlyUse {
+  /** Whether something other than a copy has created the group, which then has an owner. */
+  readonly isForeign: boolean;
+  /**
+   * The partitions that a member reads without an offset, and that have records after the
+   * group's offset on the source. They are named as in `toKey`.
+   */
+  readonly partitions: ReadonlySet<string>;
+}
+
+/** Returns the early use of those groups that exist on the target, by name. */
+export async function findEarlyUse(
   target: ProglogClient,
   groups: readonly Pick<SourceGroup, "name" | "offsets">[],
-): Promise<Map<string, Set<string>>> {
-  const early = new Map<string, Set<string>>();
+): Promise<Map<string, EarlyUse>> {
+  const uses = new Map<string, EarlyUse>();
   const byName = new Map(groups.map(({ name, offsets }) => [name, offsets]));
   for await (
-    const { name, memberCount } of target.groups.list({
+    const { name, memberCount, owner } of target.groups.list({
       names: [...byName.keys()],
     })
   ) {
-    if (memberCount === 0) continue;
-    const info = await target.groups.describe(name).catch((error) => {
-      // Its last member may have left since the listing.
-      if (!isProglogError(error, "not_found")) throw error;
-    });
+    const topics = memberCount > 0 ? await readPositions(target, name) : [];
     const offsets = byName.get(name)!.filter(({ topic, partition, offset }) => {
-      const found = info?.topics.find((it) => it.topic === topic)
+      const found = topics.find((it) => it.topic === topic)
         ?.partitions[partition];
       return found?.memberId !== undefined &&
         found.committedOffset === undefined &&
         offset >= 0 && offset < found.nextOffset;
     });
-    early.set(name, new Set(offsets.map(toKey)));
+    uses.set(name, {
+      isForeign: Boolean(owner),
+      partitions: new Set(offsets.map(toKey)),
+    });
   }
-  return early;
+  return uses;
 }
 
 /** Returns the Streams application that owns a changelog, if it has members on the target. */

@@ -16,7 +16,7 @@ import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
-import { findEarlyPartitions } from "./early_consumers.ts";
+import { findEarlyUse } from "./early_consumers.ts";
 import { OtherTopics } from "./other_topics.ts";
 import { formatReset, type Position } from "./positions.ts";
 import {
@@ -93,6 +93,8 @@ interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
   readonly planned: readonly PlannedOffset[];
   /** Whether it is a Streams application with state. */
   readonly hasState: boolean;
+  /** Whether something other than a copy has created it on the target. */
+  readonly isForeign: boolean;
   /** The selected topics that hold its state. */
   readonly stateTopics: readonly string[];
   /** The partitions with records in which it has no offset, or one before the source's start. */
@@ -243,7 +245,7 @@ async function planOffsets(
   const names = [...metadata.topics.keys()].filter((it) =>
     STREAMS_TOPIC.test(it)
   );
-  const early = await findEarlyPartitions(
+  const early = await findEarlyUse(
     target,
     groups.filter(({ offsets }) => offsets.some(isSelected)),
   );
@@ -255,7 +257,8 @@ async function planOffsets(
     ]);
     const planned = group.offsets.filter(isSelected)
       .map((item) => {
-        const isEarly = early.get(group.name)?.has(toKey(item)) ?? false;
+        const isEarly = early.get(group.name)?.partitions.has(toKey(item)) ??
+          false;
         // Without an offset, the problem lasts until the consumer has stopped.
         const stored = isEarly ? undefined : findStored(item);
         const loss = findLoss(copied.get(item.topic)!, item);
@@ -273,6 +276,7 @@ async function planOffsets(
       ...group,
       planned,
       hasState,
+      isForeign: early.get(group.name)?.isForeign ?? false,
       stateTopics: hasState ? states.filter((name) => copied.has(name)) : [],
       unplaced,
       otherTopics: [...others].sort(),
@@ -432,6 +436,9 @@ function addGroup(
     addProblem(result, { name, message: describeUnplaced(group) });
     addProblem(result, { name, message: describeExceeded(group) });
   }
+  if (group.isForeign && !wasBehind) {
+    addProblem(result, { name, message: describeForeign(name, [...moved]) });
+  }
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
@@ -470,6 +477,19 @@ function describeEarly({ name, planned }: PlannedGroup): string | undefined {
     .map((item) => formatReset({ ...item, name, resetTo: item.offset }));
   if (commands.length === 0) return undefined;
   return `Its consumers have started on the target without an offset, so they may skip records. Stop them, and run ${
+    commands.join(" and ")
+  }`;
+}
+
+/** Returns a notice if a group that no copy has created has moved offsets. */
+function describeForeign(
+  name: string,
+  moved: readonly PlannedOffset[],
+): string | undefined {
+  const commands = moved.filter(({ offset }) => offset >= 0)
+    .map((item) => formatReset({ ...item, name, resetTo: item.offset }));
+  if (commands.length === 0) return undefined;
+  return `It was created on the target, and not by a copy. If its consumers started there without an offset and you have not reset them since, they may have skipped records. To repeat those, stop them, and run ${
     commands.join(" and ")
   }`;
 }

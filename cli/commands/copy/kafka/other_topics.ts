@@ -12,6 +12,7 @@ import type {
 } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
+import { readPositions } from "./readers.ts";
 import type { SourceGroup } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
 import { listLogs } from "./topic_copy.ts";
@@ -79,7 +80,7 @@ export class OtherTopics {
       (all.get(topic)?.[partition]?.lowestOffset ?? -1) > offset
     );
     if (trimmed.length === 0) return false;
-    const positions = await this.#readPositions(name);
+    const positions = await readPositions(this.#clusters.target, name);
     return trimmed.some((item) =>
       (findOffset(positions, item) ?? -1) > item.offset
     );
@@ -97,7 +98,7 @@ export class OtherTopics {
       all.get(topic)?.some((log) => readLabels(log).sourceId.startsWith(prefix))
     );
     if (copied.length === 0) return [];
-    const positions = await this.#readPositions(group.name);
+    const positions = await readPositions(this.#clusters.target, group.name);
     const stale: string[] = [];
     for (const topic of copied) {
       const isState = group.hasState &&
@@ -107,15 +108,6 @@ export class OtherTopics {
       if (isStale) stale.push(topic);
     }
     return stale;
-  }
-
-  async #readPositions(name: string): Promise<GroupInfo["topics"]> {
-    try {
-      return (await this.#clusters.target.groups.describe(name)).topics;
-    } catch (error) {
-      if (isProglogError(error, "not_found")) return [];
-      throw error;
-    }
   }
 
   async #lacksRecords(

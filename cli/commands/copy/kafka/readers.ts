@@ -1,4 +1,5 @@
 /** Finds the readers that use a partition on the target, whose positions the copy protects. */
+import { isProglogError } from "../../../../core/errors.ts";
 import type {
   CursorInfo,
   GroupInfo,
@@ -85,4 +86,17 @@ export async function listUncommittedGroups(
     ({ cursor }) => cursor,
   );
   return groups.filter(({ name }) => !committed.includes(toCursorName(name)));
+}
+
+/** Returns the positions of a group in each of its topics, or none if the group does not exist. */
+export async function readPositions(
+  target: ProglogClient,
+  group: string,
+): Promise<GroupInfo["topics"]> {
+  try {
+    return (await target.groups.describe(group)).topics;
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return [];
+    throw error;
+  }
 }

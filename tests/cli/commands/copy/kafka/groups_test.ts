@@ -226,3 +226,24 @@ testGroups(
     assert.equal(await new GroupClient(target.kafka, "b").fetch("orders"), 2);
   },
 );
+
+Deno.test("copyGroups() notes a group that a subject has created on the target", () =>
+  withSides(({ clusters, source }) =>
+    withSecuredTarget(async (root) => {
+      for (const client of [source.client, root]) {
+        await client.topics.create("orders", { partitionCount: 1 });
+        await client.produce(Array(10).fill("x"), { log: "orders" });
+      }
+      await new GroupClient(source.kafka, "g").commit("orders", 3);
+      await root.groups.reset("g", { topics: ["orders"], offset: 10 });
+      const { problems: [{ message }] } = await copyGroups(
+        { ...clusters, target: root },
+        [{ name: "orders", nextOffsets: [10] }],
+        { isDryRun: false },
+      );
+      assert.match(
+        message,
+        /not by a copy.*groups reset g --topic orders --partition 0 --to 3/,
+      );
+    })
+  ));

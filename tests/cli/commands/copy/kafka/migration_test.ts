@@ -246,6 +246,12 @@ class Migration {
     { selection = `${this.prefix}*`, include = [], callsMax = Infinity } = {},
   ) {
     const before = await this.#readTarget();
+    for (const [index, partition] of this.partitions.entries()) {
+      // No copy can bring what the source has deleted before the first one began.
+      if (before.logs[index]?.isCopy === false) {
+        this.#acceptSourceLoss(partition);
+      }
+    }
     const plan = await this.#run({ selection, include, dryRun: true });
     assert.deepEqual(
       await this.#readTarget(),

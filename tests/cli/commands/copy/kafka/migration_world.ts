@@ -105,7 +105,8 @@ export class Partition {
         values.set(recordOffset(batch, index), new TextDecoder().decode(value));
       }
     }
-    return { start, end, values, isPaused: PAUSE_LABEL in labels };
+    const [isPaused, isCopy] = [PAUSE_LABEL in labels, "copy.kafka" in labels];
+    return { start, end, values, isPaused, isCopy };
   }
 
   /** Runs a consumer on the source, with auto.offset.reset=latest. */

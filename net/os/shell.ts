@@ -55,6 +55,8 @@ export interface ShellResult {
   readonly signal: string | undefined;
   /** Whether `terminate` was aborted before the command ended. */
   readonly wasTerminated: boolean;
+  /** Whether that happened after the shell had exited, while its captured stdout was open. */
+  readonly wasOutputOpen?: boolean;
   /** The last non-blank line of a detached command's stderr, or "". */
   readonly lastErrorLine: string;
   /** The captured stdout. It is absent without `outputBytesMax`. */
@@ -85,9 +87,11 @@ export async function runShell(
   if (terminate?.aborted) onAbort();
   else terminate?.addEventListener("abort", onAbort, { once: true });
   const { code, signal } = await child.status;
+  const hasExitedFirst = !terminate?.aborted;
   // Once the shell has exited, only a process group identifies its descendants.
   if (!isDetached) terminate?.removeEventListener("abort", onAbort);
   const output = stdout && await stdout.finish(terminate);
+  const wasOutputOpen = hasExitedFirst && output === "interrupted";
   terminate?.removeEventListener("abort", onAbort);
   await termination;
   await stderr?.drain();
@@ -95,6 +99,7 @@ export async function runShell(
     code,
     signal: signal ?? undefined,
     wasTerminated: termination !== undefined || output === "interrupted",
+    ...(wasOutputOpen && { wasOutputOpen }),
     ...(output !== undefined && output !== "interrupted" && { output }),
     lastErrorLine: stderr?.getLastLine() ?? "",
   };

@@ -69,11 +69,12 @@ function declareWorkCommand() {
       "run a command for each job in a log: several workers can share the jobs",
     notes: `
 Commands:
-  --exec runs with \`sh -c\`, and the job ends when that shell exits. The last
-  line of its stderr is the reason for a failure. In a topic, it also gets
-  PROGLOG_RECORD_TOPIC and _PARTITION. Avoid the exit codes 126 and 127, which
-  can mean that the command cannot start: the worker then returns the job and
-  exits with 1, as it does if a command fails after stdout was closed.
+  --exec runs with \`sh -c\`, and the job ends when that shell exits and any
+  output that is stored has ended. The last line of its stderr is the reason for
+  a failure. In a topic, it also gets PROGLOG_RECORD_TOPIC and _PARTITION. Avoid
+  the exit codes 126 and 127, which can mean that the command cannot start: the
+  worker then returns the job and exits with 1, as it does if a command fails
+  after stdout was closed.
 
 Signals:
   On its first SIGTERM or SIGINT, the worker waits for the running commands. On

@@ -89,3 +89,17 @@ Deno.test("JobRunner postpones a job whose command exits with 75, if it has a de
   await new JobRunner(options).run(job(75));
   assert.deepEqual(results, [{ afterMs: 500 }, "retry", "retry"]);
 });
+
+Deno.test("JobRunner says that a background process has kept the result open", async () => {
+  const command = "sleep 600 & echo sent";
+  const runner = new JobRunner({
+    command,
+    timeoutMs: 3_000,
+    storesResults: true,
+    shutdown,
+  });
+  let reason;
+  const retry = (options) => Promise.resolve(void (reason = options.reason));
+  await runner.run({ ...newJob("", []), retry });
+  assert.match(reason, /exited, but a background process/);
+});

@@ -25,6 +25,8 @@ export const NO_TOTALS = {
   removedCount: 0,
   /** The offset of the last tombstone that only the source still has, or -1. */
   expiredOffset: -1,
+  /** The latest timestamp of the compared records, or 0. */
+  latestMs: 0,
 };
 
 type Totals = typeof NO_TOTALS;
@@ -82,6 +84,7 @@ async function compareWindow(
     const { side, offset, record: { hasKey, isTombstone } } = first;
     totals.nextOffset = Math.min(offset, end);
     if (offset >= end || orphans.size >= ORPHANS_MAX) break;
+    totals.latestMs = Math.max(totals.latestMs, first.timeMs);
     const isOrphan = source.offset !== target.offset;
     const isForeign = side === "target" && sides.isClosed &&
       offset >= sides.copiedEnd;

@@ -173,16 +173,21 @@ export async function copyGroups(
     }
     const groups = concerned.filter(({ planned }) => planned.length > 0);
     const outcomes = await importGroups(clusters, groups, { isDryRun });
+    const movedApplications = new Set(result.irreplaceable);
     for (const [index, group] of groups.entries()) {
       const outcome = outcomes[index]!;
       addGroup(result, { group, outcome, history });
-      if (outcome.moved.size > 0) continue;
+      if (outcome.moved.size > 0) {
+        if (group.hasState) movedApplications.add(group.name);
+        continue;
+      }
       const message = await otherTopics.checkObsoleteState(group.name);
       addProblem(result, { name: group.name, message, isBlocking: true });
     }
     for (const group of concerned) {
       const { name, state, stateTopics } = group;
       if (state === "" || EMPTY_STATES.includes(state)) {
+        if (movedApplications.has(name)) continue;
         const message = await otherTopics.check(group).catch(ignoreDenial);
         addProblem(result, { name, message, isBlocking: true });
       } else if (stateTopics.length > 0) {
@@ -425,8 +430,9 @@ function addGroup(
   );
   for (const { topic } of waiting) result.waitingTopics.add(topic);
   addProblem(result, { name, message: error, isBlocking: true });
+  // The target was not asked about an offset that it does not get, which may have moved.
   const overtaken = planned.find((item) =>
-    !moved.has(item) && item.loss !== undefined
+    !moved.has(item) && item.stored !== undefined && item.loss !== undefined
   );
   const message = overtaken && describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });

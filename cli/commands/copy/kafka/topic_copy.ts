@@ -52,6 +52,7 @@ import {
 } from "./topic_messages.ts";
 import {
   compactsSooner,
+  expiresEarly,
   getSafeLagBytes,
   getSafeLagMs,
   getTombstoneMs,
@@ -427,8 +428,11 @@ export class TopicCopy {
       return pause;
     }
     const { records, cursorCount } = await this.planRelease(partition);
+    const deletesSooner =
+      retainsLess(this.targetConfigs, this.settings.configs) ||
+      expiresEarly(this.targetConfigs, partition.verdict?.latestMs ?? 0);
     const isAtRisk = (hasConsent ? cursorCount : records) > 0 ||
-      (!hasConsent && retainsLess(this.targetConfigs, this.settings.configs)) ||
+      (!hasConsent && deletesSooner) ||
       await this.#hasLateReader(partition);
     return isAtRisk ? pauses.CONFIRMED : "";
   }

@@ -95,6 +95,18 @@ export function retainsLess(
   });
 }
 
+/**
+ * Reports whether a record is so far in the future that it would lose more than a tenth of its
+ * retention. On the target, it ages from the time of its copy.
+ */
+export function expiresEarly(
+  configs: Record<string, string>,
+  timeMs: number,
+): boolean {
+  const retentionMs = Number(configs["retention.ms"] ?? -1);
+  return retentionMs >= 0 && timeMs - Date.now() > retentionMs / 10;
+}
+
 /** Reports whether compaction removes records earlier in one topic than in another. */
 export function compactsSooner(
   configs: Record<string, string>,

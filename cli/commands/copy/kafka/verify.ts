@@ -125,7 +125,7 @@ export function formatVerdict(verdict: Verdict): string {
 
 /** Returns the rows of a verdict for `--json`. */
 export function toVerdictJson(verdict: Verdict): unknown {
-  return verdict.map(({ expiredOffset: _, ...row }) =>
+  return verdict.map(({ expiredOffset: _, latestMs: _latestMs, ...row }) =>
     toPlainJson({ ...row, error: row.error?.message })
   );
 }

@@ -766,6 +766,8 @@ Deno.test("ClusterCopy", async (t) => {
       const result = await run("only-s-*");
       assert.match(result, /^blocked\n.*only correct state/);
       assert.doesNotMatch(result, /topics delete/);
+      state.batches.push(...batches(3, 9));
+      assert.doesNotMatch(await run("only-input"), /Copy those topics again/);
       await client.groups.delete({ names: ["only"] });
       assert.match(
         await run("only-input"),
@@ -839,6 +841,35 @@ Deno.test("ClusterCopy", async (t) => {
         /^can_switch/,
       );
       for (const name of ["short", "short-v2"]) source.groups.delete(name);
+    },
+  );
+
+  await t.step(
+    "does not advise to reset a group in a partition with a conflict",
+    async () => {
+      const [partition] = source.add("rewind", batches(0, 3));
+      source.groups.set("rewind", new Map([["rewind/0", 3]]));
+      await run("rewind", "release");
+      await client.produce(Array(9).fill("own"), { log: "rewind" });
+      await client.groups.reset("rewind", { topics: ["rewind"], offset: 12 });
+      await client.trim({ log: "rewind", before: 8 });
+      partition.batches.push(...batches(3, 5));
+      source.groups.set("rewind", new Map([["rewind/0", 5]]));
+      const result = await run("rewind");
+      assert.match(result, /^blocked/);
+      assert.doesNotMatch(result, /It is at offset/);
+      source.groups.delete("rewind");
+    },
+  );
+
+  await t.step(
+    "keeps the pause for records with a future timestamp",
+    async () => {
+      const timeMs = Date.now() + 1_800_000;
+      source.add("future", [storedBatch([{ ...record(0, "k", "v"), timeMs }])]);
+      source.configs.set("future", { "retention.ms": "600000" });
+      await run("future", "release");
+      assert.equal(await pauseOf("future"), "confirmed");
     },
   );
 

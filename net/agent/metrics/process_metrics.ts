@@ -6,7 +6,7 @@ import process from "node:process";
 import v8 from "node:v8";
 import { getOpenFileLimit } from "../../os/file_limit.ts";
 import { listNames } from "../../os/files.ts";
-import { getStorageSpace } from "../../os/storage.ts";
+import { type StorageSpace, tryGetStorageSpace } from "../../os/storage.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import { VERSION } from "../../version.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
@@ -30,6 +30,20 @@ export function createProcessMetrics(
     help,
     type: "gauge",
     read: () => [{ value: getValue() }],
+  });
+  // The metrics are served before the data directory is created.
+  const createSpaceGauge = (
+    name: string,
+    help: string,
+    field: keyof StorageSpace,
+  ): Metric => ({
+    name,
+    help,
+    type: "gauge",
+    read: () => {
+      const space = tryGetStorageSpace(dataDirectory);
+      return space === undefined ? [] : [{ value: space[field] }];
+    },
   });
   return [
     {
@@ -88,15 +102,15 @@ export function createProcessMetrics(
       type: "histogram",
       read: () => [{ value: stalls.lagSeconds }],
     },
-    createGauge(
+    createSpaceGauge(
       "proglog_storage_free_bytes",
       "Free space on the disk of the data directory.",
-      () => getStorageSpace(dataDirectory).freeBytes,
+      "freeBytes",
     ),
-    createGauge(
+    createSpaceGauge(
       "proglog_storage_total_bytes",
       "Size of the disk of the data directory.",
-      () => getStorageSpace(dataDirectory).totalBytes,
+      "totalBytes",
     ),
   ];
 }

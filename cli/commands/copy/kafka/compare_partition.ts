@@ -5,6 +5,8 @@
  * 1. It is below the source's start, or below the target's and expired there.
  * 2. The topic is compacted, and either side has a later record of its key.
  * 3. It is a tombstone of such a topic, and the other side has no value for its key.
+ * 4. It was copied into such a topic, which has since got records of its own. One of those
+ *    may have been its tombstone.
  *
  * The target may have its own records from `copiedEnd` on. A record of the source that it
  * lacks there is _uncopied_, and only a later record of the source explains it. Unless a copy
@@ -164,6 +166,8 @@ async function checkOrphans(
     throw differ(sides, uncopiedOffset, "only the source has a record");
   }
   const from = sides.ends.startOffset;
+  const { nextOffset: targetEnd } = sides.info.partitions[sides.partition]!;
+  const hasOwnRecords = sides.isClosed && targetEnd > sides.copiedEnd;
   let first: Orphan | undefined;
   for (const side of SIDES) {
     await using scan = new RecordScan(sides, side, { from, end });
@@ -172,6 +176,9 @@ async function checkOrphans(
       if (scan.offset === Infinity) break;
       const orphan = orphans.get(scan.hashKey());
       if (orphan === undefined || scan.record.isTombstone) continue;
+      if (hasOwnRecords && orphan.side === "source" && !orphan.isTombstone) {
+        continue;
+      }
       const isProof = side === orphan.side
         ? scan.offset === orphan.offset
         : orphan.isTombstone;

@@ -70,15 +70,19 @@ export class OtherTopics {
     return `The target has its state in ${names}, which the source has since deleted or recreated, so that state may not match its offsets. If the application was reset there, run \`proglog topics delete\` on the target for each, and copy again. Otherwise the target has its only state, so delete its group on the source`;
   }
 
-  /** Reports whether an application has processed input on the target that is now deleted. */
+  /** Reports whether an application has processed input on the target that may be deleted now. */
   async isIrreplaceable(
     { name, offsets }: Pick<SourceGroup, "name" | "offsets">,
   ): Promise<boolean> {
     const all = await this.#listLogs();
-    const trimmed = offsets.filter(({ topic, partition, offset }) =>
-      !this.#owners.isStateOf(name, topic) &&
-      (all.get(topic)?.[partition]?.lowestOffset ?? -1) > offset
-    );
+    const trimmed = offsets.filter(({ topic, partition, offset }) => {
+      const log = all.get(topic)?.[partition];
+      if (log === undefined || this.#owners.isStateOf(name, topic)) {
+        return false;
+      }
+      return log.lowestOffset > offset ||
+        (log.compact === true && log.nextOffset > readLabels(log).offset);
+    });
     if (trimmed.length === 0) return false;
     const positions = await readPositions(this.#clusters.target, name);
     return trimmed.some((item) =>

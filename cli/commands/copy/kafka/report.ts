@@ -41,6 +41,18 @@ export function judge(
   if (problems.some(({ isBlocking }) => isBlocking)) {
     return { event: "blocked", text: BLOCKED, pendingTopics };
   }
+  const unfinished = copy.topics.filter(({ error, partitions }) =>
+    error !== undefined ||
+    partitions.some(({ nextOffset, goalOffset }) =>
+      nextOffset < (goalOffset ?? 0)
+    )
+  ).map(({ name }) => name);
+  if (written.length > 0 && unfinished.length > 0) {
+    const text = `${CORRECT}, but has not finished ${
+      formatTopics(unfinished)
+    }. Producers cannot switch yet`;
+    return { event: "caught_up", text, pendingTopics };
+  }
   if (written.length > 0) {
     const names = formatWritten(copy, written);
     const text =

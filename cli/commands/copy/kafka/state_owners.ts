@@ -36,6 +36,11 @@ export class StateOwners {
         ) === group;
   }
 
+  /** Reports whether the source has the group of a topic's application. */
+  hasOwner(topic: string): boolean {
+    return listPossibleOwners(topic).some((name) => this.#groups.has(name));
+  }
+
   /** Reports whether a group is a Streams application with state in some of `topics`. */
   hasState(
     group: string,

@@ -542,7 +542,7 @@ export class TopicCopy {
       if (error === undefined || (omitsOutages && isOutage(error))) continue;
       if (error.code !== "conflict") return error.message;
       return error.message +
-        formatConflictRemedy(this.name, this.#positions, applications);
+        formatConflictRemedy(this, this.#positions, applications);
     }
     return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : undefined;
   }

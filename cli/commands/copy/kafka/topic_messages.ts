@@ -21,9 +21,9 @@ const RESET_STREAMS =
   "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. Those that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
 /** The remedy for a Streams application whose state cannot be built again. */
 export const KEEP_STREAMS =
-  "The target has deleted input that the application has processed there, so it has the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
+  "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
 const RESTART_STREAMS =
-  `. For Kafka Streams, that is enough unless the application has run on the target. If it has, ${RESET_STREAMS}`;
+  `. For Kafka Streams, that is enough unless the application has run on the target. If it has moved for good, delete nothing, and leave its topics out with \`--exclude\`. Otherwise, ${RESET_STREAMS}`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
@@ -65,7 +65,9 @@ export function formatRunningOwner(group: string): string {
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
-  topic: string,
+  { name: topic, phase }:
+    & { readonly name: string }
+    & Pick<NoticedTopic, "phase">,
   positions: readonly Position[],
   { owners, hasState, irreplaceable }: Applications,
 ): string {
@@ -73,7 +75,10 @@ export function formatConflictRemedy(
     owners.isStateOf(group, topic) ||
     positions.some(({ name }) => name === group)
   );
-  if (isNeeded) {
+  // A group expires on the source some time after its application has moved.
+  const isOrphaned = phase !== "mirroring" && topic.endsWith("-changelog") &&
+    !owners.hasOwner(topic);
+  if (isNeeded || isOrphaned) {
     return `. A Streams application depends on this topic. ${KEEP_STREAMS}`;
   }
   // The state of an application is valid only with all of its topics and offsets.

@@ -13,6 +13,7 @@ import {
   record,
   storedBatch,
 } from "../../../../support/kafka_source.ts";
+import { until } from "../../../../e2e/support/process.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { ModelSource } from "./model_source.ts";
 
@@ -870,6 +871,57 @@ Deno.test("ClusterCopy", async (t) => {
       source.configs.set("future", { "retention.ms": "600000" });
       await run("future", "release");
       assert.equal(await pauseOf("future"), "confirmed");
+    },
+  );
+
+  await t.step(
+    "accepts that a topic which has moved deletes a key of the source",
+    async () => {
+      source.add("forgot", [
+        storedBatch([record(0, "k", "v")]),
+        storedBatch([record(1, "j", "v")]),
+      ]);
+      source.configs.set("forgot", {
+        "cleanup.policy": "compact",
+        "delete.retention.ms": "0",
+      });
+      await run("forgot", "release");
+      await client.produce([{ key: "k", value: "", tombstone: true }, {
+        key: "i",
+        value: "own",
+      }], { log: "forgot" });
+      await until("the key and its tombstone are removed", async () => {
+        await cluster.run(["cluster", "pack"]);
+        return (await cluster.values("forgot")).length === 2;
+      });
+      assert.match(await run("forgot"), /^can_switch\nforgot: It has moved/);
+    },
+  );
+
+  await t.step(
+    "keeps the state of an application that the source cannot rebuild",
+    async () => {
+      source.add("table-input", [storedBatch([record(0, "k", "v")])]);
+      source.configs.set("table-input", { "cleanup.policy": "compact" });
+      const [state] = source.add("table-s-changelog", batches(0, 2));
+      source.groups.set("table", new Map([["table-input/0", 1]]));
+      await run("table-*", "release");
+      await client.produce([{ key: "k", value: "own" }], {
+        log: "table-input",
+      });
+      await client.groups.reset("table", {
+        topics: ["table-input"],
+        offset: 2,
+      });
+      await write("table-s-changelog");
+      state.batches.push(...batches(2, 3));
+      const results = [await run("table-s-*")];
+      source.groups.delete("table");
+      results.push(await run("table-s-*"));
+      for (const result of results) {
+        assert.match(result, /^blocked\n.*only correct state/);
+        assert.doesNotMatch(result, /topics delete/);
+      }
     },
   );
 

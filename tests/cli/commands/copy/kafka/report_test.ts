@@ -11,12 +11,34 @@ Deno.test("judge() names the topics that are written or have an open transaction
       verdict: { nextOffset: 5 },
     }),
   );
-  const { event, text } = judge({ partitions, groups: createCopiedGroups() }, {
+  const { event, text } = judge({
+    topics: [],
+    partitions,
+    groups: createCopiedGroups(),
+  }, {
     problems: [],
   });
   assert.equal(event, "caught_up");
   assert.match(
     text,
     /^The copy is correct so far\..* in written, held \(open transaction\)$/,
+  );
+});
+
+Deno.test("judge() does not blame the producers for a copy that has not finished", () => {
+  const partitions = [{
+    topic: "a",
+    nextOffset: 5,
+    goalOffset: 9,
+    ends: { endOffset: 9 },
+  }];
+  const copy = {
+    topics: [{ name: "a", partitions }],
+    partitions,
+    groups: createCopiedGroups(),
+  };
+  assert.match(
+    judge(copy, { problems: [] }).text,
+    /has not finished the topic a\./,
   );
 });

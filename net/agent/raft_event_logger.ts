@@ -5,7 +5,10 @@
 import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
 import { getStepDownReason, type RaftEvent } from "../../core/raft/ready.ts";
 import type { Logger } from "../telemetry/logger.ts";
-import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
+import {
+  formatTransferReason,
+  LOG_MESSAGES,
+} from "../telemetry/log_messages.ts";
 import type { BlockedElection } from "../../core/raft/blocked_election.ts";
 import { explainBlockedElection } from "./cluster/forced_election.ts";
 
@@ -119,7 +122,7 @@ export class RaftEventLogger {
     }
     const leader = this.#getMemberName(this.#lastLeaderId);
     return firstRole === "candidate"
-      ? `${leader} is transferring leadership`
+      ? formatTransferReason(leader)
       : `no contact with ${leader}`;
   }
 

@@ -38,3 +38,8 @@ export const LOG_MESSAGES = {
   adminCall: "an operator's call",
   denied: "denied a call",
 } as const;
+
+/** Returns the reason with which a node campaigns at the request of its leader. */
+export function formatTransferReason(leader: string): string {
+  return `${leader} is transferring leadership`;
+}

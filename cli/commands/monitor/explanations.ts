@@ -4,7 +4,10 @@
  */
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
-import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import {
+  formatTransferReason,
+  LOG_MESSAGES,
+} from "../../../net/telemetry/log_messages.ts";
 import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
@@ -311,6 +314,13 @@ function detectCrash(
     (message === LOG_MESSAGES.campaigning ||
       message === MEMBER_FAILED && fields["member"] === oldLeader)
   );
+  // A leader that has handed over was running at the election, whatever happened later.
+  const wasTransfer = evidence.some(({ node, fields, timeMs }) =>
+    node === current.leader &&
+    fields["reason"] === formatTransferReason(oldLeader) &&
+    timeMs >= current.timeMs - TOLERANCE_MS
+  );
+  if (wasTransfer) return undefined;
   const startedMs = timeline.startedMs.get(oldLeader);
   if (startedMs === undefined) {
     const cause =

@@ -215,6 +215,14 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       { a: 3_601 },
     ],
     [
+      "that a restart after a transfer lost the evidence",
+      [[100, "b", "standing for election", {
+        reason: "a is transferring leadership",
+      }]],
+      /^a has been restarted since, so its log lines from that time are lost/,
+      { a: 108 },
+    ],
+    [
       "that the evidence is on an unreachable node",
       [[110, "b", "member update", { member: "a" }]],
       /^a is unreachable now, so its log lines from that time cannot be read/,

@@ -31,20 +31,6 @@ export function createProcessMetrics(
     type: "gauge",
     read: () => [{ value: getValue() }],
   });
-  // The metrics are served before the data directory is created.
-  const createSpaceGauge = (
-    name: string,
-    help: string,
-    field: keyof StorageSpace,
-  ): Metric => ({
-    name,
-    help,
-    type: "gauge",
-    read: () => {
-      const space = tryGetStorageSpace(dataDirectory);
-      return space === undefined ? [] : [{ value: space[field] }];
-    },
-  });
   return [
     {
       name: "proglog_build_info",
@@ -102,6 +88,26 @@ export function createProcessMetrics(
       type: "histogram",
       read: () => [{ value: stalls.lagSeconds }],
     },
+    ...createSpaceMetrics(dataDirectory),
+  ];
+}
+
+/** Returns the metrics of the disk. They have no samples until the data directory exists. */
+function createSpaceMetrics(dataDirectory: string): Metric[] {
+  const createSpaceGauge = (
+    name: string,
+    help: string,
+    field: keyof StorageSpace,
+  ): Metric => ({
+    name,
+    help,
+    type: "gauge",
+    read: () => {
+      const space = tryGetStorageSpace(dataDirectory);
+      return space === undefined ? [] : [{ value: space[field] }];
+    },
+  });
+  return [
     createSpaceGauge(
       "proglog_storage_free_bytes",
       "Free space on the disk of the data directory.",

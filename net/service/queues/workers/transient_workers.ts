@@ -222,6 +222,7 @@ export class TransientWorkers {
 
   /** Fails the current attempt of each job that a worker holds. */
   abandon(worker: string): Promise<void> {
+    this.#requestTimesMs.delete(worker);
     return this.#fail(this.listJobs(worker), `${worker} abandoned the job`);
   }
 

@@ -259,5 +259,8 @@ testSingle(
     assert.equal(countWorkers(), 1);
     await broker.world.time.run(5_000);
     assert.equal(countWorkers(), 0);
+    await poll(x, 0);
+    assert.equal(await x.acknowledge([], { shareSessionEpoch: -1 }), 0);
+    assert.equal(countWorkers(), 0);
   },
 );

@@ -139,7 +139,7 @@ export function waitsAtStartup(
 
 /**
  * Returns the `shouldRetry` for the requests that start an operation now. With a time limit,
- * they wait that long for agents that have responded before, and refuse connections.
+ * they wait that long if agents that have responded before now refuse connections.
  */
 export function createStartupFilter(
   options: StartupOptions & {

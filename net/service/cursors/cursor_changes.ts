@@ -14,7 +14,7 @@ import {
 } from "../../../core/cluster/retention/plan_records.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
-import { type QueueState } from "../../../core/cluster/queues/queues.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";

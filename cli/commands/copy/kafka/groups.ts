@@ -430,7 +430,7 @@ function addGroup(
   );
   for (const { topic } of waiting) result.waitingTopics.add(topic);
   addProblem(result, { name, message: error, isBlocking: true });
-  // The target was not asked about an offset that it does not get, which may have moved.
+  // An offset that is not sent to the target may have moved there, so its loss is unknown.
   const overtaken = planned.find((item) =>
     !moved.has(item) && item.stored !== undefined && item.loss !== undefined
   );

@@ -1,5 +1,5 @@
 /**
- * Checks a group in the topics that earlier runs have copied, and this one does not select.
+ * Checks a group in the topics that earlier runs have copied, even if this one does not select them.
  * Its offsets there may be missing. A Streams application also needs its offsets and its
  * state from one point in time, or it would lose input or process it twice.
  */
@@ -26,7 +26,7 @@ export interface StoppedGroup extends Pick<SourceGroup, "name" | "offsets"> {
   readonly hasState: boolean;
 }
 
-/** The topics of the target that are not selected, for the duration of one copy of the groups. */
+/** The topics that the target already has, for the duration of one copy of the groups. */
 export class OtherTopics {
   readonly #clusters: Clusters;
   readonly #metadata: ClusterMetadata;

@@ -428,11 +428,11 @@ export class TopicCopy {
       return pause;
     }
     const { records, cursorCount } = await this.planRelease(partition);
-    const deletesSooner =
+    const wouldDeleteSooner =
       retainsLess(this.targetConfigs, this.settings.configs) ||
       expiresEarly(this.targetConfigs, partition.verdict?.latestMs ?? 0);
     const isAtRisk = (hasConsent ? cursorCount : records) > 0 ||
-      (!hasConsent && deletesSooner) ||
+      (!hasConsent && wouldDeleteSooner) ||
       await this.#hasLateReader(partition);
     return isAtRisk ? pauses.CONFIRMED : "";
   }

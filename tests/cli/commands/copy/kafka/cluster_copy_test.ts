@@ -1,6 +1,5 @@
 /** Tests the topics and partitions of a copy, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
-import { ClusterCopy } from "../../../../../cli/commands/copy/kafka/cluster_copy.ts";
 import { planCopy } from "../../../../../cli/commands/copy/kafka/plan.ts";
 import {
   judge,
@@ -15,61 +14,12 @@ import {
 } from "../../../../support/kafka_source.ts";
 import { until } from "../../../../e2e/support/process.ts";
 import { TestCluster } from "../../../support/cluster.ts";
-import { ModelSource } from "./model_source.ts";
-
-/** Returns one batch for each offset from `from` up to `end`. */
-function batches(from: number, end: number, value = "v") {
-  return Array.from(
-    { length: end - from },
-    (_, n) => storedBatch([record(from + n, `k${from + n}`, value)]),
-  );
-}
+import { batches, createFixture } from "./copy_fixture.ts";
 
 Deno.test("ClusterCopy", async (t) => {
   await using cluster = await TestCluster.start();
-  const { client } = cluster;
-  const source = new ModelSource();
-  const { signal } = new AbortController();
-  /** Starts a run, in whose client of the target `overrides` replace methods. */
-  const start = async (selection: string, { include, ...overrides } = {}) => {
-    const target = new Proxy(client, {
-      get: (_, key) =>
-        overrides[key] ?? client[key]?.bind?.(client) ?? client[key],
-    });
-    const options = { selection, include, follow: true };
-    const metadata = await source.fetchMetadata();
-    return new ClusterCopy({ source, target, signal }, metadata, options);
-  };
-  /** Runs a round of a copy, and returns its conclusion followed by its problems. */
-  const advance = async (copy): Promise<string> => {
-    await copy.refresh("do");
-    await copy.transfer(() =>
-      copy.partitions.every(({ state, offset, ends }) =>
-        state !== "copying" || offset >= ends.stableOffset
-      )
-    );
-    await copy.verify(() => undefined);
-    await copy.copyExtras();
-    await copy.refresh("do");
-    const { problems } = copy.listFindings();
-    const lines = problems.map(({ name, message }) => `${name}: ${message}`);
-    return [judge(copy).event, ...lines].join("\n");
-  };
-  /** Like `advance`, for a new run that then ends. */
-  const run = async (selection: string, retention = "keep", include = []) => {
-    const copy = await start(selection, { include });
-    const result = await advance(copy);
-    await copy.forEachTopic((topic) => topic.finish(retention));
-    return result;
-  };
-  /** Returns the start and the end of each partition of the target. */
-  const ends = async (name: string) =>
-    (await client.topics.describe(name, { partitions: true })).partitions
-      .map(({ lowestOffset, nextOffset }) => `${lowestOffset}-${nextOffset}`)
-      .join(" ");
-  const pauseOf = async (log: string) =>
-    (await client.logs.describe(log)).labels[PAUSE_LABEL];
-  const write = (log: string) => client.produce(["foreign"], { log });
+  const { client, source, start, advance, run, ends, pauseOf, write } =
+    createFixture(cluster);
 
   await t.step("follows ends, starts, partitions and settings", async () => {
     const [first, second] = source.add("a1", batches(0, 9), batches(0, 4), []);
@@ -391,15 +341,6 @@ Deno.test("ClusterCopy", async (t) => {
   });
 
   await t.step(
-    "names the group in the remedy for a Streams topic",
-    async () => {
-      source.add("app-counts-changelog", batches(0, 2));
-      await cluster.create("app-counts-changelog", "own");
-      assert.match(await run("app-*"), /^blocked\n.*`proglog groups delete`/);
-    },
-  );
-
-  await t.step(
     "blocks if the target's compaction hides late records of the source",
     async () => {
       for (const value of ["late", null]) {
@@ -441,118 +382,6 @@ Deno.test("ClusterCopy", async (t) => {
           /^blocked\n.*offset 1: only the target has a record/,
         );
       }
-    },
-  );
-
-  await t.step(
-    "resumes a killed copy of a repartition topic that was purged",
-    async () => {
-      const [partition] = source.add("killed-r-repartition", batches(0, 5));
-      await advance(await start("killed-*"));
-      partition.batches.push(...batches(5, 9));
-      partition.startOffset = 7;
-      assert.match(
-        await run("killed-*"),
-        /^can_switch\n.*deleted offsets 5 to 6/,
-      );
-    },
-  );
-
-  await t.step("names every reader that a new copy affects", async () => {
-    const [partition] = source.add("named", batches(0, 20));
-    source.groups.set("unmoved", new Map([["named/0", 4]]));
-    await run("named", "release");
-    await client.groups.reset("-x", { topics: ["named"], offset: 18 });
-    await client.queues.open({ topic: "named", queue: "jobs" });
-    partition.startOffset = 15;
-    partition.batches.push(...batches(20, 21));
-    await write("named");
-    const result = await run("named");
-    assert.match(result, /unread by (?=[^.]*unmoved)(?=[^.]*jobs)/);
-    assert.match(result, /reset --topic named --partition 0 --to 18 -- -x`/);
-    assert.match(result, /cursors and queues .* earliest/);
-
-    source.groups.delete("unmoved");
-    source.topics.get("named").id = "another";
-    assert.match(
-      await run("named"),
-      /recreated it.*unread by .*-x.* --to earliest -- -x`/,
-    );
-  });
-
-  await t.step(
-    "restarts a Streams application that has run on both clusters",
-    async () => {
-      const [input] = source.add("both-input", batches(0, 10));
-      const [state] = source.add("both-s-changelog", batches(0, 2));
-      source.groups.set("both", new Map([["both-input/0", 2]]));
-      await run("both-*", "release");
-      await client.groups.reset("both", { topics: ["both-input"], offset: 5 });
-      assert.equal(await run("both-*"), "can_switch");
-      source.groups.set("both", new Map([["both-input/0", 8]]));
-      assert.match(
-        await run("both-input"),
-        /^blocked\n.*both: It is a Kafka Streams .*state directory/s,
-      );
-
-      for (const partition of [input, state]) {
-        partition.batches.push(...batches(partition.batches.length, 11));
-      }
-      await write("both-input");
-      await write("both-s-changelog");
-      const result = await run("both-*");
-      assert.match(result, /both-input: .*application both depends on these/);
-      assert.doesNotMatch(result, /reset both /);
-      source.groups.delete("both");
-    },
-  );
-
-  await t.step(
-    "limits the resets of many groups, which may read on",
-    async () => {
-      const [partition] = source.add("many", batches(0, 5), batches(0, 7));
-      await run("many", "release");
-      for (let n = 0; n < 5; n++) {
-        await client.groups.reset(`many${n}`, { topics: ["many"], offset: 3 });
-      }
-      partition.batches.push(...batches(5, 6));
-      await write("many");
-      assert.match(
-        await run("many"),
-        /not beyond 5 in partition 0; 7 in partition 1$/,
-      );
-    },
-  );
-
-  await t.step(
-    "names a group in full, although its cursor has a hash",
-    async () => {
-      const [idle, moved] = ["idle", "moved"].map((it) => "注".repeat(30) + it);
-      const [partition] = source.add("long", batches(0, 5));
-      source.groups.set(idle, new Map([["long/0", 1]]));
-      const copy = await start("long");
-      await advance(copy);
-      await copy.findStaleGroups();
-      assert.deepEqual(copy.listFindings().problems, []);
-      await client.groups.reset(moved, { topics: ["long"], offset: 3 });
-      partition.batches.push(...batches(5, 6));
-      await write("long");
-      assert.match(await run("long"), RegExp(`reset '${moved}' `));
-      source.groups.delete(idle);
-    },
-  );
-
-  await t.step(
-    "notes the groups that will apply auto.offset.reset",
-    async () => {
-      const [first] = source.add("reset", batches(0, 9), batches(0, 2), []);
-      first.startOffset = 5;
-      source.groups.set("resets", new Map([["reset/0", 3]]));
-      assert.match(
-        await run("reset"),
-        /^can_switch\nresets: .* in reset\/0, reset\/1, /,
-      );
-      source.groups.delete("resets");
     },
   );
 
@@ -627,101 +456,6 @@ Deno.test("ClusterCopy", async (t) => {
   });
 
   await t.step(
-    "moves a Streams application only with its current state and offsets",
-    async () => {
-      source.add("input", batches(0, 10));
-      const [state] = source.add("tally-s-changelog", batches(0, 2));
-      source.groups.set("tally", new Map([["input/0", 2]]));
-      source.groupState = "Stable";
-      const whileRunning = await run("tally-*");
-      source.groupState = "Empty";
-      assert.match(whileRunning, /^caught_up\ntally: .*still has members/);
-      state.batches.push(...batches(2, 4));
-      assert.match(
-        await run("input"),
-        /^blocked\n.*tally: .*or state in tally-s-changelog/s,
-      );
-      source.groups.set("tally", new Map([["input/0", 4]]));
-      assert.match(
-        await run("tally-*"),
-        /^blocked\n.*tally: .*or state in input/s,
-      );
-      for (const selection of ["input", "tally-*"]) {
-        assert.match(await run(selection), /^can_switch/);
-      }
-      source.groups.delete("tally");
-    },
-  );
-
-  await t.step(
-    "blocks a group that has lost its offsets in another copied topic",
-    async () => {
-      for (const name of ["pair1", "pair2"]) source.add(name, batches(0, 5));
-      source.groups.set("pair", new Map([["pair1/0", 2], ["pair2/0", 2]]));
-      await run("pair*");
-      await client.groups.delete({ names: ["pair"] });
-      assert.match(
-        await run("pair1"),
-        /^blocked\n.*pair: The target lacks its offsets in pair2/s,
-      );
-      assert.match(await run("pair2"), /^can_switch/);
-      source.groups.delete("pair");
-    },
-  );
-
-  await t.step(
-    "blocks a group whose consumer has started without an offset",
-    async () => {
-      source.add("early", batches(0, 9));
-      await run("early");
-      source.groups.set("early", new Map([["early/0", 6]]));
-      const partitions = [{
-        memberId: "m",
-        committedOffset: undefined,
-        nextOffset: 9,
-      }];
-      const groups = {
-        importOffsets: (request) => client.groups.importOffsets(request),
-        list: (filter) =>
-          filter.names
-            ? [{ name: "early", memberCount: 1 }]
-            : client.groups.list(filter),
-        describe: () =>
-          Promise.resolve({ topics: [{ topic: "early", partitions }] }),
-      };
-      assert.match(
-        await advance(await start("early", { groups })),
-        /^blocked\nearly: .*without an offset.*groups reset early --topic early --partition 0 --to 6/,
-      );
-      assert.equal(await run("early"), "can_switch");
-      source.groups.delete("early");
-    },
-  );
-
-  await t.step(
-    "adds no state under an application that runs on the target",
-    async () => {
-      source.add("idle-s-changelog", batches(0, 3));
-      const running = [{
-        name: "idle",
-        memberCount: 1,
-        topics: [{ topic: "x" }],
-      }];
-      const groups = {
-        list: (filter) =>
-          filter.names?.includes("idle") ? running : client.groups.list(filter),
-      };
-      const copy = await start("idle-s-changelog", { groups });
-      assert.match(
-        await advance(copy),
-        /^blocked\n.*application idle runs on the target/,
-      );
-      assert.equal(await ends("idle-s-changelog"), "0-0");
-      assert.equal(await run("idle-s-changelog"), "can_switch");
-    },
-  );
-
-  await t.step(
     "keeps the pause if the source now keeps records longer",
     async () => {
       const [partition] = source.add("longer", batches(0, 2));
@@ -741,43 +475,6 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
-  await t.step("notes a group that is beyond the end", async () => {
-    source.add("beyond", batches(0, 3));
-    source.groups.set("beyond", new Map([["beyond/0", 5]]));
-    assert.match(
-      await run("beyond"),
-      /^can_switch\nbeyond: .*beyond the source's end in beyond\/0/,
-    );
-    source.groups.delete("beyond");
-  });
-
-  await t.step(
-    "never advises to delete state whose input the target has deleted",
-    async () => {
-      source.add("only-input", batches(0, 6));
-      const [state] = source.add("only-s-changelog", batches(0, 2));
-      source.groups.set("only", new Map([["only-input/0", 5]]));
-      await run("only-*", "release");
-      await client.produce(["a", "b", "c"], { log: "only-input" });
-      await write("only-s-changelog");
-      await client.groups.reset("only", { topics: ["only-input"], offset: 9 });
-      await client.trim({ log: "only-input", before: 9 });
-      source.groups.set("only", new Map([["only-input/0", 6]]));
-      state.batches.push(...batches(2, 3));
-      const result = await run("only-s-*");
-      assert.match(result, /^blocked\n.*only correct state/);
-      assert.doesNotMatch(result, /topics delete/);
-      state.batches.push(...batches(3, 9));
-      assert.doesNotMatch(await run("only-input"), /Copy those topics again/);
-      await client.groups.delete({ names: ["only"] });
-      assert.match(
-        await run("only-input"),
-        /^blocked\n.*only: It is at offset 6 .* before 9/s,
-      );
-      source.groups.delete("only");
-    },
-  );
-
   await t.step(
     "foresees that a size limit may delete compressed records",
     async () => {
@@ -790,76 +487,6 @@ Deno.test("ClusterCopy", async (t) => {
         problems.at(-1).message,
         /retention may delete records at once/,
       );
-    },
-  );
-
-  await t.step(
-    "blocks an application whose state the source has deleted",
-    async () => {
-      source.add("redo-input", batches(0, 6));
-      source.add("redo-s-changelog", batches(0, 2));
-      source.groups.set("redo", new Map([["redo-input/0", 6]]));
-      await run("redo-*", "release");
-      source.topics.delete("redo-s-changelog");
-      source.groups.set("redo", new Map([["redo-input/0", 0]]));
-      assert.match(
-        await run("redo-input"),
-        /^blocked\nredo: .*redo-s-changelog.*deleted/,
-      );
-      await client.topics.delete("redo-s-changelog");
-      assert.equal(await run("redo-input"), "can_switch");
-      source.groups.delete("redo");
-    },
-  );
-
-  await t.step(
-    "gives a state topic to the group with the longest name",
-    async () => {
-      source.add("short-input", batches(0, 6));
-      const [state] = source.add("short-v2-s-changelog", batches(0, 2));
-      for (const name of ["short", "short-v2"]) {
-        source.groups.set(name, new Map([["short-input/0", 6]]));
-      }
-      await run("short-*");
-      state.batches.push(...batches(2, 3));
-      const copy = await start("short-input");
-      assert.doesNotMatch(await advance(copy), /^short: /m);
-      const states = copy.listFindings().groups.map(({ name, state }) =>
-        `${name} ${state}`
-      );
-      assert.deepEqual(states, ["short current", "short-v2 behind"]);
-      const running = [{ name: "short", memberCount: 1, topics: [] }];
-      const groups = {
-        importOffsets: (request) => client.groups.importOffsets(request),
-        describe: (name) => client.groups.describe(name),
-        list: (filter) =>
-          filter.names?.join() === "short"
-            ? running
-            : client.groups.list(filter),
-      };
-      assert.match(
-        await advance(await start("short-v2-*", { groups })),
-        /^can_switch/,
-      );
-      for (const name of ["short", "short-v2"]) source.groups.delete(name);
-    },
-  );
-
-  await t.step(
-    "does not advise to reset a group in a partition with a conflict",
-    async () => {
-      const [partition] = source.add("rewind", batches(0, 3));
-      source.groups.set("rewind", new Map([["rewind/0", 3]]));
-      await run("rewind", "release");
-      await client.produce(Array(9).fill("own"), { log: "rewind" });
-      await client.groups.reset("rewind", { topics: ["rewind"], offset: 12 });
-      await client.trim({ log: "rewind", before: 8 });
-      partition.batches.push(...batches(3, 5));
-      source.groups.set("rewind", new Map([["rewind/0", 5]]));
-      const result = await run("rewind");
-      assert.match(result, /^blocked/);
-      assert.doesNotMatch(result, /It is at offset/);
-      source.groups.delete("rewind");
     },
   );
 
@@ -897,57 +524,6 @@ Deno.test("ClusterCopy", async (t) => {
       assert.match(await run("forgot"), /^can_switch\nforgot: It has moved/);
     },
   );
-
-  await t.step(
-    "keeps the state of an application that the source cannot rebuild",
-    async () => {
-      source.add("table-input", [storedBatch([record(0, "k", "v")])]);
-      source.configs.set("table-input", { "cleanup.policy": "compact" });
-      const [state] = source.add("table-s-changelog", batches(0, 2));
-      source.groups.set("table", new Map([["table-input/0", 1]]));
-      await run("table-*", "release");
-      await client.produce([{ key: "k", value: "own" }], {
-        log: "table-input",
-      });
-      await client.groups.reset("table", {
-        topics: ["table-input"],
-        offset: 2,
-      });
-      await write("table-s-changelog");
-      state.batches.push(...batches(2, 3));
-      const results = [await run("table-s-*")];
-      source.groups.delete("table");
-      results.push(await run("table-s-*"));
-      for (const result of results) {
-        assert.match(result, /^blocked\n.*only correct state/);
-        assert.doesNotMatch(result, /topics delete/);
-      }
-    },
-  );
-
-  await t.step("takes no reader of a changelog for its owner", async () => {
-    source.add("plain-db-changelog", batches(0, 9));
-    source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));
-    await run("plain-*", "release");
-    await client.groups.reset("plain", {
-      topics: ["plain-db-changelog"],
-      offset: 2,
-    });
-    assert.match(await run("plain-*"), /^can_switch\nplain: It has moved, but/);
-    source.groups.delete("plain");
-  });
-
-  await t.step("notes a streams group only with its topics", async () => {
-    for (const name of ["typed", "untyped"]) source.add(name, batches(0, 1));
-    source.groups.set("typed", new Map([["typed/0", 1]]));
-    source.groups.set("starting", new Map());
-    source.groupType = "streams";
-    const results = [await run("typed"), await run("untyped")];
-    source.groupType = "consumer";
-    for (const name of ["typed", "starting"]) source.groups.delete(name);
-    assert.match(results[0], /typed: .*group.protocol=classic/);
-    assert.equal(results[1], "can_switch");
-  });
 
   await t.step("blocks while a coordinator is missing", async () => {
     const [partition] = source.add("lost-groups", batches(0, 4));
@@ -1077,22 +653,6 @@ Deno.test("ClusterCopy", async (t) => {
     await run("half", "release");
     assert.equal(await pauseOf("half"), undefined);
     assert.equal(await pauseOf("half/1"), "confirmed");
-  });
-
-  await t.step("names a copied group that the source has deleted", async () => {
-    source.add("stale", batches(0, 3));
-    for (const name of ["kept", "dropped"]) {
-      source.groups.set(name, new Map([["stale/0", 2]]));
-    }
-    await run("stale");
-    source.groups.delete("dropped");
-    const copy = await start("stale");
-    await advance(copy);
-    await copy.findStaleGroups();
-    assert.match(
-      await advance(copy),
-      /^can_switch\ndropped: .*no longer shows.*$/,
-    );
   });
 
   await t.step(

@@ -1,0 +1,169 @@
+/** Tests what a copy reports about the positions of groups, with a model of Kafka as its source. */
+import assert from "node:assert/strict";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
+
+Deno.test("the positions of groups in a copy", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client, source, start, advance, run, write } = createFixture(cluster);
+
+  await t.step("names every reader that a new copy affects", async () => {
+    const [partition] = source.add("named", batches(0, 20));
+    source.groups.set("unmoved", new Map([["named/0", 4]]));
+    await run("named", "release");
+    await client.groups.reset("-x", { topics: ["named"], offset: 18 });
+    await client.queues.open({ topic: "named", queue: "jobs" });
+    partition.startOffset = 15;
+    partition.batches.push(...batches(20, 21));
+    await write("named");
+    const result = await run("named");
+    assert.match(result, /unread by (?=[^.]*unmoved)(?=[^.]*jobs)/);
+    assert.match(result, /reset --topic named --partition 0 --to 18 -- -x`/);
+    assert.match(result, /cursors and queues .* earliest/);
+
+    source.groups.delete("unmoved");
+    source.topics.get("named").id = "another";
+    assert.match(
+      await run("named"),
+      /recreated it.*unread by .*-x.* --to earliest -- -x`/,
+    );
+  });
+
+  await t.step(
+    "limits the resets of many groups, which may read on",
+    async () => {
+      const [partition] = source.add("many", batches(0, 5), batches(0, 7));
+      await run("many", "release");
+      for (let n = 0; n < 5; n++) {
+        await client.groups.reset(`many${n}`, { topics: ["many"], offset: 3 });
+      }
+      partition.batches.push(...batches(5, 6));
+      await write("many");
+      assert.match(
+        await run("many"),
+        /not beyond 5 in partition 0; 7 in partition 1$/,
+      );
+    },
+  );
+
+  await t.step(
+    "names a group in full, although its cursor has a hash",
+    async () => {
+      const [idle, moved] = ["idle", "moved"].map((it) => "注".repeat(30) + it);
+      const [partition] = source.add("long", batches(0, 5));
+      source.groups.set(idle, new Map([["long/0", 1]]));
+      const copy = await start("long");
+      await advance(copy);
+      await copy.findStaleGroups();
+      assert.deepEqual(copy.listFindings().problems, []);
+      await client.groups.reset(moved, { topics: ["long"], offset: 3 });
+      partition.batches.push(...batches(5, 6));
+      await write("long");
+      assert.match(await run("long"), RegExp(`reset '${moved}' `));
+      source.groups.delete(idle);
+    },
+  );
+
+  await t.step(
+    "notes the groups that will apply auto.offset.reset",
+    async () => {
+      const [first] = source.add("reset", batches(0, 9), batches(0, 2), []);
+      first.startOffset = 5;
+      source.groups.set("resets", new Map([["reset/0", 3]]));
+      assert.match(
+        await run("reset"),
+        /^can_switch\nresets: .* in reset\/0, reset\/1, /,
+      );
+      source.groups.delete("resets");
+    },
+  );
+
+  await t.step(
+    "blocks a group that has lost its offsets in another copied topic",
+    async () => {
+      for (const name of ["pair1", "pair2"]) source.add(name, batches(0, 5));
+      source.groups.set("pair", new Map([["pair1/0", 2], ["pair2/0", 2]]));
+      await run("pair*");
+      await client.groups.delete({ names: ["pair"] });
+      assert.match(
+        await run("pair1"),
+        /^blocked\n.*pair: The target lacks its offsets in pair2/s,
+      );
+      assert.match(await run("pair2"), /^can_switch/);
+      source.groups.delete("pair");
+    },
+  );
+
+  await t.step(
+    "blocks a group whose consumer has started without an offset",
+    async () => {
+      source.add("early", batches(0, 9));
+      await run("early");
+      source.groups.set("early", new Map([["early/0", 6]]));
+      const partitions = [{
+        memberId: "m",
+        committedOffset: undefined,
+        nextOffset: 9,
+      }];
+      const groups = {
+        importOffsets: (request) => client.groups.importOffsets(request),
+        list: (filter) =>
+          filter.names
+            ? [{ name: "early", memberCount: 1 }]
+            : client.groups.list(filter),
+        describe: () =>
+          Promise.resolve({ topics: [{ topic: "early", partitions }] }),
+      };
+      assert.match(
+        await advance(await start("early", { groups })),
+        /^blocked\nearly: .*without an offset.*groups reset early --topic early --partition 0 --to 6/,
+      );
+      assert.equal(await run("early"), "can_switch");
+      source.groups.delete("early");
+    },
+  );
+
+  await t.step("notes a group that is beyond the end", async () => {
+    source.add("beyond", batches(0, 3));
+    source.groups.set("beyond", new Map([["beyond/0", 5]]));
+    assert.match(
+      await run("beyond"),
+      /^can_switch\nbeyond: .*beyond the source's end in beyond\/0/,
+    );
+    source.groups.delete("beyond");
+  });
+
+  await t.step(
+    "does not advise to reset a group in a partition with a conflict",
+    async () => {
+      const [partition] = source.add("rewind", batches(0, 3));
+      source.groups.set("rewind", new Map([["rewind/0", 3]]));
+      await run("rewind", "release");
+      await client.produce(Array(9).fill("own"), { log: "rewind" });
+      await client.groups.reset("rewind", { topics: ["rewind"], offset: 12 });
+      await client.trim({ log: "rewind", before: 8 });
+      partition.batches.push(...batches(3, 5));
+      source.groups.set("rewind", new Map([["rewind/0", 5]]));
+      const result = await run("rewind");
+      assert.match(result, /^blocked/);
+      assert.doesNotMatch(result, /It is at offset/);
+      source.groups.delete("rewind");
+    },
+  );
+
+  await t.step("names a copied group that the source has deleted", async () => {
+    source.add("stale", batches(0, 3));
+    for (const name of ["kept", "dropped"]) {
+      source.groups.set(name, new Map([["stale/0", 2]]));
+    }
+    await run("stale");
+    source.groups.delete("dropped");
+    const copy = await start("stale");
+    await advance(copy);
+    await copy.findStaleGroups();
+    assert.match(
+      await advance(copy),
+      /^can_switch\ndropped: .*no longer shows.*$/,
+    );
+  });
+});

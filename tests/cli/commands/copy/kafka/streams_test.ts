@@ -1,0 +1,242 @@
+/** Tests the copy of Kafka Streams applications, with a model of Kafka as its source. */
+import assert from "node:assert/strict";
+import { record, storedBatch } from "../../../../support/kafka_source.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
+
+Deno.test("a copy of Streams applications", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client, source, start, advance, run, ends, write } = createFixture(
+    cluster,
+  );
+
+  await t.step(
+    "names the group in the remedy for a Streams topic",
+    async () => {
+      source.add("app-counts-changelog", batches(0, 2));
+      await cluster.create("app-counts-changelog", "own");
+      assert.match(await run("app-*"), /^blocked\n.*`proglog groups delete`/);
+    },
+  );
+
+  await t.step(
+    "resumes a killed copy of a repartition topic that was purged",
+    async () => {
+      const [partition] = source.add("killed-r-repartition", batches(0, 5));
+      await advance(await start("killed-*"));
+      partition.batches.push(...batches(5, 9));
+      partition.startOffset = 7;
+      assert.match(
+        await run("killed-*"),
+        /^can_switch\n.*deleted offsets 5 to 6/,
+      );
+    },
+  );
+
+  await t.step(
+    "restarts a Streams application that has run on both clusters",
+    async () => {
+      const [input] = source.add("both-input", batches(0, 10));
+      const [state] = source.add("both-s-changelog", batches(0, 2));
+      source.groups.set("both", new Map([["both-input/0", 2]]));
+      await run("both-*", "release");
+      await client.groups.reset("both", { topics: ["both-input"], offset: 5 });
+      assert.equal(await run("both-*"), "can_switch");
+      source.groups.set("both", new Map([["both-input/0", 8]]));
+      assert.match(
+        await run("both-input"),
+        /^blocked\n.*both: It is a Kafka Streams .*state directory/s,
+      );
+
+      for (const partition of [input, state]) {
+        partition.batches.push(...batches(partition.batches.length, 11));
+      }
+      await write("both-input");
+      await write("both-s-changelog");
+      const result = await run("both-*");
+      assert.match(result, /both-input: .*application both depends on these/);
+      assert.doesNotMatch(result, /reset both /);
+      source.groups.delete("both");
+    },
+  );
+
+  await t.step(
+    "moves a Streams application only with its current state and offsets",
+    async () => {
+      source.add("input", batches(0, 10));
+      const [state] = source.add("tally-s-changelog", batches(0, 2));
+      source.groups.set("tally", new Map([["input/0", 2]]));
+      source.groupState = "Stable";
+      const whileRunning = await run("tally-*");
+      source.groupState = "Empty";
+      assert.match(whileRunning, /^caught_up\ntally: .*still has members/);
+      state.batches.push(...batches(2, 4));
+      assert.match(
+        await run("input"),
+        /^blocked\n.*tally: .*or state in tally-s-changelog/s,
+      );
+      source.groups.set("tally", new Map([["input/0", 4]]));
+      assert.match(
+        await run("tally-*"),
+        /^blocked\n.*tally: .*or state in input/s,
+      );
+      for (const selection of ["input", "tally-*"]) {
+        assert.match(await run(selection), /^can_switch/);
+      }
+      source.groups.delete("tally");
+    },
+  );
+
+  await t.step(
+    "adds no state under an application that runs on the target",
+    async () => {
+      source.add("idle-s-changelog", batches(0, 3));
+      const running = [{
+        name: "idle",
+        memberCount: 1,
+        topics: [{ topic: "x" }],
+      }];
+      const groups = {
+        list: (filter) =>
+          filter.names?.includes("idle") ? running : client.groups.list(filter),
+      };
+      const copy = await start("idle-s-changelog", { groups });
+      assert.match(
+        await advance(copy),
+        /^blocked\n.*application idle runs on the target/,
+      );
+      assert.equal(await ends("idle-s-changelog"), "0-0");
+      assert.equal(await run("idle-s-changelog"), "can_switch");
+    },
+  );
+
+  await t.step(
+    "never advises to delete state whose input the target has deleted",
+    async () => {
+      source.add("only-input", batches(0, 6));
+      const [state] = source.add("only-s-changelog", batches(0, 2));
+      source.groups.set("only", new Map([["only-input/0", 5]]));
+      await run("only-*", "release");
+      await client.produce(["a", "b", "c"], { log: "only-input" });
+      await write("only-s-changelog");
+      await client.groups.reset("only", { topics: ["only-input"], offset: 9 });
+      await client.trim({ log: "only-input", before: 9 });
+      source.groups.set("only", new Map([["only-input/0", 6]]));
+      state.batches.push(...batches(2, 3));
+      const result = await run("only-s-*");
+      assert.match(result, /^blocked\n.*only correct state/);
+      assert.doesNotMatch(result, /topics delete/);
+      state.batches.push(...batches(3, 9));
+      assert.doesNotMatch(await run("only-input"), /Copy those topics again/);
+      await client.groups.delete({ names: ["only"] });
+      assert.match(
+        await run("only-input"),
+        /^blocked\n.*only: It is at offset 6 .* before 9/s,
+      );
+      source.groups.delete("only");
+    },
+  );
+
+  await t.step(
+    "blocks an application whose state the source has deleted",
+    async () => {
+      source.add("redo-input", batches(0, 6));
+      source.add("redo-s-changelog", batches(0, 2));
+      source.groups.set("redo", new Map([["redo-input/0", 6]]));
+      await run("redo-*", "release");
+      source.topics.delete("redo-s-changelog");
+      source.groups.set("redo", new Map([["redo-input/0", 0]]));
+      assert.match(
+        await run("redo-input"),
+        /^blocked\nredo: .*redo-s-changelog.*deleted/,
+      );
+      await client.topics.delete("redo-s-changelog");
+      assert.equal(await run("redo-input"), "can_switch");
+      source.groups.delete("redo");
+    },
+  );
+
+  await t.step(
+    "gives a state topic to the group with the longest name",
+    async () => {
+      source.add("short-input", batches(0, 6));
+      const [state] = source.add("short-v2-s-changelog", batches(0, 2));
+      for (const name of ["short", "short-v2"]) {
+        source.groups.set(name, new Map([["short-input/0", 6]]));
+      }
+      await run("short-*");
+      state.batches.push(...batches(2, 3));
+      const copy = await start("short-input");
+      assert.doesNotMatch(await advance(copy), /^short: /m);
+      const states = copy.listFindings().groups.map(({ name, state }) =>
+        `${name} ${state}`
+      );
+      assert.deepEqual(states, ["short current", "short-v2 behind"]);
+      const running = [{ name: "short", memberCount: 1, topics: [] }];
+      const groups = {
+        importOffsets: (request) => client.groups.importOffsets(request),
+        describe: (name) => client.groups.describe(name),
+        list: (filter) =>
+          filter.names?.join() === "short"
+            ? running
+            : client.groups.list(filter),
+      };
+      assert.match(
+        await advance(await start("short-v2-*", { groups })),
+        /^can_switch/,
+      );
+      for (const name of ["short", "short-v2"]) source.groups.delete(name);
+    },
+  );
+
+  await t.step(
+    "keeps the state of an application that the source cannot rebuild",
+    async () => {
+      source.add("table-input", [storedBatch([record(0, "k", "v")])]);
+      source.configs.set("table-input", { "cleanup.policy": "compact" });
+      const [state] = source.add("table-s-changelog", batches(0, 2));
+      source.groups.set("table", new Map([["table-input/0", 1]]));
+      await run("table-*", "release");
+      await client.produce([{ key: "k", value: "own" }], {
+        log: "table-input",
+      });
+      await client.groups.reset("table", {
+        topics: ["table-input"],
+        offset: 2,
+      });
+      await write("table-s-changelog");
+      state.batches.push(...batches(2, 3));
+      const results = [await run("table-s-*")];
+      source.groups.delete("table");
+      results.push(await run("table-s-*"));
+      for (const result of results) {
+        assert.match(result, /^blocked\n.*only correct state/);
+        assert.doesNotMatch(result, /topics delete/);
+      }
+    },
+  );
+
+  await t.step("takes no reader of a changelog for its owner", async () => {
+    source.add("plain-db-changelog", batches(0, 9));
+    source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));
+    await run("plain-*", "release");
+    await client.groups.reset("plain", {
+      topics: ["plain-db-changelog"],
+      offset: 2,
+    });
+    assert.match(await run("plain-*"), /^can_switch\nplain: It has moved, but/);
+    source.groups.delete("plain");
+  });
+
+  await t.step("notes a streams group only with its topics", async () => {
+    for (const name of ["typed", "untyped"]) source.add(name, batches(0, 1));
+    source.groups.set("typed", new Map([["typed/0", 1]]));
+    source.groups.set("starting", new Map());
+    source.groupType = "streams";
+    const results = [await run("typed"), await run("untyped")];
+    source.groupType = "consumer";
+    for (const name of ["typed", "starting"]) source.groups.delete(name);
+    assert.match(results[0], /typed: .*group.protocol=classic/);
+    assert.equal(results[1], "can_switch");
+  });
+});

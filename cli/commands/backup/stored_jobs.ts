@@ -2,7 +2,6 @@
  * Reads the jobs in the stores of a backup's queues (net/service/queues/store), for a
  * restore of single logs. A queue's `finished` has their offsets, although they are open.
  */
-import { varint } from "../../../core/bytes/layout.ts";
 import type { BackupBatch } from "../../../core/cluster/backup/backup_codec.ts";
 import { storeName } from "../../../core/cluster/logs/ledger_names.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
@@ -20,6 +19,8 @@ import { decodeValue } from "../../../net/service/queues/store/job_store.ts";
 import {
   DEAD_JOB,
   KEY_KINDS,
+  LINK,
+  type Link,
   STORED_JOB,
 } from "../../../net/service/queues/store/store_format.ts";
 import type { ImportedJob } from "../../../net/service/queues/setup/store_import.ts";
@@ -108,7 +109,7 @@ function applyBatch(values: StoreValues, { records }: BackupBatch): void {
 function listJobs(queue: QueueState, values: StoreValues): ImportedJob[] {
   const jobs = new Map<number, ImportedJob>();
   const deadJobs: ImportedJob[] = [];
-  const links: { readonly link: number; readonly offset: number }[] = [];
+  const links: (Link & { readonly number: number })[] = [];
   for (const [key, value] of values) {
     if (key.startsWith(KEY_KINDS.job)) {
       const job = decodeOpenJob(queue, value);
@@ -126,12 +127,16 @@ function listJobs(queue: QueueState, values: StoreValues): ImportedJob[] {
         isDead: true,
       });
     } else if (key.startsWith(KEY_KINDS.link)) {
-      const link = Number.parseInt(key.slice(KEY_KINDS.link.length));
-      links.push({ link, offset: decodeValue(varint, value) });
+      const number = Number.parseInt(key.slice(KEY_KINDS.link.length));
+      links.push({ number, ...decodeValue(LINK, value) });
     }
   }
-  links.sort((a, b) => a.link - b.link);
-  const chained = new Set(links.map(({ offset }) => offset));
+  const chained = new Set(
+    links
+      .filter((it) => jobs.get(it.offset)?.appendTimeMs === it.appendTimeMs)
+      .sort((a, b) => a.number - b.number)
+      .map(({ offset }) => offset),
+  );
   const order = new Set([
     ...queue.store.returned.keys(),
     ...jobs.keys().filter((offset) => !chained.has(offset)),

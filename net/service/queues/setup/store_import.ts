@@ -79,7 +79,7 @@ async function addWaitingJob(
   if (key !== undefined && write.store.queue.isByKey) {
     if (await chains.load(key) !== undefined) {
       write.add({ ...job, key, state: "blocked" });
-      return chains.append(key, job.offset);
+      return chains.append(key, job);
     }
     chains.prepend(key, job.offset, []);
   }

@@ -60,7 +60,7 @@ async function chainWaitingJobs(
     if (chain === undefined) chains.prepend(job.key!, job.offset, []);
     else if (chain.guard !== job.offset) {
       write.update(job, { ...job, state: "blocked" });
-      chains.append(job.key!, job.offset);
+      chains.append(job.key!, job);
     }
   }
   return next;
@@ -97,7 +97,7 @@ async function chainReturnedJobs(
     if (chain === undefined) chains.prepend(job.key, offset, []);
     else {
       write.park({ ...job, ...failure, state: "blocked" });
-      chains.append(job.key, offset);
+      chains.append(job.key, job);
     }
   }
   write.summary.hasUnchainedJobs = false;

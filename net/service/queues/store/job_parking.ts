@@ -123,7 +123,7 @@ export class JobParking {
         content && write.fits(content.record.length) && !isPinned(offset)
       ) {
         if (this.#store(draft, job, { ...content, state: "blocked" })) {
-          chains.append(key, offset);
+          chains.append(key, { offset, appendTimeMs: content.appendTimeMs });
         }
       } else stalledKeys.add(key);
     }
@@ -194,7 +194,7 @@ export class JobParking {
       const attempts = job.storedAttempts;
       write.countWaiting({ ...job, state: "blocked", attempts });
     }
-    chains.prepend(first.key!, first.offset, known.map(({ offset }) => offset));
+    chains.prepend(first.key!, first.offset, known);
     this.isCreatingChain = true;
     return followers.map(({ offset }) => offset);
   }

@@ -7,10 +7,18 @@
  * Invariants:
  * 1. While a key has a chain, a new job of that key joins its end.
  * 2. The row of a guard that has ended stays in `returned` until its chain has advanced.
- * 3. A link may be stale, because its job can be canceled. The job's entry decides.
+ * 3. A link may be stale, because its job can end while it waits. The job's entry decides.
+ *    A stale link stays stale if the job is retried, because it has the former append time.
  */
-import { varint } from "../../../../core/bytes/layout.ts";
-import { CHAIN, type Chain, toChainKey, toLinkKey } from "./store_format.ts";
+import {
+  CHAIN,
+  type Chain,
+  LINK,
+  type Link,
+  type PlacedJob,
+  toChainKey,
+  toLinkKey,
+} from "./store_format.ts";
 import type { StoreWrite } from "./store_write.ts";
 
 /** The number of a new chain's first link. It leaves room for links at the front. */
@@ -59,19 +67,19 @@ export class KeyChains {
   }
 
   /** Adds a job to the end of an existing chain. */
-  append(key: string, offset: number): void {
+  append(key: string, job: Link): void {
     const chain = this.#chains.get(key)!;
-    this.#write.put(toLinkKey(key, chain.endLink), varint, offset);
+    this.#write.put(toLinkKey(key, chain.endLink), LINK, job);
     this.#set(key, { ...chain, endLink: chain.endLink + 1 });
   }
 
   /** Sets the guard of a chain, which may be new, and adds jobs to its front. */
-  prepend(key: string, guard: number, offsets: readonly number[]): void {
+  prepend(key: string, guard: number, jobs: readonly Link[]): void {
     const { firstLink: endOfNew = INITIAL_LINK, endLink = INITIAL_LINK } =
       this.#chains.get(key) ?? {};
-    const firstLink = endOfNew - offsets.length;
-    for (const [index, offset] of offsets.entries()) {
-      this.#write.put(toLinkKey(key, firstLink + index), varint, offset);
+    const firstLink = endOfNew - jobs.length;
+    for (const [index, job] of jobs.entries()) {
+      this.#write.put(toLinkKey(key, firstLink + index), LINK, job);
     }
     this.#set(key, { guard, firstLink, endLink });
   }
@@ -82,20 +90,17 @@ export class KeyChains {
    */
   async advance(key: string, countMax: number): Promise<boolean> {
     const write = this.#write;
-    const { store, signal } = write;
     const chain = { ...this.#chains.get(key)! };
     const taken = new Set<number>();
     while (chain.firstLink < chain.endLink) {
       if (taken.size === countMax || write.isFull) break;
       const linkKey = toLinkKey(key, chain.firstLink++);
-      const offset = await store.find(linkKey, varint, signal);
+      const job = await this.#findLinkedJob(linkKey);
       write.delete(linkKey);
-      if (offset === undefined || taken.has(offset)) continue;
-      const job = await store.findWaiting(offset, signal);
-      if (job?.state !== "blocked") continue;
+      if (job === undefined || taken.has(job.offset)) continue;
       write.takeBack(job);
-      taken.add(offset);
-      chain.guard = offset;
+      taken.add(job.offset);
+      chain.guard = job.offset;
     }
     const isEmpty = chain.firstLink === chain.endLink;
     this.#set(key, isEmpty ? undefined : chain);
@@ -108,17 +113,13 @@ export class KeyChains {
    */
   async dissolve(key: string): Promise<boolean> {
     const write = this.#write;
-    const { store, signal } = write;
     const chain = { ...this.#chains.get(key)! };
     const released = new Set<number>();
     write.summary.hasUnchainedJobs = true;
     while (chain.firstLink < chain.endLink && !write.isFull) {
       const linkKey = toLinkKey(key, chain.firstLink);
-      const offset = await store.find(linkKey, varint, signal);
-      const job = offset === undefined || released.has(offset)
-        ? undefined
-        : await store.findWaiting(offset, signal);
-      if (job?.state === "blocked") {
+      const job = await this.#findLinkedJob(linkKey);
+      if (job !== undefined && !released.has(job.offset)) {
         if (!write.fits(job.record.length)) break;
         const state = job.attempts > 0 ? "retrying" : "delayed";
         const dueMs = Math.max(job.dueMs, job.appendTimeMs);
@@ -153,6 +154,17 @@ export class KeyChains {
         cache.set(key, chain);
       }
     }
+  }
+
+  /** Returns the job of a link, or undefined if the link is stale. */
+  async #findLinkedJob(linkKey: string): Promise<PlacedJob | undefined> {
+    const { store, signal } = this.#write;
+    const link = await store.find(linkKey, LINK, signal);
+    if (link === undefined) return undefined;
+    const job = await store.findWaiting(link.offset, signal);
+    const isCurrent = job?.state === "blocked" &&
+      job.appendTimeMs === link.appendTimeMs;
+    return isCurrent ? job : undefined;
   }
 
   #set(key: string, chain: Chain | undefined): void {

@@ -6,7 +6,7 @@
  *   dOFFSET     a dead job of a share group, whose record stays in the queue's log
  *   tRUN PAGE   a page of timers (timers.ts)
  *   kKEY        the chain of a key (key_chains.ts)
- *   qLINK KEY   the offset of one job in that chain
+ *   qLINK KEY   one job in that chain
  */
 import {
   enumeration,
@@ -102,6 +102,16 @@ export const CHAIN = struct({
 
 /** The jobs of one key that wait in the store for an earlier one. */
 export type Chain = ValueOf<typeof CHAIN>;
+
+/** The layout of a link of a chain. */
+export const LINK = struct({
+  offset: varint,
+  /** The append time in the job's entry. The retry of a dead job changes it. */
+  appendTimeMs: varint,
+});
+
+/** The place of one job in a chain. */
+export type Link = ValueOf<typeof LINK>;
 
 /** Returns the key of a job. */
 export function toJobKey(offset: number): string {

@@ -271,3 +271,27 @@ Deno.test("a page of a listing ends after its time, and the next ones have the o
     const jobs = client.queues.jobs({ ...QUEUE, state: "dead" });
     assert.deepEqual(await Array.fromAsync(jobs, ({ id }) => id), ids);
   }));
+
+Deno.test("a job that died while blocked in the store is retried at the end of its key", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs", { byKey: true });
+    const order = [];
+    const worker = queue.work((job) => {
+      if (job.id === "guard") return job.postpone({ afterMs: DAY_MS });
+      order.push(job.id);
+    });
+    const add = async (id) => {
+      await queue.add(id, { id, key: "k" });
+      await fixture.sleep(3_000);
+    };
+    await add("guard");
+    await add("retried");
+    await client.queues.discardJobs({ ...QUEUE, ids: ["retried"] });
+    await add("earlier");
+    assert.equal(await queue.retry("retried"), true);
+    await fixture.sleep(3_000);
+    await queue.cancel("guard");
+    await fixture.sleep(5_000);
+    await worker.close();
+    assert.deepEqual(order, ["earlier", "retried"]);
+  }));

@@ -13,6 +13,7 @@ import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { QUEUE_RESULT_TTL_MAX_MS } from "../../../core/limits.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import { JobStore } from "./store/job_store.ts";
@@ -108,9 +109,10 @@ export class StoreSweeper {
   }
 
   async #expireDeadJobs(state: QueueState): Promise<void> {
-    const { replica, consumers: { queues }, clock } = this.#raftGroup;
+    const { replica, consumers: { queues } } = this.#raftGroup;
     const lowestOffset = replica.logs.startOffset(state.logId) ?? 0;
-    const [deadCount, nowMs] = [state.store.summary.dead, clock.wallMs()];
+    const deadCount = state.store.summary.dead;
+    const nowMs = replica.expiryClock.nowMs(QUEUE_RESULT_TTL_MAX_MS);
     const last = this.#examinations.get(state);
     const isExamined = last?.lowestOffset === lowestOffset &&
       last.deadCount === deadCount && nowMs < last.expiryMs;

@@ -190,6 +190,7 @@ export class LeaderQueue {
     this.#outcomeWriter = new OutcomeWriter({
       ...base,
       amend: (outcome) => this.superseded.amend(outcome),
+      hasEntries: (outcomes) => resultWriter.hasEntries(outcomes),
       store: (outcomes) => resultWriter.store(outcomes),
       commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
       onCommitted: (outcomes) => this.#apply(outcomes),

@@ -19,7 +19,7 @@ const EDITS = {
     replace: "true ? run() :",
   },
   complete_a_job_without_its_result: {
-    file: "net/service/queues/outcomes/outcome_writer.ts",
+    file: "net/service/queues/outcomes/result_writer.ts",
     find: "return result !== undefined || kind",
     replace: "return kind",
   },

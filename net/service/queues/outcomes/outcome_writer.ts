@@ -48,6 +48,8 @@ export interface OutcomeWriterOptions {
   readonly clock: Clock;
   /** Returns the outcome to commit in place of one that is written. */
   readonly amend: (outcome: JobOutcome) => JobOutcome;
+  /** Reports whether a batch may have ledger entries. */
+  readonly hasEntries: (outcomes: readonly JobOutcome[]) => boolean;
   /** Stores the ledger entries of a batch, and returns its effective outcomes. */
   readonly store: (
     outcomes: readonly JobOutcome[],
@@ -141,7 +143,7 @@ export class OutcomeWriter {
   }
 
   async #commit(batch: readonly JobOutcome[]): Promise<readonly Outcome[]> {
-    const outcomes = batch.some(hasEntry)
+    const outcomes = this.#options.hasEntries(batch)
       ? await this.#options.store(batch)
       : batch;
     const rest = outcomes.filter(({ isStored }) => !isStored);
@@ -192,12 +194,6 @@ function truncate(text: string, bytesMax: number): string {
   if (3 * text.length <= bytesMax) return text;
   const bytes = new Uint8Array(bytesMax);
   return text.slice(0, new TextEncoder().encodeInto(text, bytes).read);
-}
-
-/** Reports whether an outcome has a ledger entry. That of a dead job keeps its ID known. */
-export function hasEntry(outcome: JobOutcome): boolean {
-  const { kind, result, isCanceled, isFailure } = outcome;
-  return result !== undefined || kind === "dead" || !!isCanceled || !!isFailure;
 }
 
 function createHandledDeferred(): PromiseWithResolvers<void> {

@@ -32,7 +32,7 @@ import {
   locateLog,
 } from "./job_entries.ts";
 import { queueChangedError } from "../store/store_writer.ts";
-import { hasEntry, type JobOutcome, truncateReason } from "./outcome_writer.ts";
+import { type JobOutcome, truncateReason } from "./outcome_writer.ts";
 
 /** The size of the entries at which a write is full. */
 const WRITE_THRESHOLD_BYTES = 1024 * 1024;
@@ -57,10 +57,17 @@ export class ResultWriter {
     this.#options = options;
   }
 
+  /** Reports whether a batch may have entries. */
+  hasEntries(batch: readonly JobOutcome[]): boolean {
+    return batch.some(hasEntry) || !this.#listLastFailures(batch).next().done;
+  }
+
   /** Stores the entries of a batch, and returns its effective outcomes. */
   async store(batch: readonly JobOutcome[]): Promise<readonly JobOutcome[]> {
     const outcomes = await this.prepare(batch);
-    let pending = this.#hasLedger ? this.#selectEntries(outcomes) : [];
+    let pending = this.#hasLedger
+      ? [...this.#listLastFailures(outcomes), ...this.#selectEntries(outcomes)]
+      : [];
     while (pending.length > 0) pending = await this.#writeFirst(pending);
     return outcomes;
   }
@@ -114,8 +121,29 @@ export class ResultWriter {
   }
 
   /**
-   * Whether a failure without a stack gets an entry. In a share group it does not, because
-   * members release whole batches, and an entry for each record would be too costly.
+   * Yields the last failure of each job of a share group that succeeds, because the queue
+   * then forgets its attempts. A topic without a ledger has no job IDs, and gets no entries.
+   */
+  *#listLastFailures(outcomes: readonly JobOutcome[]): Generator<JobOutcome> {
+    const { replica, state } = this.#options;
+    if (state.failed.size === 0 || !isShareQueue(replica, state)) return;
+    if (!this.#hasLedger) return;
+    for (const outcome of outcomes) {
+      if (outcome.kind !== "done" || hasEntry(outcome)) continue;
+      const end = outcome.offset + outcome.count;
+      const offsets = outcome.count > state.failed.size
+        ? state.failed.keys().filter((it) => it >= outcome.offset && it < end)
+        : Array.from({ length: outcome.count }, (_, n) => outcome.offset + n);
+      for (const offset of offsets) {
+        const failure = state.failed.get(offset);
+        if (failure?.attempts) yield { ...failure, kind: "retry", offset };
+      }
+    }
+  }
+
+  /**
+   * Whether a failure without a stack gets an entry at once. In a share group it does not,
+   * because members release whole batches, and an entry for each release would be too costly.
    */
   get #keepsFailures(): boolean {
     const { replica, state } = this.#options;
@@ -215,4 +243,10 @@ export class ResultWriter {
     const failure = { attempts, reason, stack, isDead, ttlMs };
     return createFailureEntry(replica, job, failure);
   }
+}
+
+/** Reports whether an outcome has a ledger entry. That of a dead job keeps its ID known. */
+function hasEntry(outcome: JobOutcome): boolean {
+  const { kind, result, isCanceled, isFailure } = outcome;
+  return result !== undefined || kind === "dead" || !!isCanceled || !!isFailure;
 }

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { withNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
 import { SHARE_FETCH } from "../../../../net/protocol/kafka/messages/share_records.ts";
 import { encodeBatch } from "../../../../net/protocol/kafka/records/encode_batch.ts";
 import { JobState } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
@@ -240,12 +241,44 @@ testSingle(
     assert.equal(kept.state, JobState.DEAD);
     assert.equal(new TextDecoder().decode(kept.record.value), "v3");
     assert.equal((await change("retryJobs", [3])).changed.length, 1);
-    time.stepWallClock(31 * 86_400_000);
+    time.stepWallClock(31 * DAY_MS);
+    await time.run(20_000);
+    assert.deepEqual(
+      await listDead(),
+      [0, 4],
+      "a jump of the clock is ignored",
+    );
+    group.replica.expiryClock.nowMs = () => time.wallMs();
     await time.until(() => getQueue(broker).store.summary.dead === 1, 60_000);
     assert.deepEqual(await listDead(), [4]);
     sweeper.stop();
     assert.equal(group.replica.logs.findId("a.dead"), undefined);
     assert.equal(broker.node.replica.findLog("a").endOffset, 5);
+  },
+);
+
+testSingle(
+  "a job that succeeds at a later delivery keeps its attempts",
+  async (broker) => {
+    const [x] = await setUp(broker, 3);
+    // A topic has a ledger once one of its jobs has an ID.
+    const { ledgers, replica } = broker.group;
+    await broker.settled(ledgers.create(replica.logs.findId("a")));
+    for (const released of [[1, 2], [2, 2]]) {
+      await poll(x, 5_000);
+      const accepted = released[0] - 1;
+      const acks = [[accepted, accepted, ACCEPT], [...released, RELEASE]];
+      assert.equal(await x.acknowledge(acks), 0);
+    }
+    await poll(x, 5_000);
+    assert.equal(await x.acknowledge([[2, 2, ACCEPT]]), 0);
+    for (const offset of [0, 1, 2]) {
+      const request = { ...QUEUE, offset, id: "", waitMs: 0 };
+      const job = await broker.settled(
+        broker.service.queues.getJob(call, request),
+      );
+      assert.deepEqual([job.state, job.attempts], [JobState.DONE, offset]);
+    }
   },
 );
 

@@ -225,6 +225,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "To run a second agent on this machine, add --data-dir DIR --node-name NAME FLAGS",
   listen:
     "Stop the process that uses it, or choose another address with --rpc-port, --bind-addr, --http-addr or --kafka-addr",
+  listen_name:
+    "The host name does not resolve. Use a name or an address of this machine, or 0.0.0.0 for all of its addresses",
   long_line: "Split the line, or set another record delimiter with --delimiter",
   log_files:
     "Keep the files, and start this node with an empty directory if the other nodes have the records",

@@ -121,6 +121,13 @@ testWith(
               ),
               /behind NAT/,
             );
+            assert.match(
+              await failure(
+                "log1",
+                "proglog agent --data-dir second --bind-addr 127.0.0.1:8411 --rpc-port 8410 --kafka-addr unknown-host:9092",
+              ),
+              /The host name does not resolve/,
+            );
             await copyCertificates("log2");
             assert.match(
               await failure("log2", JOIN),

@@ -65,6 +65,9 @@ export function withStartHint(error: unknown, options: AgentOptions): unknown {
   if (/^(EADDRNOTAVAIL|EINVAL)$/.test(systemCode)) {
     return withDetails({ kind: "foreign_address" });
   }
+  if (/^(ENOTFOUND|EAI_)/.test(systemCode)) {
+    return withDetails({ kind: "listen_name" });
+  }
   if (options.joinSeeds.length === 0) return error;
   // A joining node needs its own hint: the usual one, to run `certs init`,
   // would create a CA that the cluster does not trust.

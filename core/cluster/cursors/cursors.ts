@@ -53,7 +53,7 @@ export interface CursorState extends CursorRef {
    * protects from retention, or 0 for none.
    */
   readonly holdBytesMax: number;
-  /** Time at which the cursor was created. */
+  /** Time at which the cursor was created. It can be 0 in a consumer group (consumer_groups.ts). */
   readonly createdMs: number;
   /** Certificate subject of the creator, or empty if unknown. */
   readonly createdBy: string;
@@ -287,7 +287,7 @@ export class Cursors implements TableSection {
    * necessary. If the cursor is leased, a new epoch fences the holder.
    */
   commitForGroup(
-    target: CursorRef & { readonly offset: number; readonly createdBy: string },
+    target: CursorRef & Pick<CursorState, "offset" | "createdBy" | "createdMs">,
     entry: CommittedEntry,
   ): CommandResult {
     if (this.get(target) === undefined) {
@@ -300,6 +300,7 @@ export class Cursors implements TableSection {
     this.#set({
       ...cursor,
       offset: target.offset,
+      createdMs: target.createdMs,
       epoch: cursor.holder === ""
         ? cursor.epoch
         : this.#getRestoredEpochMax() + entry.index,

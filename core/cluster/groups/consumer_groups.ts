@@ -10,6 +10,8 @@
  * 3. A generation changes in one step, however many entries carry it.
  * 4. An import changes only an unused offset, and every other write makes it used.
  * 5. A share group has no offsets, never expires, and keeps its type until its deletion.
+ * 6. From feature level 15, a cursor that a member's commit creates has no creation time
+ *    until a commit to the empty group, such as a reset, gives it one.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { concatBytes } from "../../bytes/bytes.ts";
@@ -204,6 +206,16 @@ export class ConsumerGroups implements TableSection, CursorObserver {
       this.#parts.transactions.hasPendingOffset(id, logId);
   }
 
+  /**
+   * Reports whether a member chose where an offset starts, as `auto.offset.reset` does, and
+   * nothing has reset it since (invariant 6).
+   */
+  isSelfStarted({ cursorName: name }: GroupIdentity, logId: LogId): boolean {
+    const cursor = this.#parts.cursors.get({ logId, name });
+    return cursor?.createdMs === 0 && cursor.committedMs !== 0 &&
+      cursor.epoch === 0;
+  }
+
   /** Reports whether an import skips all offsets of a group, as below feature level 15. */
   isClosedToImports(groupId: string): boolean {
     return this.#parts.features.level < FEATURES.importsByOffset.level &&
@@ -307,7 +319,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
   ): CommandResult {
     const codes = commits.flatMap(({ group, offsets }) =>
       offsets.map((offset) =>
-        OFFSET_RESULTS.indexOf(this.#commit(group, offset, entry))
+        OFFSET_RESULTS.indexOf(this.#commit(group, offset, entry, "commit"))
       )
     );
     return { ok: true, response: Uint8Array.from(codes) };
@@ -324,7 +336,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
         const cursor = { logId: offset.logId, name: group.cursorName };
         const result = isClosed || this.isOffsetUsed(group, offset.logId)
           ? "group_taken"
-          : this.#commit(group, offset, entry);
+          : this.#commit(group, offset, entry, "import");
         if (result === "done") {
           this.#parts.cursors.overwrite(cursor, { committedMs: 0 });
         }
@@ -339,6 +351,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     identity: GroupIdentity,
     { logId, offset, metadata }: CommittedOffset,
     entry: CommittedEntry,
+    origin: "commit" | "import",
   ): OffsetResult {
     const { id, cursorName: name, owner } = identity;
     if (this.#isTaken(identity)) return "group_taken";
@@ -352,7 +365,19 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     const growth = { groups: existing ? 0 : 1, bytes };
     if (this.#quota.check(owner, growth) !== undefined) return "limit_reached";
     const position = offset < 0 ? log.startOffset : offset;
-    const cursor = { logId, name, offset: position, createdBy: owner };
+    const isByMember = origin === "commit" && existing !== undefined &&
+      hasMembers(existing);
+    const createdMs = this.#getCreatedMs({ logId, name }, {
+      isByMember,
+      entry,
+    });
+    const cursor = {
+      logId,
+      name,
+      offset: position,
+      createdBy: owner,
+      createdMs,
+    };
     if (!this.#parts.cursors.commitForGroup(cursor, entry).ok) {
       return "limit_reached";
     }
@@ -360,6 +385,22 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     this.#setDetails(group, logId, details);
     group.activeMs = entry.appendTimeMs;
     return "done";
+  }
+
+  /** Returns the creation time that a cursor has after a commit (invariant 6). */
+  #getCreatedMs(
+    ref: CursorRef,
+    { isByMember, entry }: {
+      readonly isByMember: boolean;
+      readonly entry: CommittedEntry;
+    },
+  ): number {
+    const { cursors, features } = this.#parts;
+    const createdMs = cursors.get(ref)?.createdMs;
+    if (features.level < FEATURES.importsByOffset.level) {
+      return createdMs ?? entry.appendTimeMs;
+    }
+    return isByMember ? createdMs ?? 0 : createdMs || entry.appendTimeMs;
   }
 
   /**

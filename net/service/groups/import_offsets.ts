@@ -91,12 +91,16 @@ async function importGroup(
     isMovedBehind ||= old !== undefined && old.offset < offset;
     if (old === undefined && isClosed) failure ??= lacksLevelError();
   }
+  const isPassed = ({ logId, offset }: CommittedOffset): boolean =>
+    groups.isSelfStarted(identify(), logId) &&
+    (groups.getOffset(groupId, logId)?.offset ?? offset) > offset;
   return {
     isUsed: groups.isUsed(groupId),
     wasBehind,
     isMovedBehind,
     error: isProglogError(failure) ? failure.message : failure ?? "",
     isMoved: checked.map((offset) => offset !== undefined && hasMoved(offset)),
+    isPassed: checked.map((offset) => offset !== undefined && isPassed(offset)),
   };
 }
 

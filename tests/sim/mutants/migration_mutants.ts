@@ -3,6 +3,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const GENERATED_TEST = "tests/cli/commands/copy/kafka/migration_test.ts";
 const COPY_TEST = "tests/cli/commands/copy/kafka/cluster_copy_test.ts";
+const GROUPS_TEST = "tests/cli/commands/copy/kafka/groups_test.ts";
 const PARTITION = "cli/commands/copy/kafka/partition_copy.ts";
 const TOPIC = "cli/commands/copy/kafka/topic_copy.ts";
 
@@ -11,6 +12,11 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     file: "net/service/groups/import_offsets.ts",
     find: "isClosed || groups.isOffsetUsed(identify(), logId);",
     replace: "isClosed || groups.isUsed(groupId);",
+  }),
+  mutant("accept_a_start_that_a_consumer_chose", GROUPS_TEST, {
+    file: "net/service/groups/import_offsets.ts",
+    find: "groups.isSelfStarted(identify(), logId) &&",
+    replace: "false &&",
   }),
   mutant("mirror_the_source_after_the_verdict", GENERATED_TEST, {
     file: TOPIC,

@@ -7,26 +7,18 @@ import { readPositions } from "./readers.ts";
 import { type SourceGroup, toKey } from "./source_groups.ts";
 import { listPossibleOwners, type StateOwners } from "./state_owners.ts";
 
-/** The use that a group has made of the target without the copy's offsets. */
-export interface EarlyUse {
-  /** Whether something other than a copy has created the group, which then has an owner. */
-  readonly isForeign: boolean;
-  /**
-   * The partitions that a member reads without an offset, and that have records after the
-   * group's offset on the source. They are named as in `toKey`.
-   */
-  readonly partitions: ReadonlySet<string>;
-}
-
-/** Returns the early use of those groups that exist on the target, by name. */
+/**
+ * Returns, for each group, the partitions that a member reads on the target without an offset,
+ * and that have records after the group's offset on the source. They are named as in `toKey`.
+ */
 export async function findEarlyUse(
   target: ProglogClient,
   groups: readonly Pick<SourceGroup, "name" | "offsets">[],
-): Promise<Map<string, EarlyUse>> {
-  const uses = new Map<string, EarlyUse>();
+): Promise<Map<string, Set<string>>> {
+  const uses = new Map<string, Set<string>>();
   const byName = new Map(groups.map(({ name, offsets }) => [name, offsets]));
   for await (
-    const { name, memberCount, owner } of target.groups.list({
+    const { name, memberCount } of target.groups.list({
       names: [...byName.keys()],
     })
   ) {
@@ -38,10 +30,7 @@ export async function findEarlyUse(
         found.committedOffset === undefined &&
         offset >= 0 && offset < found.nextOffset;
     });
-    uses.set(name, {
-      isForeign: Boolean(owner),
-      partitions: new Set(offsets.map(toKey)),
-    });
+    uses.set(name, new Set(offsets.map(toKey)));
   }
   return uses;
 }

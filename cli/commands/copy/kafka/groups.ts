@@ -10,6 +10,7 @@
  *    early repeats records, and skips none.
  * 2. The result is complete only if the target has an offset wherever the source has one,
  *    and the records from each offset on that has not moved.
+ *    No consumer may have passed the source's offset from a start of its own choice.
  * 3. It is complete for the state topics of a Streams application only if that has stopped.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
@@ -93,8 +94,6 @@ interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
   readonly planned: readonly PlannedOffset[];
   /** Whether it is a Streams application with state. */
   readonly hasState: boolean;
-  /** Whether something other than a copy has created it on the target. */
-  readonly isForeign: boolean;
   /** The selected topics that hold its state. */
   readonly stateTopics: readonly string[];
   /** The partitions with records in which it has no offset, or one before the source's start. */
@@ -104,6 +103,8 @@ interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
 /** The target's response for one group. */
 interface Outcome {
   readonly moved: ReadonlySet<PlannedOffset>;
+  /** The offsets that a consumer has passed after it started without a copied one. */
+  readonly passed?: readonly PlannedOffset[];
   readonly wasBehind: boolean;
   readonly error: string;
 }
@@ -262,7 +263,7 @@ async function planOffsets(
     ]);
     const planned = group.offsets.filter(isSelected)
       .map((item) => {
-        const isEarly = early.get(group.name)?.partitions.has(toKey(item)) ??
+        const isEarly = early.get(group.name)?.has(toKey(item)) ??
           false;
         // Without an offset, the problem lasts until the consumer has stopped.
         const stored = isEarly ? undefined : findStored(item);
@@ -281,7 +282,6 @@ async function planOffsets(
       ...group,
       planned,
       hasState,
-      isForeign: early.get(group.name)?.isForeign ?? false,
       stateTopics: hasState ? states.filter((name) => copied.has(name)) : [],
       unplaced,
       otherTopics: [...others].sort(),
@@ -381,7 +381,8 @@ async function importGroups(
         return checkUsedGroup(clusters, { name, offsets, wasBehind });
       }
       const moved = new Set(offsets.filter((_, n) => isMoved[n]));
-      return { moved, wasBehind: isMovedBehind, error };
+      const passed = offsets.filter((_, n) => result.isPassed[n]);
+      return { moved, passed, wasBehind: isMovedBehind, error };
     }));
   } catch (error) {
     if (!isProglogError(error, "permission_denied")) throw error;
@@ -414,7 +415,7 @@ async function checkUsedGroup(
 /** Adds the state and the problems of a group to a result. */
 function addGroup(
   result: CopiedGroups,
-  { group, outcome: { moved, wasBehind, error }, history }: {
+  { group, outcome: { moved, passed = [], wasBehind, error }, history }: {
     readonly group: PlannedGroup;
     readonly outcome: Outcome;
     readonly history: GroupHistory;
@@ -442,14 +443,15 @@ function addGroup(
     addProblem(result, { name, message: describeUnplaced(group) });
     addProblem(result, { name, message: describeExceeded(group) });
   }
-  if (group.isForeign && !wasBehind) {
-    addProblem(result, { name, message: describeForeign(name, [...moved]) });
+  if (!group.hasState) {
+    const message = describePassed(name, passed);
+    addProblem(result, { name, message, isBlocking: true });
   }
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
   const hasRun = wasBehind || changed.some((item) => moved.has(item));
-  if (hasRun && group.hasState) {
+  if ((hasRun || passed.length > 0) && group.hasState) {
     const message = result.irreplaceable.has(name)
       ? `It is a Kafka Streams application that has run on both clusters. ${KEEP_STREAMS}`
       : STREAMS_DIVERGED;
@@ -487,17 +489,17 @@ function describeEarly({ name, planned }: PlannedGroup): string | undefined {
   }`;
 }
 
-/** Returns a notice if a group that no copy has created has moved offsets. */
-function describeForeign(
+/** Returns a problem if a group has committed on the target before its offsets were copied. */
+function describePassed(
   name: string,
-  moved: readonly PlannedOffset[],
+  passed: readonly PlannedOffset[],
 ): string | undefined {
-  const commands = moved.filter(({ offset }) => offset >= 0)
-    .map((item) => formatReset({ ...item, name, resetTo: item.offset }));
-  if (commands.length === 0) return undefined;
-  return `It was created on the target, and not by a copy. If its consumers started there without an offset and you have not reset them since, they may have skipped records. To repeat those, stop them, and run ${
+  if (passed.length === 0) return undefined;
+  const commands = passed
+    .map((item) => formatReset({ ...item, name, resetTo: item.stored! }));
+  return `Its consumers started on the target before its offsets were copied, so they may have skipped records. Stop them, and run ${
     commands.join(" and ")
-  }`;
+  }. If they began at the earliest offset, reset it to its present offsets instead`;
 }
 
 function describeOvertaken(name: string, item: PlannedOffset): string {

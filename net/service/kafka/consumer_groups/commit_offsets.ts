@@ -4,6 +4,7 @@ import type {
   CommittedOffset,
   GroupIdentity,
 } from "../../../../core/cluster/groups/consumer_group_types.ts";
+import { hasMembers } from "../../../../core/cluster/groups/consumer_groups.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import type { GroupError, MemberClaim } from "../../../../core/kafka/types.ts";
@@ -166,15 +167,18 @@ function omitUnchanged(
   { id, cursorName: name }: GroupIdentity,
   offsets: readonly CommittedOffset[],
 ): readonly CommittedOffset[] {
-  const activeMs = consumerGroups.get(id)?.activeMs ?? 0;
-  const isDue = clock.wallMs() - activeMs >= REFRESH_INTERVAL_MS;
+  const group = consumerGroups.get(id);
+  if (group === undefined) return offsets;
+  const isDue = clock.wallMs() - group.activeMs >= REFRESH_INTERVAL_MS;
   if (isDue || offsetWriter.pending(id) !== undefined) return offsets;
   return offsets.filter(({ logId, offset, metadata }) => {
     const stored = consumerGroups.getOffset(id, logId);
     const cursor = cursors.get({ logId, name });
-    // The first commit after an import must be recorded, because it ends the imports.
+    // The first commit after an import must be recorded, because it ends the imports. So
+    // must a reset that confirms a start which a member has chosen.
     return stored?.offset !== offset || stored.metadata !== metadata ||
-      cursor?.holder !== "" || cursor.committedMs === 0;
+      cursor?.holder !== "" || cursor.committedMs === 0 ||
+      (!hasMembers(group) && consumerGroups.isSelfStarted(group, logId));
   });
 }
 

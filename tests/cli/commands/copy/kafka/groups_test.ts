@@ -227,23 +227,27 @@ testGroups(
   },
 );
 
-Deno.test("copyGroups() notes a group that a subject has created on the target", () =>
-  withSides(({ clusters, source }) =>
-    withSecuredTarget(async (root) => {
-      for (const client of [source.client, root]) {
-        await client.topics.create("orders", { partitionCount: 1 });
-        await client.produce(Array(10).fill("x"), { log: "orders" });
-      }
-      await new GroupClient(source.kafka, "g").commit("orders", 3);
-      await root.groups.reset("g", { topics: ["orders"], offset: 10 });
-      const { problems: [{ message }] } = await copyGroups(
-        { ...clusters, target: root },
-        [{ name: "orders", nextOffsets: [10] }],
-        { isDryRun: false },
-      );
-      assert.match(
-        message,
-        /not by a copy.*groups reset g --topic orders --partition 0 --to 3/,
-      );
-    })
-  ));
+testGroups(
+  "copyGroups() blocks a group that has passed records without a copied offset",
+  async ({ copy, there, here, target }) => {
+    await target.client.produce(Array(10).fill("x"), { log: "orders" });
+    await there.commit("orders", 3);
+    const member = await here.join("orders");
+    await here.commit("orders", 3, member);
+    assert.deepEqual(await copy(), ["g moved"]);
+    await here.commit("orders", 10, member);
+    await here.leave(member);
+    assert.match(
+      (await copy()).join("\n"),
+      /may have skipped.*reset g --topic orders --partition 0 --to 3`/,
+    );
+    // A reset that changes nothing confirms the offset.
+    await target.client.groups.reset("g", { topics: ["orders"], offset: 10 });
+    assert.deepEqual(await copy(), ["g moved"]);
+
+    await here.delete();
+    await copy();
+    await here.commit("orders", 10, await here.join("orders"));
+    assert.deepEqual(await copy(), ["g moved"], "it began at a copied offset");
+  },
+);

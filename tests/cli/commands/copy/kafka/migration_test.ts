@@ -62,6 +62,7 @@ class Migration {
     this.topics = ["a", "b"].map((name) => `${prefix}${name}`);
     this.groups = ["g", "h"].map((name) => `${prefix}${name}`);
     for (const group of this.groups) this.source.groups.set(group, new Map());
+    if (random.chance(0.4)) this.source.futureGroups.add(this.groups[1]);
     for (const topic of this.topics) {
       const logs = this.source.add(
         topic,
@@ -85,6 +86,11 @@ class Migration {
     }
   }
 
+  /** The groups that exist on the source. */
+  get #startedGroups(): string[] {
+    return this.groups.filter((name) => !this.source.futureGroups.has(name));
+  }
+
   #pick(items) {
     return items[this.random.below(items.length)];
   }
@@ -98,7 +104,7 @@ class Migration {
     const { random } = this;
     const partition = this.#pick(this.partitions);
     const { topic } = partition;
-    const group = this.#pick(this.groups);
+    const group = this.#pick(this.#startedGroups);
     // Some counts exceed the tail that the copy compares.
     const count = random.chance(0.1) ? 40 : 1 + random.below(5);
     const actions = {
@@ -128,6 +134,7 @@ class Migration {
             ? this.#consumeTarget(partition, group, count)
             : partition.consumeSource(group, count),
       ],
+      "start a group": [2, () => this.#startFutureGroup(partition, count)],
       "move a group": [2, () => this.movedReaders.add(`${group} ${topic}`)],
       "move a topic": [
         1,
@@ -163,6 +170,18 @@ class Migration {
     // A group whose records Kafka has deleted would skip to the end there too.
     if (isLost) partition.consumeSource(group, 0);
     await partition.consumeTarget(group, count);
+  }
+
+  /** Lets a group appear on the source. Its consumer may try the target before the next copy. */
+  async #startFutureGroup(partition: Partition, count: number): Promise<void> {
+    const [group] = this.source.futureGroups;
+    if (group === undefined || await partition.readTarget() === undefined) {
+      return;
+    }
+    this.source.futureGroups.clear();
+    if (this.random.chance(0.7)) {
+      await this.#consumeTarget(partition, group, count);
+    }
   }
 
   #configureSource(topic: string): void {
@@ -202,6 +221,13 @@ class Migration {
     this.trace.push(`  remedy: ${message}`);
     if (message.includes("`--include deletions`")) {
       return await this.copy({ include: ["deletions"] });
+    }
+    if (message.includes("before its offsets were copied")) {
+      this.counts.resets++;
+      const pattern = /reset (\S+) --topic (\S+) --partition (\d+) --to (\d+)/g;
+      for (const [, group, topic, index, offset] of message.matchAll(pattern)) {
+        await this.#listPartitions(topic)[index].commit(group, +offset);
+      }
     }
     if (!message.includes("`proglog topics delete TOPIC`")) return;
     this.counts.remedies++;
@@ -277,7 +303,7 @@ class Migration {
     for (
       const partition of selected.flatMap((it) => this.#listPartitions(it))
     ) {
-      for (const group of this.groups) {
+      for (const group of this.#startedGroups) {
         assert.ok(
           await partition.fetchOffset(group) >= 0,
           `${group} has no offset`,
@@ -387,7 +413,7 @@ class Migration {
           !this.switched.has(topic) || include.includes("deletions"),
           `${key} lost ${value} after the verdict`,
         );
-        for (const group of this.groups) {
+        for (const group of this.#startedGroups) {
           const position = await partition.fetchOffset(group);
           const mayLose = !partition.readers.has(group) &&
             (include.includes("deletions") ||
@@ -424,7 +450,7 @@ Deno.test("a copy from Kafka keeps records and positions, whatever its operator 
     kafkaAddress: KAFKA_LOOPBACK,
   });
   const { client } = cluster;
-  const counts = { verdicts: 0, refusals: 0, kills: 0, remedies: 0 };
+  const counts = { verdicts: 0, refusals: 0, kills: 0, remedies: 0, resets: 0 };
   const failures = [];
   const seeds = Array.from({ length: SEED_COUNT }, (_, n) => SEED + n);
   await forEachConcurrently(seeds, 4, async (seed) => {

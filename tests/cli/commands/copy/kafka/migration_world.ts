@@ -12,6 +12,7 @@ import {
   OFFSET_COMMIT,
   OFFSET_FETCH,
 } from "../../../../../net/protocol/kafka/messages/offsets.ts";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 
 /** The only retention that deletes the old records of a partition. */
@@ -129,13 +130,23 @@ export class Partition {
     const unread = [...target.values].filter(([offset]) => offset >= position);
     const read = unread.slice(0, count);
     this.markSeen(group, read.map(([, value]) => value));
-    await this.commit(group, read.length > 0 ? read.at(-1)[0] + 1 : position);
+    const client = new GroupClient(this.world.kafka, group);
+    const member = await client.join(this.topic);
+    const next = read.length > 0 ? read.at(-1)[0] + 1 : position;
+    await this.commit(group, next, member);
+    await client.leave(member);
   }
 
-  async commit(groupId: string, committedOffset: number): Promise<void> {
+  /** Commits an offset on the target. Without `member`, that is a reset. */
+  async commit(
+    groupId: string,
+    committedOffset: number,
+    member = {},
+  ): Promise<void> {
     const partitions = [{ partitionIndex: this.index, committedOffset }];
     const { topics } = await this.world.kafka.request(OFFSET_COMMIT, 8, {
       groupId,
+      ...member,
       topics: [{ name: this.topic, partitions }],
     });
     assert.equal(topics[0].partitions[0].errorCode, 0);

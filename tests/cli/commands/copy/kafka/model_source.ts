@@ -11,6 +11,8 @@ export class ModelSource extends KafkaSource {
   readonly groups = new Map<string, Map<string, number>>();
   /** The topics that the client may not describe. */
   readonly hidden = new Set<string>();
+  /** The groups that have yet to commit for the first time, and so are not listed. */
+  readonly futureGroups = new Set<string>();
   groupType = "consumer";
   groupState = "Empty";
   describesBrokers = true;
@@ -29,7 +31,9 @@ export class ModelSource extends KafkaSource {
       case "DescribeLogDirs":
         return { results: this.describesBrokers ? [this.#listFiles()] : [] };
       case "ListGroups": {
-        const groups = [...this.groups.keys()].map((groupId) => (
+        const groups = [...this.groups.keys()].filter((it) =>
+          !this.futureGroups.has(it)
+        ).map((groupId) => (
           { groupId, protocolType: this.groupType, groupState: this.groupState }
         ));
         return { errorCode: 0, groups };

@@ -84,6 +84,7 @@ export type ErrorKind =
   | "key_lost"
   | "lease_expired"
   | "listen"
+  | "listen_name"
   | "log_files"
   | "long_line"
   | "majority"

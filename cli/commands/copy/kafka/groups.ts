@@ -14,19 +14,26 @@
  * 3. It is complete for the state topics of a Streams application only if that has stopped.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
-import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
-import { formatNames } from "../../../text/names.ts";
-import { findEarlyUse } from "./early_consumers.ts";
-import { OtherTopics } from "./other_topics.ts";
-import { formatReset, type Position } from "./positions.ts";
 import {
-  readGroups,
-  type SourceGroup,
-  type SourceOffset,
-  toKey,
-} from "./source_groups.ts";
-import { StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
+  describeEarly,
+  describeExceeded,
+  describeOtherTopics,
+  describeOvertaken,
+  describePassed,
+  describeUnplaced,
+  DIVERGED,
+  OLD_AGENT,
+  STILL_RUNNING,
+} from "./group_messages.ts";
+import {
+  type PlannedGroup,
+  type PlannedOffset,
+  planOffsets,
+} from "./offset_plan.ts";
+import { OtherTopics } from "./other_topics.ts";
+import { findOffset, readPositions } from "./readers.ts";
+import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
+import { StateOwners } from "./state_owners.ts";
 import { KEEP_STREAMS, STREAMS_DIVERGED } from "./topic_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
@@ -67,37 +74,13 @@ interface Sighting {
   readonly commitsAlone: boolean;
 }
 
-/** An offset of the source, and the one that the target is to store for it. */
-interface PlannedOffset extends SourceOffset {
-  /** The offset for the target, or undefined if none is known to be safe. */
-  readonly stored: number | undefined;
-  /** Whether it is beyond the end of the source's partition. */
-  readonly isBeyondEnd: boolean;
-  /** Whether a consumer on the target reads the partition without an offset. */
-  readonly isEarly: boolean;
-  /** The records that the group has yet to read and that the target has deleted, if any. */
-  readonly loss: Loss | undefined;
-}
-
-/** Records that the target has deleted. */
-interface Loss {
-  /** The phrase that names them. */
-  readonly records: string;
-  /** Whether the source has none of them. */
-  readonly isFinal?: boolean;
-  /** The position to which a reset accepts their loss. */
-  readonly resetTo: Position["resetTo"];
-}
-
-/** A group of the source, with its offsets in the copied topics. */
-interface PlannedGroup extends SourceGroup, Pick<CopiedGroup, "otherTopics"> {
-  readonly planned: readonly PlannedOffset[];
-  /** Whether it is a Streams application with state. */
-  readonly hasState: boolean;
-  /** The selected topics that hold its state. */
-  readonly stateTopics: readonly string[];
-  /** The partitions with records in which it has no offset, or one before the source's start. */
-  readonly unplaced: readonly string[];
+/** The state of one call of `copyGroups`. */
+interface Pass {
+  readonly clusters: Clusters;
+  readonly otherTopics: OtherTopics;
+  readonly history: GroupHistory;
+  readonly isDryRun: boolean;
+  readonly result: CopiedGroups;
 }
 
 /** The target's response for one group. */
@@ -115,12 +98,6 @@ const NOTICES = new Map([
   ["streams", "On the target, the application needs group.protocol=classic"],
 ]);
 const EMPTY_STATES = ["Empty", "Dead"];
-const DIVERGED =
-  "It has moved, but has members or other offsets on the source; stop any consumers there";
-const STILL_RUNNING =
-  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, and wait for their sessions to expire";
-const OLD_AGENT =
-  "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
 
 /** Returns the result of a copy that has found no groups. */
 export function createCopiedGroups(): CopiedGroups {
@@ -154,51 +131,93 @@ export async function copyGroups(
       result.outages.push(page);
       continue;
     }
-    for (const { name, error, type, offsets } of page) {
-      result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
-      addProblem(result, { name, message: error, isBlocking: true });
-      // A share group shows no offsets, so it may read any topic.
-      const isConcerned = type === "share" ||
-        offsets.some(({ topic }) => copied.has(topic));
-      if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
-    }
-    const concerned = await planOffsets(
-      clusters,
-      { metadata, copied, owners },
-      page,
+    for (const group of page) addSourceGroup(result, group, copied);
+    const scope = { metadata, copied, owners };
+    const planned = await planOffsets(clusters, scope, page);
+    await copyPlanned(
+      { clusters, otherTopics, history, isDryRun, result },
+      planned,
     );
-    for (const group of concerned.filter(({ hasState }) => hasState)) {
-      if (await otherTopics.isIrreplaceable(group).catch(ignoreDenial)) {
-        result.irreplaceable.add(group.name);
-      }
-    }
-    const groups = concerned.filter(({ planned }) => planned.length > 0);
-    const outcomes = await importGroups(clusters, groups, { isDryRun });
-    const movedApplications = new Set(result.irreplaceable);
-    for (const [index, group] of groups.entries()) {
-      const outcome = outcomes[index]!;
-      addGroup(result, { group, outcome, history });
-      if (outcome.moved.size > 0) {
-        if (group.hasState) movedApplications.add(group.name);
-        continue;
-      }
-      const message = await otherTopics.checkObsoleteState(group.name);
-      addProblem(result, { name: group.name, message, isBlocking: true });
-    }
-    for (const group of concerned) {
-      const { name, state, stateTopics } = group;
-      if (state === "" || EMPTY_STATES.includes(state)) {
-        if (movedApplications.has(name)) continue;
-        const message = await otherTopics.check(group).catch(ignoreDenial);
-        addProblem(result, { name, message, isBlocking: true });
-      } else if (stateTopics.length > 0) {
-        for (const topic of stateTopics) result.waitingTopics.add(topic);
-        addProblem(result, { name, message: STILL_RUNNING });
-      }
-    }
   }
   result.groups.sort((a, b) => a.name < b.name ? -1 : 1);
   return result;
+}
+
+/** Records the partitions of a group, and what prevents or limits its copy. */
+function addSourceGroup(
+  result: CopiedGroups,
+  { name, error, type, offsets }: SourceGroup,
+  copied: ReadonlyMap<string, CopiedTopic>,
+): void {
+  result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
+  addProblem(result, { name, message: error, isBlocking: true });
+  // A share group shows no offsets, so it may read any topic.
+  const isConcerned = type === "share" ||
+    offsets.some(({ topic }) => copied.has(topic));
+  if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
+}
+
+/** Imports the offsets of some groups, and adds their states and problems to the result. */
+async function copyPlanned(
+  pass: Pass,
+  planned: readonly PlannedGroup[],
+): Promise<void> {
+  const { clusters, otherTopics, history, isDryRun, result } = pass;
+  for (const group of planned.filter(({ hasState }) => hasState)) {
+    if (await otherTopics.isIrreplaceable(group).catch(ignoreDenial)) {
+      result.irreplaceable.add(group.name);
+    }
+  }
+  const groups = planned.filter((group) => group.planned.length > 0);
+  const outcomes = await importGroups(clusters, groups, { isDryRun });
+  const movedApplications = new Set(result.irreplaceable);
+  for (const [index, group] of groups.entries()) {
+    const outcome = outcomes[index]!;
+    addGroup(result, { group, outcome, history });
+    if (outcome.moved.size === 0) await checkUnmoved(pass, group);
+    else await checkMoved(pass, group);
+    if (outcome.moved.size > 0 && group.hasState) {
+      movedApplications.add(group.name);
+    }
+  }
+  for (const group of planned) {
+    const { name, state, stateTopics } = group;
+    if (state !== "" && !EMPTY_STATES.includes(state)) {
+      // Invariant 3.
+      for (const topic of stateTopics) result.waitingTopics.add(topic);
+      if (stateTopics.length > 0) {
+        addProblem(result, { name, message: STILL_RUNNING });
+      }
+    } else if (!movedApplications.has(name)) {
+      const message = await otherTopics.check(group).catch(ignoreDenial);
+      addProblem(result, { name, message, isBlocking: true });
+    }
+  }
+}
+
+/** Reports what the consumers of a group would meet at their first start on the target. */
+async function checkUnmoved(
+  { otherTopics, result }: Pass,
+  group: PlannedGroup,
+): Promise<void> {
+  const { name } = group;
+  addProblem(result, { name, message: describeUnplaced(group.unplaced) });
+  addProblem(result, { name, message: describeExceeded(group) });
+  const message = await otherTopics.checkObsoleteState(name);
+  addProblem(result, { name, message, isBlocking: true });
+}
+
+/** Reports the partitions, such as new ones, in which a moved group has no offset on either side. */
+async function checkMoved(
+  { clusters, result }: Pass,
+  { name, unplaced }: PlannedGroup,
+): Promise<void> {
+  if (unplaced.length === 0) return;
+  const positions = await readPositions(clusters.target, name);
+  const missing = unplaced.filter((it) =>
+    findOffset(positions, it) === undefined
+  );
+  addProblem(result, { name, message: describeUnplaced(missing) });
 }
 
 /** Returns the owners of state topics, given the pages of `readGroups`. */
@@ -215,141 +234,6 @@ export function findStateOwners(
 /** Ignores the denial of a group, which its import reports. */
 function ignoreDenial(error: unknown): undefined {
   if (!isProglogError(error, "permission_denied")) throw error;
-}
-
-/** Returns the groups that have offsets or state in the copied topics (invariant 1). */
-async function planOffsets(
-  { source, target, signal }: Clusters,
-  { metadata, copied, owners }: {
-    readonly owners: StateOwners;
-    readonly metadata: ClusterMetadata;
-    readonly copied: ReadonlyMap<string, CopiedTopic>;
-  },
-  groups: readonly SourceGroup[],
-): Promise<PlannedGroup[]> {
-  const isSelected = ({ topic }: SourceOffset): boolean => copied.has(topic);
-  const getCopiedEnd = ({ topic, partition }: SourceOffset): number =>
-    copied.get(topic)!.nextOffsets[partition] ?? -1;
-  const ahead = groups.flatMap(({ offsets }) => offsets.filter(isSelected))
-    .filter((item) => item.offset > getCopiedEnd(item));
-  const partitions = [...new Map(ahead.map((it) => [toKey(it), it])).values()];
-  const ends = await listEnds(source, metadata, partitions, { signal });
-  const sourceEnds = new Map(ends.map((end, index) => [
-    toKey(partitions[index]!),
-    isProglogError(end) ? Infinity : end.endOffset,
-  ]));
-  const findStored = (item: SourceOffset): number | undefined => {
-    const { topic, partition, offset } = item;
-    const copiedEnd = getCopiedEnd(item);
-    if (offset < 0 || copiedEnd < 0) return undefined;
-    if (offset <= copiedEnd) return offset;
-    // An offset beyond the source's end has no records to wait for.
-    if (offset > sourceEnds.get(toKey(item))!) return offset;
-    // The end of an unchecked partition may be lower than its start.
-    return copied.get(topic)!.unchecked?.has(partition) ? undefined : copiedEnd;
-  };
-  const names = [...metadata.topics.keys()].filter((it) =>
-    STREAMS_TOPIC.test(it)
-  );
-  const early = await findEarlyUse(
-    target,
-    groups.filter(({ offsets }) => offsets.some(isSelected)),
-  );
-  return groups.map((group) => {
-    const states = names.filter((name) => owners.isStateOf(group.name, name));
-    const others = new Set([
-      ...group.offsets.filter((it) => !isSelected(it)).map((it) => it.topic),
-      ...states.filter((name) => !copied.has(name)),
-    ]);
-    const planned = group.offsets.filter(isSelected)
-      .map((item) => {
-        const isEarly = early.get(group.name)?.has(toKey(item)) ??
-          false;
-        // Without an offset, the problem lasts until the consumer has stopped.
-        const stored = isEarly ? undefined : findStored(item);
-        const loss = findLoss(copied.get(item.topic)!, item);
-        const isBeyondEnd =
-          item.offset > (sourceEnds.get(toKey(item)) ?? Infinity);
-        return { ...item, isEarly, isBeyondEnd, stored, loss };
-      });
-    const hasState = owners.hasState(
-      group.name,
-      states,
-      (name) => group.offsets.some(({ topic }) => topic === name),
-    );
-    const unplaced = listUnplaced(planned, copied);
-    return {
-      ...group,
-      planned,
-      hasState,
-      stateTopics: hasState ? states.filter((name) => copied.has(name)) : [],
-      unplaced,
-      otherTopics: [...others].sort(),
-    };
-  }).filter(({ planned, stateTopics }) =>
-    planned.length + stateTopics.length > 0
-  );
-}
-
-/** Returns the partitions of a group's topics in which its offset does not select a record. */
-function listUnplaced(
-  offsets: readonly SourceOffset[],
-  copied: ReadonlyMap<string, CopiedTopic>,
-): string[] {
-  const byKey = new Map(offsets.map((item) => [toKey(item), item]));
-  return [...new Set(offsets.map(({ topic }) => topic))].flatMap((topic) => {
-    const { nextOffsets, deleted } = copied.get(topic)!;
-    return nextOffsets.flatMap((end, partition) => {
-      const start = deleted?.[partition]?.fromOffset;
-      const key = toKey({ topic, partition });
-      const { offset = -1, isStable = true } = byKey.get(key) ?? {};
-      const isUnplaced = start !== undefined && isStable && offset < start &&
-        start < end;
-      return isUnplaced ? [key] : [];
-    });
-  });
-}
-
-/** Returns a notice if a consumer of a group that has not moved may skip records at its start. */
-function describeUnplaced({ unplaced }: PlannedGroup): string | undefined {
-  if (unplaced.length === 0) return undefined;
-  const names = formatNames(unplaced, unplaced.length);
-  return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
-}
-
-/** Returns a notice if a group that has not moved is beyond the end of a partition. */
-function describeExceeded({ planned }: PlannedGroup): string | undefined {
-  const keys = planned.filter(({ isBeyondEnd }) => isBeyondEnd).map(toKey);
-  if (keys.length === 0) return undefined;
-  const names = formatNames(keys, keys.length);
-  return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
-}
-
-/** Returns what a group would miss if it continued on the target. */
-function findLoss(
-  { deleted, targetStarts, expiredOffsets }: CopiedTopic,
-  { partition, offset }: SourceOffset,
-): Loss | undefined {
-  const { fromOffset = 0, endOffset = 0 } = deleted?.[partition] ?? {};
-  if (offset >= fromOffset && offset < endOffset) {
-    return {
-      records: `the source's records before ${endOffset}`,
-      resetTo: "earliest",
-    };
-  }
-  const targetStart = targetStarts?.[partition] ?? 0;
-  if (offset >= fromOffset && offset < targetStart) {
-    return {
-      records: `its own records before ${targetStart}`,
-      resetTo: "earliest",
-      isFinal: true,
-    };
-  }
-  const expiredOffset = expiredOffsets?.[partition] ?? -1;
-  // A group that has read nothing has no value that a tombstone must delete.
-  if (offset <= 0 || offset > expiredOffset) return undefined;
-  const records = `records up to the tombstone at offset ${expiredOffset}`;
-  return { records, resetTo: offset };
 }
 
 /** Imports groups. A denial rejects a whole request, so it then tries each group alone. */
@@ -439,10 +323,6 @@ function addGroup(
   addProblem(result, { name, message, isBlocking: true });
   addProblem(result, { name, message: describeEarly(group), isBlocking: true });
   addProblem(result, { name, message: describeOtherTopics(group) });
-  if (moved.size === 0) {
-    addProblem(result, { name, message: describeUnplaced(group) });
-    addProblem(result, { name, message: describeExceeded(group) });
-  }
   if (!group.hasState) {
     const message = describePassed(name, passed);
     addProblem(result, { name, message, isBlocking: true });
@@ -468,47 +348,6 @@ function addGroup(
     isStopped,
     otherTopics: group.otherTopics,
   });
-}
-
-/** Returns a notice if a group uses topics that are not selected. */
-function describeOtherTopics(
-  { otherTopics }: PlannedGroup,
-): string | undefined {
-  if (otherTopics.length === 0) return undefined;
-  const names = formatNames(otherTopics, otherTopics.length);
-  return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
-}
-
-/** Returns a problem if consumers of a group have started on the target without an offset. */
-function describeEarly({ name, planned }: PlannedGroup): string | undefined {
-  const commands = planned.filter(({ isEarly }) => isEarly)
-    .map((item) => formatReset({ ...item, name, resetTo: item.offset }));
-  if (commands.length === 0) return undefined;
-  return `Its consumers have started on the target without an offset, so they may skip records. Stop them, and run ${
-    commands.join(" and ")
-  }`;
-}
-
-/** Returns a problem if a group has committed on the target before its offsets were copied. */
-function describePassed(
-  name: string,
-  passed: readonly PlannedOffset[],
-): string | undefined {
-  if (passed.length === 0) return undefined;
-  const commands = passed
-    .map((item) => formatReset({ ...item, name, resetTo: item.stored! }));
-  return `Its consumers started on the target before its offsets were copied, so they may have skipped records. Stop them, and run ${
-    commands.join(" and ")
-  }. If they began at the earliest offset, reset it to its present offsets instead`;
-}
-
-function describeOvertaken(name: string, item: PlannedOffset): string {
-  const { records, resetTo, isFinal } = item.loss!;
-  const remedy = isFinal ? "Skip" : "Let it read them on the source, or skip";
-  const reset = formatReset({ ...item, name, resetTo });
-  return `It is at offset ${item.offset} of ${
-    toKey(item)
-  }, but the target has deleted ${records}. ${remedy} all that the target has deleted with ${reset}`;
 }
 
 /** Adds a group to the history, and returns the offsets that have changed since the last call. */

@@ -6,13 +6,10 @@
 import { isProglogError } from "../../../../core/errors.ts";
 import type { GroupInfo, LogInfo } from "../../../../net/client/mod.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type {
-  ClusterMetadata,
-  TopicPartition,
-} from "../../../../net/kafka_client/types.ts";
+import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
-import { readPositions } from "./readers.ts";
+import { findOffset, readPositions } from "./readers.ts";
 import type { SourceGroup } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
 import { listLogs } from "./topic_copy.ts";
@@ -143,12 +140,4 @@ function lacksOffsets(
     const stored = findOffset(positions, item);
     return stored === undefined || (hasState && stored < item.offset);
   });
-}
-
-function findOffset(
-  positions: GroupInfo["topics"],
-  { topic, partition }: TopicPartition,
-): number | undefined {
-  return positions.find((it) => it.topic === topic)?.partitions[partition]
-    ?.committedOffset;
 }

@@ -9,6 +9,7 @@ import {
   parseCursorName,
   toCursorName,
 } from "../../../../net/group_cursor_names.ts";
+import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 
 /** A group, cursor or queue, and its position in one partition. */
@@ -99,4 +100,13 @@ export async function readPositions(
     if (isProglogError(error, "not_found")) return [];
     throw error;
   }
+}
+
+/** Returns the committed offset of a partition among the positions of a group, if it has one. */
+export function findOffset(
+  positions: GroupInfo["topics"],
+  { topic, partition }: TopicPartition,
+): number | undefined {
+  return positions.find((it) => it.topic === topic)?.partitions[partition]
+    ?.committedOffset;
 }

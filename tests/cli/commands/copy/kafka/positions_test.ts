@@ -74,6 +74,12 @@ Deno.test("the positions of groups in a copy", async (t) => {
         await run("reset"),
         /^can_switch\nresets: .* in reset\/0, reset\/1, /,
       );
+      const moved = { topics: ["reset"], partitions: [0], offset: 9 };
+      await client.groups.reset("resets", moved);
+      assert.match(
+        await run("reset"),
+        /^can_switch\nresets: .* in reset\/1, so /,
+      );
       source.groups.delete("resets");
     },
   );

@@ -1,0 +1,79 @@
+/** Formats the problems and the notices of one group of a copy from Kafka. */
+import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
+import { formatNames } from "../../../text/names.ts";
+import type { PlannedGroup, PlannedOffset } from "./offset_plan.ts";
+import { formatReset } from "./positions.ts";
+import { toKey } from "./source_groups.ts";
+
+/** The notice of a moved group that is still in use on the source. */
+export const DIVERGED =
+  "It has moved, but has members or other offsets on the source; stop any consumers there";
+/** The notice of a Streams application whose state still changes. */
+export const STILL_RUNNING =
+  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, and wait for their sessions to expire";
+/** The problem of a used group whose missing offsets an agent before 0.9.0 refuses. */
+export const OLD_AGENT =
+  "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
+
+/** Returns a notice if a group's consumers may skip records of some partitions at their start. */
+export function describeUnplaced(
+  unplaced: readonly TopicPartition[],
+): string | undefined {
+  if (unplaced.length === 0) return undefined;
+  const names = formatNames(unplaced.map(toKey), unplaced.length);
+  return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
+}
+
+/** Returns a notice if a group that has not moved is beyond the end of a partition. */
+export function describeExceeded(
+  { planned }: PlannedGroup,
+): string | undefined {
+  const keys = planned.filter(({ isBeyondEnd }) => isBeyondEnd).map(toKey);
+  if (keys.length === 0) return undefined;
+  const names = formatNames(keys, keys.length);
+  return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
+}
+
+/** Returns a notice if a group uses topics that are not selected. */
+export function describeOtherTopics(
+  { otherTopics }: PlannedGroup,
+): string | undefined {
+  if (otherTopics.length === 0) return undefined;
+  const names = formatNames(otherTopics, otherTopics.length);
+  return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
+}
+
+/** Returns a problem if consumers of a group have started on the target without an offset. */
+export function describeEarly(
+  { name, planned }: PlannedGroup,
+): string | undefined {
+  const commands = planned.filter(({ isEarly }) => isEarly)
+    .map((item) => formatReset({ ...item, name, resetTo: item.offset }));
+  if (commands.length === 0) return undefined;
+  return `Its consumers have started on the target without an offset, so they may skip records. Stop them, and run ${
+    commands.join(" and ")
+  }`;
+}
+
+/** Returns a problem if a group has committed on the target before its offsets were copied. */
+export function describePassed(
+  name: string,
+  passed: readonly PlannedOffset[],
+): string | undefined {
+  if (passed.length === 0) return undefined;
+  const commands = passed
+    .map((item) => formatReset({ ...item, name, resetTo: item.stored! }));
+  return `Its consumers started on the target before its offsets were copied, so they may have skipped records. Stop them, and run ${
+    commands.join(" and ")
+  }. If they began at the earliest offset, reset it to its present offsets instead`;
+}
+
+/** Returns the problem of an offset whose records the target has deleted. */
+export function describeOvertaken(name: string, item: PlannedOffset): string {
+  const { records, resetTo, isFinal } = item.loss!;
+  const remedy = isFinal ? "Skip" : "Let it read them on the source, or skip";
+  const reset = formatReset({ ...item, name, resetTo });
+  return `It is at offset ${item.offset} of ${
+    toKey(item)
+  }, but the target has deleted ${records}. ${remedy} all that the target has deleted with ${reset}`;
+}

@@ -1,0 +1,199 @@
+/**
+ * Decides which offset the target is to store for each offset of the source's groups. It
+ * changes nothing. The invariants are those of groups.ts.
+ */
+import { isProglogError } from "../../../../core/errors.ts";
+import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
+import type {
+  ClusterMetadata,
+  TopicPartition,
+} from "../../../../net/kafka_client/types.ts";
+import { findEarlyUse } from "./early_consumers.ts";
+import type { Position } from "./positions.ts";
+import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
+import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
+import type { Clusters, CopiedTopic } from "./types.ts";
+
+/** An offset of the source, and the one that the target is to store for it. */
+export interface PlannedOffset extends SourceOffset {
+  /** The offset for the target, or undefined if none is known to be safe. */
+  readonly stored: number | undefined;
+  /** Whether it is beyond the end of the source's partition. */
+  readonly isBeyondEnd: boolean;
+  /** Whether a consumer on the target reads the partition without an offset. */
+  readonly isEarly: boolean;
+  /** The records that the group has yet to read and that the target has deleted, if any. */
+  readonly loss: Loss | undefined;
+}
+
+/** Records that the target has deleted. */
+interface Loss {
+  /** The phrase that names them. */
+  readonly records: string;
+  /** Whether the source has none of them. */
+  readonly isFinal?: boolean;
+  /** The position to which a reset accepts their loss. */
+  readonly resetTo: Position["resetTo"];
+}
+
+/** A group of the source, with its offsets in the copied topics. */
+export interface PlannedGroup extends SourceGroup {
+  /** The topics that it reads or, in Kafka Streams, owns, and that are not selected. */
+  readonly otherTopics: readonly string[];
+  readonly planned: readonly PlannedOffset[];
+  /** Whether it is a Streams application with state. */
+  readonly hasState: boolean;
+  /** The selected topics that hold its state. */
+  readonly stateTopics: readonly string[];
+  /** The partitions with records in which it has no offset, or one before the source's start. */
+  readonly unplaced: readonly TopicPartition[];
+}
+
+/** The topics against which the offsets are planned. */
+export interface PlanScope {
+  readonly metadata: ClusterMetadata;
+  /** The selected topics, by name. */
+  readonly copied: ReadonlyMap<string, CopiedTopic>;
+  readonly owners: StateOwners;
+}
+
+/** Returns the groups that have offsets or state in the copied topics. */
+export async function planOffsets(
+  clusters: Clusters,
+  scope: PlanScope,
+  groups: readonly SourceGroup[],
+): Promise<PlannedGroup[]> {
+  const { metadata, copied, owners } = scope;
+  const isSelected = ({ topic }: SourceOffset): boolean => copied.has(topic);
+  const sourceEnds = await readSourceEnds(
+    clusters,
+    scope,
+    groups.flatMap(({ offsets }) => offsets.filter(isSelected)),
+  );
+  const early = await findEarlyUse(
+    clusters.target,
+    groups.filter(({ offsets }) => offsets.some(isSelected)),
+  );
+  const streamsTopics = [...metadata.topics.keys()].filter((name) =>
+    STREAMS_TOPIC.test(name)
+  );
+  return groups.map((group) => {
+    const planned = group.offsets.filter(isSelected).map((item) =>
+      planOffset(copied.get(item.topic)!, {
+        ...item,
+        isEarly: early.get(group.name)?.has(toKey(item)) ?? false,
+        isBeyondEnd: item.offset > (sourceEnds.get(toKey(item)) ?? Infinity),
+      })
+    );
+    const states = streamsTopics.filter((name) =>
+      owners.isStateOf(group.name, name)
+    );
+    const hasState = owners.hasState(
+      group.name,
+      states,
+      (name) => group.offsets.some(({ topic }) => topic === name),
+    );
+    const used = new Set([
+      ...group.offsets.map(({ topic }) => topic),
+      ...states,
+    ]);
+    return {
+      ...group,
+      planned,
+      hasState,
+      stateTopics: hasState ? states.filter((name) => copied.has(name)) : [],
+      unplaced: listUnplaced(planned, copied),
+      otherTopics: [...used].filter((name) => !copied.has(name)).sort(),
+    };
+  }).filter(({ planned, stateTopics }) =>
+    planned.length + stateTopics.length > 0
+  );
+}
+
+/** Returns the source's end of each partition in which an offset is beyond the copied records. */
+async function readSourceEnds(
+  { source, signal }: Clusters,
+  { metadata, copied }: PlanScope,
+  offsets: readonly SourceOffset[],
+): Promise<Map<string, number>> {
+  const ahead = offsets.filter(({ topic, partition, offset }) =>
+    offset > (copied.get(topic)!.nextOffsets[partition] ?? -1)
+  );
+  const partitions = [...new Map(ahead.map((it) => [toKey(it), it])).values()];
+  const ends = await listEnds(source, metadata, partitions, { signal });
+  return new Map(ends.map((end, index) => [
+    toKey(partitions[index]!),
+    isProglogError(end) ? Infinity : end.endOffset,
+  ]));
+}
+
+function planOffset(
+  topic: CopiedTopic,
+  item: Omit<PlannedOffset, "stored" | "loss">,
+): PlannedOffset {
+  // An early consumer gets no offset, so that its problem lasts until it has stopped.
+  const stored = item.isEarly ? undefined : findStored(topic, item);
+  return { ...item, stored, loss: findLoss(topic, item) };
+}
+
+/** Returns the highest offset that skips no record on the target (invariant 1). */
+function findStored(
+  { nextOffsets, unchecked }: CopiedTopic,
+  { partition, offset, isBeyondEnd }: Pick<
+    PlannedOffset,
+    "partition" | "offset" | "isBeyondEnd"
+  >,
+): number | undefined {
+  const copiedEnd = nextOffsets[partition] ?? -1;
+  if (offset < 0 || copiedEnd < 0) return undefined;
+  // An offset beyond the source's end has no records to wait for.
+  if (offset <= copiedEnd || isBeyondEnd) return offset;
+  // The end of an unchecked partition may be lower than its start.
+  return unchecked?.has(partition) ? undefined : copiedEnd;
+}
+
+/** Returns what a group would miss if it continued on the target. */
+function findLoss(
+  { deleted, targetStarts, expiredOffsets }: CopiedTopic,
+  { partition, offset }: SourceOffset,
+): Loss | undefined {
+  const { fromOffset = 0, endOffset = 0 } = deleted?.[partition] ?? {};
+  if (offset >= fromOffset && offset < endOffset) {
+    return {
+      records: `the source's records before ${endOffset}`,
+      resetTo: "earliest",
+    };
+  }
+  const targetStart = targetStarts?.[partition] ?? 0;
+  if (offset >= fromOffset && offset < targetStart) {
+    return {
+      records: `its own records before ${targetStart}`,
+      resetTo: "earliest",
+      isFinal: true,
+    };
+  }
+  const expiredOffset = expiredOffsets?.[partition] ?? -1;
+  // A group that has read nothing has no value that a tombstone must delete.
+  if (offset <= 0 || offset > expiredOffset) return undefined;
+  const records = `records up to the tombstone at offset ${expiredOffset}`;
+  return { records, resetTo: offset };
+}
+
+/** Returns the partitions of a group's topics in which its offset does not select a record. */
+function listUnplaced(
+  offsets: readonly SourceOffset[],
+  copied: ReadonlyMap<string, CopiedTopic>,
+): TopicPartition[] {
+  const byKey = new Map(offsets.map((item) => [toKey(item), item]));
+  return [...new Set(offsets.map(({ topic }) => topic))].flatMap((topic) => {
+    const { nextOffsets, deleted } = copied.get(topic)!;
+    return nextOffsets.flatMap((end, partition) => {
+      const start = deleted?.[partition]?.fromOffset;
+      const key = toKey({ topic, partition });
+      const { offset = -1, isStable = true } = byKey.get(key) ?? {};
+      const isUnplaced = start !== undefined && isStable && offset < start &&
+        start < end;
+      return isUnplaced ? [{ topic, partition }] : [];
+    });
+  });
+}

@@ -39,7 +39,11 @@ import {
 import { DeferredJobs } from "./dispatch/deferred_jobs.ts";
 import { type JobMemory, JobShare } from "./dispatch/job_memory.ts";
 import { JobPump, type JobPumpOptions } from "./dispatch/job_pump.ts";
-import { Takeover, type TakeoverPoint } from "./dispatch/takeover.ts";
+import {
+  PROXY_PREFIX,
+  Takeover,
+  type TakeoverPoint,
+} from "./dispatch/takeover.ts";
 import { WorkerLeases } from "./dispatch/worker_leases.ts";
 import { toOutcome } from "./outcomes/attempts.ts";
 import { JobWaiters } from "./outcomes/job_waiters.ts";
@@ -565,9 +569,7 @@ export class LeaderQueue {
     });
   }
 
-  /**
-   * Makes the open calls recheck the log's name, and checks for deleted jobs.
-   */
+  /** Makes the open calls recheck the log's name, and checks for deleted jobs. */
   logChanged(): void {
     for (const link of this.#leases.links()) link.logChanged();
     this.#pump.notifyListeners();
@@ -630,7 +632,7 @@ export class LeaderQueue {
   /** The name under which the leases of transient workers are registered. */
   get #proxyName(): string {
     const { replica, takeover } = this.#options;
-    return `:members/${replica.term}/${Math.floor(takeover.timeMs)}`;
+    return `${PROXY_PREFIX}${replica.term}/${Math.floor(takeover.timeMs)}`;
   }
 
   /** Whether outcomes or dead letters arrive faster than they are committed. */

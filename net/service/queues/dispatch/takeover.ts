@@ -20,6 +20,9 @@ const WINDOW_MAX = 65_536;
 /** The time between reservations for which the window is adjusted. */
 const RESERVATION_INTERVAL_MS = 1_000;
 
+/** The start of the name under which a leader registers the members of a share group. */
+export const PROXY_PREFIX = ":members/";
+
 /** The moment from which no earlier leader can have assigned a job or renewed a lease. */
 export interface TakeoverPoint {
   /** The time on the monotonic clock. */
@@ -88,7 +91,8 @@ export class Takeover {
 
   /** The name of a worker that may be running the inherited jobs, if any. */
   get absentWorker(): string | undefined {
-    return this.#absent.keys().next().value;
+    const name = this.#absent.keys().next().value;
+    return name?.startsWith(PROXY_PREFIX) ? "a former leader's member" : name;
   }
 
   /** Reports whether an earlier leader may have started a job that this one now assigns. */

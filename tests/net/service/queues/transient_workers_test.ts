@@ -88,6 +88,19 @@ testQueue("a new leader does not wait for transient workers", async (f) => {
   assert.deepEqual(take(f, "b", 2), ["1/2", "2/1"]);
 }, { retryMs: 0 });
 
+testQueue(
+  "a job that waits for an absent transient worker names no internal one",
+  async (f) => {
+    await f.add(1, { key: "k" });
+    take(f, "a", 1);
+    await f.time.run(100);
+    assert.deepEqual(take(f, "a", 1), ["0/1"]);
+    f.lead();
+    assert.equal(f.queue.absentWorker, "a former leader's member");
+  },
+  { isByKey: true },
+);
+
 testQueue("whenReady() reports the next due job once", async (f) => {
   const calls = [];
   f.queue.transient.whenReady(() => calls.push("kept"));

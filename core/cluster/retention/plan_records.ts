@@ -233,9 +233,24 @@ function describeDeletion(
   const move = describeMove(log, cursor, log.nextOffset);
   if (queue === undefined) return move;
   const openCount = queue.finished.countOpenBelow(log.nextOffset);
-  const skipped = Math.min(move.skipped, openCount) +
-    countStoredJobs(queue.store);
-  return { ...move, skipped };
+  return toQueueMove(move, {
+    openCount,
+    storedCount: countStoredJobs(queue.store),
+  });
+}
+
+/**
+ * Adapts the move of a cursor to a queue. That skips `openCount` offsets of the main line
+ * and `storedCount` jobs of the store, but no job that has ended.
+ */
+export function toQueueMove(
+  move: AffectedCursor,
+  { openCount, storedCount }: {
+    readonly openCount: number;
+    readonly storedCount: number;
+  },
+): AffectedCursor {
+  return { ...move, skipped: Math.min(move.skipped, openCount) + storedCount };
 }
 
 /** Returns a remark if the numbers of records in a plan are only upper bounds. */

@@ -11,6 +11,7 @@ import {
   describeDroppedJobs,
   planCursorDeletion,
   planCursorMove,
+  toQueueMove,
 } from "../../../core/cluster/retention/plan_records.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
@@ -210,10 +211,7 @@ export async function resetCursor(
   return { plan: planReport(fullPlan, request) };
 }
 
-/**
- * Adds the stored jobs that a reset drops to its plan. The reset skips them and
- * `openCount` offsets of the main line, but no job that has ended.
- */
+/** Adds the stored jobs that a reset drops to its plan. */
 function addDroppedJobs(
   plan: Plan,
   dropped: DroppedJobs,
@@ -222,10 +220,9 @@ function addDroppedJobs(
   return {
     ...plan,
     remarks: [...plan.remarks, ...describeDroppedJobs(dropped)],
-    cursors: plan.cursors.map((move) => ({
-      ...move,
-      skipped: Math.min(move.skipped, openCount) + dropped.count,
-    })),
+    cursors: plan.cursors.map((move) =>
+      toQueueMove(move, { openCount, storedCount: dropped.count })
+    ),
   };
 }
 

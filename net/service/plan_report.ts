@@ -18,11 +18,14 @@ export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun?: boolean },
 ): PlanReport {
-  const { rejection, voters, jobs = 0, remarks } = plan;
+  const { rejection, voters, jobs = 0, letters = 0 } = plan;
+  const remarks = [...plan.remarks];
+  if (jobs > 0) remarks.push(describeDeletedJobs(jobs));
+  if (letters > 0) remarks.push(describeDeletedLetters(letters));
   return {
     ...plan,
     done: !dryRun,
-    remarks: jobs === 0 ? remarks : [...remarks, describeDeletedJobs(jobs)],
+    remarks,
     refusal: rejection?.explanation ?? "",
     wayOut: rejection?.remedy ?? "",
     canBeForced: canBeForced(plan),
@@ -35,6 +38,12 @@ export function planReport(
       repeatedRecords: cursor.repeated,
     })),
   };
+}
+
+function describeDeletedLetters(count: number): string {
+  // A large letter has several records.
+  const jobs = count === 1 ? "1 dead job" : `up to ${count} dead jobs`;
+  return `this deletes the letters of ${jobs}, which can then no longer be retried`;
 }
 
 function describeDeletedJobs(count: number): string {

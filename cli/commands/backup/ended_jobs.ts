@@ -22,7 +22,7 @@ import {
   parseEntryKey,
   parseReplacedKey,
 } from "../../../net/service/queues/outcomes/job_entries.ts";
-import { findUnresolvedOffset } from "../../../net/service/queues/outcomes/resolved_letters.ts";
+import { findUnresolvedOffset } from "../../../core/cluster/queues/resolved_letters.ts";
 import { REPLACED_REASON } from "../../../net/service/queues/outcomes/superseded_jobs.ts";
 import { STORED_RECORD_BYTES_MAX } from "../../../net/service/queues/store/store_format.ts";
 import type { BackupDisk } from "./backup_file.ts";

@@ -21,6 +21,8 @@ export interface Plan {
   readonly bytes: number;
   /** Number of open jobs that the change deletes from queues that remain. */
   readonly jobs?: number;
+  /** Upper bound of the unresolved dead letters that the change deletes. */
+  readonly letters?: number;
   /**
    * The cursors that are moved or deleted, sorted by name. The list may be
    * truncated.

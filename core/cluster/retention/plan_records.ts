@@ -32,6 +32,8 @@ export interface LogWithCursors {
   readonly cursors: readonly CursorState[];
   /** The work queues among the cursors. */
   readonly queues?: readonly QueueState[];
+  /** For a dead-letter log, returns the number of unresolved records before an offset. */
+  readonly countLetters?: ((endOffset: number) => number) | undefined;
 }
 
 /**
@@ -66,7 +68,7 @@ export function checkTrim(
  * or a change of retention.
  */
 export function planTrim(
-  { log, cursors, queues = [] }: LogWithCursors,
+  { log, cursors, queues = [], countLetters }: LogWithCursors,
   { change, startOffset }: {
     readonly change: string;
     readonly startOffset: number;
@@ -92,6 +94,7 @@ export function planTrim(
     change,
     ...summarizeDeletedRecords(log, records),
     ...(jobs > 0 && { jobs }),
+    ...(countLetters && { letters: countLetters(start) }),
     ...summarizeAffectedCursors(
       movedCursors.map((cursor) => describeMove(log, cursor, start)),
     ),
@@ -101,13 +104,14 @@ export function planTrim(
 
 /** Returns the plan for deleting a log with its records and cursors. */
 export function planDeletion(
-  { log, cursors, queues = [] }: LogWithCursors,
+  { log, cursors, queues = [], countLetters }: LogWithCursors,
 ): Plan {
   const { name, nextOffset, startOffset } = log;
   const queuesByName = new Map(queues.map((queue) => [queue.name, queue]));
   return {
     change: `delete log ${name}`,
     ...summarizeDeletedRecords(log, nextOffset - startOffset),
+    ...(countLetters && { letters: countLetters(nextOffset) }),
     ...summarizeAffectedCursors(
       cursors.map((cursor) =>
         describeDeletion(log, cursor, queuesByName.get(cursor.name))
@@ -163,14 +167,19 @@ export function planTopicTrim(
 /** Returns the combined effect of the plans for several logs. */
 export function sumPlans(
   plans: readonly Plan[],
-): Pick<Plan, "records" | "bytes" | "jobs" | "cursors" | "cursorCount"> {
-  const sum = (field: "records" | "bytes" | "jobs" | "cursorCount") =>
-    plans.reduce((total, plan) => total + (plan[field] ?? 0), 0);
-  const jobs = sum("jobs");
+): Pick<
+  Plan,
+  "records" | "bytes" | "jobs" | "letters" | "cursors" | "cursorCount"
+> {
+  const sum = (
+    field: "records" | "bytes" | "jobs" | "letters" | "cursorCount",
+  ) => plans.reduce((total, plan) => total + (plan[field] ?? 0), 0);
+  const [jobs, letters] = [sum("jobs"), sum("letters")];
   return {
     records: sum("records"),
     bytes: sum("bytes"),
     ...(jobs > 0 && { jobs }),
+    ...(letters > 0 && { letters }),
     cursors: plans.flatMap(({ cursors }) => cursors).slice(
       0,
       LISTED_CURSORS_MAX,

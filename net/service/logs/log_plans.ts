@@ -38,6 +38,7 @@ import {
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { readWhenWarm } from "../cold_reads.ts";
+import { createLetterCounter } from "../../../core/cluster/queues/resolved_letters.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
@@ -60,7 +61,11 @@ function withQueues(
   const queues = view.cursors.flatMap((cursor) =>
     replica.queues.get(cursor) ?? []
   );
-  return { ...view, queues };
+  return {
+    ...view,
+    queues,
+    countLetters: createLetterCounter(replica, view.log),
+  };
 }
 
 /** Returns the plan for deleting all logs of a topic. */

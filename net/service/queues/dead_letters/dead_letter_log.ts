@@ -4,7 +4,7 @@
  * continues in further records, called parts.
  *
  * A dead letter is resolved once it has been retried or discarded
- * (outcomes/resolved_letters.ts).
+ * (core/cluster/queues/resolved_letters.ts).
  */
 import { RESOLVED_QUEUE } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import type { AtomicWrite } from "../../../../core/cluster/atomic_writes/commands.ts";
@@ -34,7 +34,7 @@ import { leaderAccessContext } from "../../leader_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { checkLogId } from "../../read_access.ts";
 import { waitForPublication } from "../../records/publication.ts";
-import { findUnresolvedOffset } from "../outcomes/resolved_letters.ts";
+import { findUnresolvedOffset } from "../../../../core/cluster/queues/resolved_letters.ts";
 import type { Call } from "../../types.ts";
 import {
   type ScanContext,

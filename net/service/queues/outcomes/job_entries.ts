@@ -49,7 +49,7 @@ import {
 import type { Ledgers } from "../../ledger/ledgers.ts";
 import type { GroupReplica } from "../../replica.ts";
 import { JobStore } from "../store/job_store.ts";
-import { findUnresolvedOffset } from "./resolved_letters.ts";
+import { findUnresolvedOffset } from "../../../../core/cluster/queues/resolved_letters.ts";
 
 type Replica = Pick<GroupReplica, "logs" | "queues" | "topics">;
 

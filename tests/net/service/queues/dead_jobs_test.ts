@@ -295,3 +295,17 @@ Deno.test("a job that died while blocked in the store is retried at the end of i
     await worker.close();
     assert.deepEqual(order, ["earlier", "retried"]);
   }));
+
+Deno.test("a plan counts the unresolved letters that it deletes", () =>
+  withClient(async (client) => {
+    for (const id of ["a", "b", "c"]) await addDeadJob(client, id);
+    await client.queues.discardJobs({ ...QUEUE, ids: ["b"] });
+    const log = "jobs.dead";
+    const trim = (before) => client.trim({ log, before, mode: "dry_run" });
+    assert.match(JSON.stringify(await trim(2)), /letters of 1 dead job,/);
+    assert.doesNotMatch(JSON.stringify(await trim(0)), /letters of/);
+    assert.match(
+      JSON.stringify(await client.topics.delete(log, "dry_run")),
+      /letters of up to 2 dead jobs/,
+    );
+  }));

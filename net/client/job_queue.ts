@@ -295,8 +295,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /**
    * Cancels a job that has not finished, and reports whether it did. If the job is
-   * running, its signal is aborted and its result is discarded. The same applies to a
-   * running job that the job has replaced. Like `retry`, it is not repeated if the leader
+   * running, its signal is aborted and its result is discarded. A running job that it
+   * has replaced is aborted too, even if the answer is false. Like `retry`, it is not repeated if the leader
    * fails during the call: the error's outcome is then "unknown".
    *
    * @throws {ProglogError} `conflict` if the job is open but cannot be canceled.

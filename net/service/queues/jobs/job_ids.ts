@@ -149,8 +149,9 @@ export async function changeJobsById(
     if (job !== undefined) found.push(job);
     else skipped.push({ id, reason: "there is no job with this ID" });
   }
+  const owners = new Set(found);
   if (isCancellation(options)) {
-    found.push(...await findSupersededJobs(raftGroup, options, ids));
+    found.unshift(...await findSupersededJobs(raftGroup, options, ids));
   }
   for (const jobs of Map.groupBy(found, ({ logId }) => logId).values()) {
     const scope = toScope(raftGroup, request, jobs);
@@ -162,18 +163,17 @@ export async function changeJobsById(
     for (const job of response.changed) {
       changed.push({ ...job, log, id: registered.get(job.offset)!.id });
     }
+    // An ID counts as skipped if the job that has it now is, whatever the earlier ones do.
     for (const job of response.skipped) {
-      skipped.push({ ...job, id: registered.get(job.offset)!.id });
+      const owner = registered.get(job.offset)!;
+      if (owners.has(owner)) skipped.push({ ...job, id: owner.id });
     }
     for (const name of response.otherQueues) otherQueues.add(name);
   }
   const acceptsValue = request.value !== undefined;
-  // An ID with several jobs is reported as skipped once, and only if none has changed.
-  const skippedById = new Map(skipped.map((job) => [job.id, job]));
-  for (const { id } of changed) skippedById.delete(id);
   return {
     changed,
-    skipped: [...skippedById.values()],
+    skipped,
     otherQueues: [...otherQueues].sort(),
     acceptsValue,
   };

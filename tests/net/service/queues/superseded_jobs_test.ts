@@ -93,6 +93,18 @@ Deno.test("cancel() also aborts a running job that had the ID before", () =>
     await worker.close();
   }));
 
+Deno.test("cancel() returns false for a job that is done, although it aborts the replaced one", () =>
+  withClient(async (client) => {
+    const { queue, worker, finish } = await startAndReplace(client);
+    const other = queue.work(() => "sent");
+    await queue.add("newest", REPLACE);
+    assert.equal(await queue.waitFor("a"), "sent");
+    assert.equal(await queue.cancel("a"), false);
+    assert.equal((await waitForOldJob(client)).isCanceled, true);
+    finish(() => undefined);
+    await Promise.all([worker.close(), other.close()]);
+  }));
+
 Deno.test("a queue that is created later cancels the jobs that were replaced before", () =>
   withClient(async (client) => {
     const first = client.queue("jobs");

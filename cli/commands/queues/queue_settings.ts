@@ -17,13 +17,16 @@ import {
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import { formatCount } from "../../shared/queue_table.ts";
-import { printEscaped, printJson } from "../../terminal/output.ts";
+import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   type Parsed,
   parseDurationMs,
   parseWholeNumber,
 } from "../../text/units.ts";
 import { resolveQueues } from "./queue_selection.ts";
+
+const OPTIONS_PREVAIL =
+  "if an application sets these options too, change them there: otherwise its next start undoes this change, or is denied";
 
 /** Declares the options for the order and the retries of a queue's jobs. */
 export function settingOptions() {
@@ -99,6 +102,8 @@ export function setCommand(): AnyCommand {
       const { rate, maxRunning, resultTtl } = values;
       await withClient(options, async (client) => {
         const queue = values.queue ?? await findDefaultQueue(client, topic);
+        const isKnown = !options.json &&
+          await hasQueue(client, { topic, queue });
         const { partitions } = await client.queues.open({
           topic,
           queue,
@@ -113,6 +118,7 @@ export function setCommand(): AnyCommand {
             formatCount(partitions, "partition")
           })`,
         );
+        if (isKnown) printNotice(OPTIONS_PREVAIL);
       });
     });
 }
@@ -131,6 +137,28 @@ async function findDefaultQueue(
     return info!.queue;
   } catch (error) {
     if (isProglogError(error, "not_found")) return QUEUE_NAME_DEFAULT;
+    throw error;
+  }
+}
+
+/** Reports whether a queue exists, as far as the caller may know. */
+async function hasQueue(
+  client: ProglogClient,
+  { topic, queue }: { readonly topic: string; readonly queue: string },
+): Promise<boolean> {
+  const selection = {
+    kind: "topic",
+    name: topic,
+    queue,
+    offsets: [],
+    ids: [],
+  } as const;
+  try {
+    return (await resolveQueues(client, selection)).length > 0;
+  } catch (error) {
+    const isUnknown = isProglogError(error, "not_found") ||
+      isProglogError(error, "permission_denied");
+    if (isUnknown) return false;
     throw error;
   }
 }

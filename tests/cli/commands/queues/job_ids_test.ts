@@ -344,3 +344,13 @@ Deno.test("refusals and plans name the jobs that they concern", async () => {
   );
   assert.equal((await run("queues schedule m s --every 3h")).err, "");
 });
+
+Deno.test("queues set warns that an application may undo the change of a queue", () =>
+  withMail(async ({ run }) => {
+    const change = "--max-attempts 50";
+    assert.match(
+      (await run(`queues set mail ${change}`)).err,
+      /undoes this change/,
+    );
+    assert.equal((await run(`queues set other ${change}`)).err, "");
+  }));

@@ -46,6 +46,8 @@ export interface LedgerEntry extends LedgerKey {
   readonly offsets: readonly number[];
   /** Whether its time has passed. An expired entry stays until it is swept. */
   readonly isExpired: boolean;
+  /** The time until it expires. It is negative afterwards. */
+  readonly remainingMs: number;
   /** The offset of its record in the ledger. */
   readonly offset: number;
   readonly appendTimeMs: number;

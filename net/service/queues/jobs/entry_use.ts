@@ -10,6 +10,7 @@ import {
   parseEntryKey,
   parseReplacedKey,
   readDeath,
+  readEntry,
   resolveIdEntry,
 } from "../outcomes/job_entries.ts";
 import { parseHistoryKey } from "../outcomes/reset_history.ts";
@@ -17,6 +18,7 @@ import { parseHistoryKey } from "../outcomes/reset_history.ts";
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
  * ending other than a success of a job that can still be found, and would seem done.
+ * The death of a retried job stays while it qualifies what else is known about the job.
  * The mark of a replaced job stays while a new queue could read the job's record, and
  * the history of a queue's resets while it describes a record.
  */
@@ -45,24 +47,35 @@ export async function isEntryInUse(
   const { kind, offset, epoch } = jobKey;
   const hasRecord = offset >= log.startOffset;
   const isCurrent = queue.epoch === epoch;
+  // A job that a reset has skipped keeps its ending, until another reset revives it.
+  const holds = isCurrent || offset < queue.store.startOffset;
+  const ended = { queue: { ...queue, epoch }, offset };
   if (kind === "outcome") {
-    // A job that a reset has skipped stays canceled, until another reset revives it.
-    const holds = isCurrent || offset < queue.store.startOffset;
     return holds && hasRecord && decodeOutcome(entry).result === undefined;
   }
   const job = { queue, offset, epoch };
   if (kind === "failure") {
     // It stands in for the death entry of a job that died below feature level 15.
-    const ended = { queue: { ...queue, epoch }, offset };
     return decodeFailure(entry).isDead &&
       await readDeath(raftGroup, ended, signal) === undefined &&
       await mayBeDead(raftGroup, job, signal);
   }
-  if (decodeDeath(entry).isRetried) {
-    return isCurrent &&
-      await isJobOpen(replica, { logId: log.id, offset }, signal);
+  const { isRetried, isCorrected } = decodeDeath(entry);
+  if (!isRetried) {
+    return (isCurrent && hasRecord) || await mayBeDead(raftGroup, job, signal);
   }
-  return (isCurrent && hasRecord) || await mayBeDead(raftGroup, job, signal);
+  // Without it, the job's record would pass for the data with which the job ran.
+  if (isCorrected && hasRecord && holds) return true;
+  if (
+    isCurrent && await isJobOpen(replica, { logId: log.id, offset }, signal)
+  ) {
+    return true;
+  }
+  // These entries count only the attempts since the retry.
+  for (const kind of ["outcome", "failure"] as const) {
+    if (await readEntry(raftGroup, { ...ended, kind }, signal)) return true;
+  }
+  return false;
 }
 
 /** Reports whether the topic of an entry still has the record at some position. */

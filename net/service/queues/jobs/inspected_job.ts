@@ -1,5 +1,6 @@
 /** The description of a job that lookups and listings return, and its forms for ended jobs. */
 import type { DeadJob } from "../../../../core/cluster/queues/queues.ts";
+import { JOB_ID_TTL_MS } from "../../../../core/limits.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
 import { JobState } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { LedgerEntry } from "../../ledger/types.ts";
@@ -8,7 +9,11 @@ import type {
   DeadLetterLog,
   StoredDeadLetter,
 } from "../dead_letters/dead_letter_log.ts";
-import { decodeOutcome, type StoredDeath } from "../outcomes/job_entries.ts";
+import {
+  type AgedDeath,
+  decodeFailure,
+  decodeOutcome,
+} from "../outcomes/job_entries.ts";
 
 /** A job and its state. */
 export interface InspectedJob {
@@ -73,18 +78,77 @@ export function addOutcome(
     : { ...job, ...outcome, isCanceled, result };
 }
 
-/** Adds to a job that ended before a reset the death from which it was retried, if any. */
-export function addEarlierDeath(
+/** The entries that describe the failures of a job. */
+export interface FailureEntries {
+  readonly death: AgedDeath | undefined;
+  readonly failure: LedgerEntry | undefined;
+  /** The lifetime of the queue's results and failures. */
+  readonly ttlMs: number;
+}
+
+/**
+ * Adds a job's last failure, and the attempts from before it was retried. The entries of a
+ * job that has succeeded expire one by one, so it gets only what is still certain.
+ */
+export function addFailures(
   job: InspectedJob,
-  death: StoredDeath | undefined,
+  entries: FailureEntries,
 ): InspectedJob {
-  if (!death?.isRetried) return job;
+  const { death, failure: entry } = entries;
+  const { state, letter } = job;
+  const stored = entry && decodeFailure(entry);
+  const isDead = state === JobState.DEAD || state === JobState.RESOLVED;
+  const isLastDeath = isDead && death?.isRetried === false &&
+    (letter ?? death.letter) === death.letter;
+  const earlierAttempts = death?.isRetried && letter === undefined
+    ? death.attempts
+    : 0;
+  // A later attempt may have failed without a stack, and a retry restarts the count.
+  const isBeforeRetry = earlierAttempts > 0 && stored?.isDead === true;
+  const isLastFailure = isLastDeath || job.attempts === 0
+    ? stored?.isDead
+    : stored?.attempts === job.attempts && !isBeforeRetry;
+  // The entry describes the job's last failure, which may follow this letter.
+  const isEarlierLetter = letter !== undefined && death !== undefined &&
+    !isLastDeath && !(death.isRetried && stored?.isDead);
+  const failure = isLastFailure && !isEarlierLetter ? stored : undefined;
+  const hasOwnRecord = letter !== undefined ||
+    (state !== JobState.DONE && state !== JobState.RESOLVED);
+  const lastReason = failure?.reason ?? (job.reason || (death?.reason ?? ""));
+  const attempts = isLastDeath
+    ? death.attempts
+    : job.attempts + earlierAttempts;
+  const kept = findKeptHistory(job, entries);
+  const hasReason = kept === "all";
   return {
     ...job,
-    attempts: job.attempts + death.attempts,
-    reason: job.reason || death.reason,
-    record: death.isCorrected ? undefined : job.record,
+    // Corrected data is deleted when its job ends, and the log has the earlier data.
+    record: death?.isCorrected && !hasOwnRecord ? undefined : job.record,
+    attempts: kept === "nothing" ? 0 : attempts,
+    reason: hasReason ? (job.isCanceled && job.reason) || lastReason : "",
+    stack: hasReason ? failure?.stack : undefined,
   };
+}
+
+/** Returns how much of a job's failures is known, and has not expired. */
+function findKeptHistory(
+  { state, isCanceled, finishedMs, result }: InspectedJob,
+  { death, failure, ttlMs }: FailureEntries,
+): "all" | "attempts" | "nothing" {
+  if (state !== JobState.DONE || isCanceled) return "all";
+  // An expired entry stays in the ledger until it is swept.
+  if (finishedMs !== undefined) {
+    return result === undefined ? "attempts" : "all";
+  }
+  if (failure !== undefined && !decodeFailure(failure).isDead) {
+    return failure.isExpired ? "attempts" : "all";
+  }
+  // No entry that follows a recent retry can have been swept.
+  if (!death?.isRetried || death.ageMs <= Math.max(ttlMs, JOB_ID_TTL_MS)) {
+    return "all";
+  }
+  // A failure after the retry would have replaced the entry from the job's death.
+  return failure === undefined ? "nothing" : "attempts";
 }
 
 /** Describes a job that is done, or dead but still without a dead letter. */

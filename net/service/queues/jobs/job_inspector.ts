@@ -6,7 +6,10 @@ import {
   findDeadLetterLog,
   isInternalCursor,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
-import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
+import {
+  findQueueLimits,
+  getResultTtlMs,
+} from "../../../../core/cluster/queues/queue_limits.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { JobStore } from "../store/job_store.ts";
 import type { StoredJob } from "../store/store_format.ts";
@@ -37,6 +40,7 @@ import {
 } from "../dead_letters/dead_letter_log.ts";
 import { isSameJob } from "../../revived_letters.ts";
 import {
+  type AgedDeath,
   decodeFailure,
   findHistory,
   findLiveJob,
@@ -54,7 +58,7 @@ import {
   readEarlierDeath,
 } from "../outcomes/reset_history.ts";
 import {
-  addEarlierDeath,
+  addFailures,
   addOutcome,
   describeDeadJob,
   describeFinishedJob,
@@ -397,16 +401,21 @@ export class JobInspector {
         readEntry(raftGroup, { ...earlier, kind }, signal);
       const outcome = await read("outcome");
       const death = await readDeath(raftGroup, earlier, signal);
-      if (outcome) return addEarlierDeath(addOutcome(job, outcome), death);
-      if (death?.isRetried === false) {
+      if (!outcome && death?.isRetried === false) {
         return await this.#describeDeath(job, death);
       }
       const entry = await read("failure");
+      const entries = {
+        death: death?.isRetried ? death : undefined,
+        failure: entry,
+        ttlMs: this.#resultTtlMs,
+      };
+      if (outcome) return addFailures(addOutcome(job, outcome), entries);
       const failure = entry && decodeFailure(entry);
       if (failure && !failure.isDead) {
         job = { ...job, attempts: failure.attempts, reason: failure.reason };
       }
-      job = addEarlierDeath(job, death);
+      job = addFailures(job, entries);
       if (epoch === ending) return job;
     }
     if (ending !== "unknown") {
@@ -449,7 +458,7 @@ export class JobInspector {
     return predatesLog(this.#raftGroup.replica, letter, this.queue.logId);
   }
 
-  async #readDeath(offset: number): Promise<StoredDeath | undefined> {
+  async #readDeath(offset: number): Promise<AgedDeath | undefined> {
     const { queue } = this;
     // Only a write to the store creates such an entry.
     if (queue.store.summary.version === 0) return undefined;
@@ -474,7 +483,7 @@ export class JobInspector {
   async addDetails(job: InspectedJob): Promise<InspectedJob> {
     // The entries at its offset describe another job.
     if (job.isForeign) return job;
-    const { offset, state, letter } = job;
+    const { offset, letter } = job;
     const registered = await this.#findRegistered(job);
     const history = registered && findHistory(registered, this.queue);
     const current = this.queue.finished.has(offset)
@@ -499,43 +508,20 @@ export class JobInspector {
       const earlierAttempts = history?.attempts ?? 0;
       return { ...job, ...history, id, earlierAttempts };
     }
-    const entry = beforeReset?.failure ??
+    const failure = beforeReset?.failure ??
       await this.#readEntry(offset, "failure");
-    // An expired entry stays in the ledger until it is swept.
-    const isForgotten = entry?.isExpired && state === JobState.DONE;
-    const stored = entry && !isForgotten ? decodeFailure(entry) : undefined;
-    const isDead = state === JobState.DEAD || state === JobState.RESOLVED;
-    const earlierAttempts = death?.isRetried && job.letter === undefined
-      ? death.attempts
-      : 0;
-    const isLastDeath = isDead && death?.isRetried === false &&
-      (job.letter ?? death.letter) === death.letter;
-    // A later attempt may have failed without a stack, and a retry restarts the count.
-    const isBeforeRetry = earlierAttempts > 0 && stored?.isDead === true;
-    const isLastFailure = isLastDeath || job.attempts === 0
-      ? stored?.isDead
-      : stored?.attempts === job.attempts && !isBeforeRetry;
-    // The entry describes the job's last failure, which may follow this letter.
-    const isEarlierLetter = job.letter !== undefined && death !== undefined &&
-      !isLastDeath && !(death.isRetried && stored?.isDead);
-    const failure = isLastFailure && !isEarlierLetter ? stored : undefined;
-    const hasOwnRecord = job.letter !== undefined ||
-      (state !== JobState.DONE && state !== JobState.RESOLVED);
-    const hasExpired = job.finishedMs !== undefined && !job.isCanceled &&
-      job.result === undefined;
-    const lastReason = failure?.reason ?? (job.reason || (death?.reason ?? ""));
-    const attempts = (history?.attempts ?? 0) +
-      (isLastDeath ? death.attempts : job.attempts + earlierAttempts);
-    return {
-      ...job,
-      id,
-      // Corrected data is deleted when its job ends, and the log has the earlier data.
-      record: death?.isCorrected && !hasOwnRecord ? undefined : job.record,
-      attempts,
-      earlierAttempts: Math.max(0, attempts - job.attempts),
-      reason: hasExpired ? "" : (job.isCanceled && job.reason) || lastReason,
-      stack: hasExpired ? undefined : failure?.stack,
-    };
+    const detailed = addFailures(job, {
+      death,
+      failure,
+      ttlMs: this.#resultTtlMs,
+    });
+    const attempts = (history?.attempts ?? 0) + detailed.attempts;
+    const earlierAttempts = Math.max(0, attempts - job.attempts);
+    return { ...detailed, id, attempts, earlierAttempts };
+  }
+
+  get #resultTtlMs(): number {
+    return getResultTtlMs(this.#raftGroup.replica, this.queue);
   }
 
   /** Gives a retried job the time of its record in the log, instead of that of the retry. */

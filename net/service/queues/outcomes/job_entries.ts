@@ -146,6 +146,9 @@ export interface RegisteredJob extends ValueOf<typeof POSITION> {
   readonly isRecent: boolean;
 }
 
+/** The last death of a job, and the time since its entry was written by the death or by a retry. */
+export type AgedDeath = StoredDeath & { readonly ageMs: number };
+
 /** A job in one queue. */
 export interface QueuedJob {
   readonly queue: Pick<QueueState, "logId" | "name" | "epoch">;
@@ -300,9 +303,11 @@ export async function readDeath(
   source: JobLedger,
   job: QueuedJob,
   signal: AbortSignal,
-): Promise<StoredDeath | undefined> {
+): Promise<AgedDeath | undefined> {
   const entry = await readEntry(source, { ...job, kind: "death" }, signal);
-  return entry && decodeDeath(entry);
+  if (entry === undefined) return undefined;
+  const ageMs = QUEUE_RESULT_TTL_MAX_MS - entry.remainingMs;
+  return Object.assign(decodeDeath(entry), { ageMs });
 }
 
 /** Reports whether a letter is the one that was written for a death. */

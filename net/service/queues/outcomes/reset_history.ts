@@ -22,11 +22,11 @@ import {
   type LedgerKey,
 } from "../../ledger/types.ts";
 import {
+  type AgedDeath,
   type JobLedger,
   locateLog,
   readDeath,
   readEntry,
-  type StoredDeath,
 } from "./job_entries.ts";
 
 const HISTORY = struct({
@@ -111,7 +111,7 @@ export async function readEarlierDeath(
   },
   signal: AbortSignal,
 ): Promise<
-  { death: StoredDeath; failure: LedgerEntry | undefined } | undefined
+  { death: AgedDeath; failure: LedgerEntry | undefined } | undefined
 > {
   if (offset >= queue.store.startOffset) return undefined;
   const epoch = await findEndingEpoch(source, { queue, offset }, signal);

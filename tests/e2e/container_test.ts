@@ -171,7 +171,7 @@ async function confluentService(createProject): Promise<void> {
       PROGLOG_KAFKA_PARTITIONS: "3",
       KAFKA_OPTS: "-Dpassword=secret",
     },
-    volumes: ["data:/var/lib/kafka/data"],
+    volumes: ["data:/var/lib/kafka/data", "init:/docker-entrypoint-initdb.d"],
     healthcheck: {
       test: [
         "CMD-SHELL",
@@ -186,9 +186,12 @@ async function confluentService(createProject): Promise<void> {
   Deno.writeTextFileSync(`${volume}/meta.properties`, "node.id=1\n");
   Deno.chownSync(volume, 1000, 0);
   Deno.chmodSync(volume, 0o770);
+  Deno.mkdirSync(compose.volume("init"));
+  Deno.writeTextFileSync(`${compose.volume("init")}/topics.sh`, "");
   const container = await compose.start("kafka");
   await compose.untilHealthy("kafka");
   assert.match(container.text, /ignoring Kafka variables names=KAFKA_OPTS\n/);
+  assert.match(container.text, /scripts in \S+initdb.d do not run/);
   assert.doesNotMatch(container.text, /secret/);
   assert.match(container.text, /neither serves nor changes Kafka's data/);
   assert.ok(existsSync(`${volume}/proglog/node`));

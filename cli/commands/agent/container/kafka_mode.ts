@@ -28,6 +28,10 @@ const PROPERTIES_VARIABLE = "KAFKA_SERVER_PROPERTIES";
 /** The message that follows the listeners. Testcontainers waits for these phrases of Kafka. */
 const READY_MESSAGE =
   "serving in place of Kafka ([KafkaServer id=1] started; Kafka Server started; Transitioning from RECOVERY to RUNNING)";
+/** The directory of the scripts that Bitnami's image runs before its broker starts. */
+const INIT_DIRECTORY = "/docker-entrypoint-initdb.d";
+const INIT_WARNING =
+  `the scripts in ${INIT_DIRECTORY} do not run: declare topics with KAFKA_CREATE_TOPICS, or run the scripts from \`command:\``;
 const LOOPBACK_WARNING =
   "no variable declares a listener, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, without TLS or a login, set KAFKA_LISTENERS=PLAINTEXT://:9092 and KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092, or with the name of this service for other containers";
 
@@ -68,6 +72,7 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   if (ignored.length > 0) {
     logger.warn("ignoring Kafka variables", { names: ignored.join(", ") });
   }
+  if (!isEmpty(INIT_DIRECTORY)) logger.warn(INIT_WARNING);
   if (values.dataDir === IMAGE_DATA_DIRECTORY) {
     const mountInfo = readFileSync("/proc/self/mountinfo", "utf8");
     const volume = chooseVolume(logDirectories, mountInfo, existsSync);

@@ -250,7 +250,11 @@ function translateListeners(variables: Variables, hostName: string): Settings {
   const advertised = parseListeners(variables, "ADVERTISED_LISTENERS");
   if (bound.size === 0) variables.reject(key, "has no listener for clients");
   for (const name of advertised.keys()) {
-    if (!bound.has(name)) variables.reject(key, `lacks the advertised ${name}`);
+    if (bound.has(name)) continue;
+    variables.reject(
+      key,
+      `lacks the advertised ${name}. Add ${name}://:PORT to it, or advertise one of its listeners`,
+    );
   }
   const [listen, advertise]: [string[], string[]] = [[], []];
   for (const [name, own] of bound) {
@@ -295,7 +299,10 @@ function checkProtocol(
   if (mapped === undefined && !SECURITY_KEY.test(name)) {
     variables.reject(mapKey, `has no protocol for ${name}`);
   }
-  variables.reject(mapped === undefined ? key : mapKey, SECURITY_REASON);
+  variables.reject(
+    mapped === undefined ? key : mapKey,
+    `asks for security that would not be enforced on the listener ${name}: this mode offers only plaintext for anonymous clients. Map ${name} to PLAINTEXT in KAFKA_${mapKey}, or set the command to \`agent\` and use --kafka-addr with certificates`,
+  );
 }
 
 /** Returns the key that shows that the broker is one of several servers, if any. */

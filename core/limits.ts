@@ -204,8 +204,8 @@ export const PENDING_OFFSET_BYTES_MAX = 8 * 1024 * 1024;
 export const GENERATION_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum size of the ID of a consumer group, as in Kafka. */
 export const GROUP_ID_BYTES_MAX = 32_767;
-/** Maximum size of the metadata of a committed offset, as in Kafka. */
-export const COMMIT_METADATA_BYTES_MAX = 4_096;
+/** Maximum length of the metadata of a committed offset in UTF-16 code units, as in Kafka. */
+export const COMMIT_METADATA_LENGTH_MAX = 4_096;
 /** Maximum number of work queues across all logs. */
 export const QUEUE_COUNT_MAX = 20_000;
 /** Maximum number of work queues below feature level 14. */

@@ -160,7 +160,7 @@ function listKafkaLimits(): Row[] {
     row`ACLs that one request creates or deletes | ${
       readConstant(gateway, "BINDINGS_MAX")
     }, applied in batches of 1,000; changes that reduce access come first`,
-    row`metadata of a committed offset | ${LIMITS.COMMIT_METADATA_BYTES_MAX} bytes`,
+    row`metadata of a committed offset | ${LIMITS.COMMIT_METADATA_LENGTH_MAX} characters`,
     row`session timeout of a classic group | ${
       duration(KAFKA.SESSION_TIMEOUT_MIN_MS)
     } to ${duration(KAFKA.SESSION_TIMEOUT_MAX_MS)}`,

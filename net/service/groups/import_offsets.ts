@@ -2,6 +2,7 @@
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { CommittedOffset } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { COMMIT_METADATA_LENGTH_MAX } from "../../../core/limits.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import * as commits from "../kafka/consumer_groups/commit_offsets.ts";
@@ -55,6 +56,9 @@ async function importGroup(
     if (!("failure" in next)) return next;
     // A dry run precedes the creation of the topics.
     if (!dryRun || next.failure !== resolver.notFound) failure = next.failure;
+    if (offset.metadata.length > COMMIT_METADATA_LENGTH_MAX) {
+      failure = metadataError(offset);
+    }
     return undefined;
   });
   const isClosed = groups.isClosedToImports(groupId) &&
@@ -102,6 +106,15 @@ async function importGroup(
     isMoved: checked.map((offset) => offset !== undefined && hasMoved(offset)),
     isPassed: checked.map((offset) => offset !== undefined && isPassed(offset)),
   };
+}
+
+function metadataError(
+  { topic, partition }: { readonly topic: string; readonly partition: number },
+): ProglogError {
+  return new ProglogError(
+    "too_large",
+    `Cannot store its offset in ${topic}/${partition}: the metadata exceeds ${COMMIT_METADATA_LENGTH_MAX} characters. Reset the group to that offset on the source, which removes the metadata`,
+  );
 }
 
 function lacksLevelError(): ProglogError {

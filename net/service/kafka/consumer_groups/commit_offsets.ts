@@ -1,5 +1,4 @@
 /** Commits the offsets of a consumer group on the leader. */
-import { utf8Bytes } from "../../../../core/bytes/bytes.ts";
 import type {
   CommittedOffset,
   GroupIdentity,
@@ -8,7 +7,7 @@ import { hasMembers } from "../../../../core/cluster/groups/consumer_groups.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import type { GroupError, MemberClaim } from "../../../../core/kafka/types.ts";
-import { COMMIT_METADATA_BYTES_MAX } from "../../../../core/limits.ts";
+import { COMMIT_METADATA_LENGTH_MAX } from "../../../../core/limits.ts";
 import { quoteName } from "../../../../core/names.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { leaderBarrier } from "../../barriers.ts";
@@ -122,7 +121,7 @@ export function checkOffset(
   if (isOtherEpoch({ epoch: getTopicEpoch(replica, logId) }, request.epoch)) {
     return { failure: replacedTopicError("not_found") };
   }
-  if (utf8Bytes(metadata) > COMMIT_METADATA_BYTES_MAX) {
+  if (metadata.length > COMMIT_METADATA_LENGTH_MAX) {
     return { failure: "metadata_too_large" };
   }
   if (Number.isSafeInteger(offset)) return { logId, offset, metadata };

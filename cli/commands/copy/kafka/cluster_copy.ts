@@ -32,7 +32,7 @@ import type { PartitionCopy } from "./partition_copy.ts";
 import { listImportedGroups } from "./readers.ts";
 import { readScope, type SourceScope } from "./scope.ts";
 import { readGroups, toKey } from "./source_groups.ts";
-import { StateOwners } from "./state_owners.ts";
+import type { StateOwners } from "./state_owners.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
@@ -133,12 +133,11 @@ export class ClusterCopy {
       problems: groupProblems,
       outages,
       sourceOffsets,
-      irreplaceable,
+      owners,
     } = this.groups;
     const missingGroups = outages.map(({ message }): Problem => (
       { kind: "source", name: "", message, isBlocking: true }
     ));
-    const owners = new StateOwners(sourceOffsets.keys());
     const hasState = (group: string): boolean =>
       owners.hasState(
         group,
@@ -151,7 +150,7 @@ export class ClusterCopy {
     const problems = [
       ...this.scope.problems,
       ...this.topics.flatMap((it) =>
-        it.listProblems({ omitsOutages, owners, hasState, irreplaceable })
+        it.listProblems({ ...this.groups, omitsOutages, hasState })
       ),
       ...this.deletions,
       ...groupProblems,

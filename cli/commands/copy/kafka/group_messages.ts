@@ -8,6 +8,9 @@ import { toKey } from "./source_groups.ts";
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
   "It has moved, but has members or other offsets on the source; stop any consumers there";
+/** The notice of a group whose offset may still change. */
+export const IN_TRANSACTION =
+  "An open transaction on the source has an offset of it. Copy again when that has ended";
 /** The notice of a Streams application whose state still changes. */
 export const STILL_RUNNING =
   "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, and wait for their sessions to expire";

@@ -22,6 +22,7 @@ import {
   describePassed,
   describeUnplaced,
   DIVERGED,
+  IN_TRANSACTION,
   OLD_AGENT,
   STILL_RUNNING,
 } from "./group_messages.ts";
@@ -34,7 +35,11 @@ import { OtherTopics } from "./other_topics.ts";
 import { findOffset, readPositions } from "./readers.ts";
 import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
 import { StateOwners } from "./state_owners.ts";
-import { KEEP_STREAMS, STREAMS_DIVERGED } from "./topic_messages.ts";
+import {
+  formatNewerState,
+  KEEP_STREAMS,
+  STREAMS_DIVERGED,
+} from "./topic_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
 /** A consumer group that has offsets in the copied topics. */
@@ -56,6 +61,9 @@ export interface CopiedGroups {
   readonly problems: Problem[];
   /** The partitions in which each group of the source has an offset, by `toKey`. */
   readonly sourceOffsets: Map<string, Set<string>>;
+  /** The offsets that early consumers have passed on the target, by group and `toKey`. */
+  readonly passedOffsets: Map<string, Map<string, number>>;
+  readonly owners: StateOwners;
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
   /** The Streams applications that have processed input which the target has since deleted. */
@@ -100,11 +108,13 @@ const NOTICES = new Map([
 const EMPTY_STATES = ["Empty", "Dead"];
 
 /** Returns the result of a copy that has found no groups. */
-export function createCopiedGroups(): CopiedGroups {
+export function createCopiedGroups(owners = new StateOwners()): CopiedGroups {
   return {
     groups: [],
     problems: [],
     sourceOffsets: new Map(),
+    passedOffsets: new Map(),
+    owners,
     waitingTopics: new Set(),
     irreplaceable: new Set(),
     outages: [],
@@ -122,9 +132,9 @@ export async function copyGroups(
 ): Promise<CopiedGroups> {
   const metadata = await clusters.source.fetchMetadata(clusters.signal);
   const copied = new Map(topics.map((topic) => [topic.name, topic]));
-  const result = createCopiedGroups();
   const pages = await Array.fromAsync(readGroups(clusters, metadata));
   const owners = findStateOwners(pages);
+  const result = createCopiedGroups(owners);
   const otherTopics = new OtherTopics(clusters, metadata, owners);
   for (const page of pages) {
     if (isProglogError(page)) {
@@ -176,9 +186,9 @@ async function copyPlanned(
     addGroup(result, { group, outcome, history });
     if (outcome.moved.size === 0) await checkUnmoved(pass, group);
     else await checkMoved(pass, group);
-    if (outcome.moved.size > 0 && group.hasState) {
-      movedApplications.add(group.name);
-    }
+    if (!group.hasState) continue;
+    if (outcome.moved.size > 0) movedApplications.add(group.name);
+    await checkOwnState(pass, group, outcome);
   }
   for (const group of planned) {
     const { name, state, stateTopics } = group;
@@ -220,14 +230,28 @@ async function checkMoved(
   addProblem(result, { name, message: describeUnplaced(missing) });
 }
 
+/** Reports an application that has its own state on the target, but offsets of the source. */
+async function checkOwnState(
+  { otherTopics, result }: Pass,
+  { name, planned }: PlannedGroup,
+  { moved }: Outcome,
+): Promise<void> {
+  const copied = planned.filter((item) => !moved.has(item));
+  const topics =
+    await otherTopics.listNewerState(name, copied).catch(ignoreDenial) ?? [];
+  addProblem(result, {
+    name,
+    message: formatNewerState(topics),
+    isBlocking: true,
+  });
+}
+
 /** Returns the owners of state topics, given the pages of `readGroups`. */
 export function findStateOwners(
   pages: readonly (readonly SourceGroup[] | ProglogError)[],
 ): StateOwners {
   return new StateOwners(
-    pages.flatMap((page) =>
-      isProglogError(page) ? [] : page.map(({ name }) => name)
-    ),
+    pages.flatMap((page) => isProglogError(page) ? [] : page),
   );
 }
 
@@ -323,6 +347,15 @@ function addGroup(
   addProblem(result, { name, message, isBlocking: true });
   addProblem(result, { name, message: describeEarly(group), isBlocking: true });
   addProblem(result, { name, message: describeOtherTopics(group) });
+  if (waiting.some(({ isStable }) => !isStable)) {
+    addProblem(result, { name, message: IN_TRANSACTION });
+  }
+  if (passed.length > 0) {
+    result.passedOffsets.set(
+      name,
+      new Map(passed.map((item) => [toKey(item), item.stored!])),
+    );
+  }
   if (!group.hasState) {
     const message = describePassed(name, passed);
     addProblem(result, { name, message, isBlocking: true });

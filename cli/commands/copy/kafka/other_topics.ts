@@ -6,7 +6,10 @@
 import { isProglogError } from "../../../../core/errors.ts";
 import type { GroupInfo, LogInfo } from "../../../../net/client/mod.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import type {
+  ClusterMetadata,
+  TopicPartition,
+} from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
 import { findOffset, readPositions } from "./readers.ts";
@@ -87,6 +90,63 @@ export class OtherTopics {
     );
   }
 
+  /**
+   * Returns the changelogs that an application has written on the target, if its `copied`
+   * offsets have since come from the source again. That is so after the deletion of its
+   * group, which then has never had members, or of an input.
+   */
+  async listNewerState(
+    group: string,
+    copied: readonly TopicPartition[],
+  ): Promise<string[]> {
+    if (copied.length === 0) return [];
+    const all = await this.#listLogs();
+    const written: string[] = [];
+    for (const [topic, logs] of all) {
+      const isState = topic.endsWith("-changelog") &&
+        this.#owners.isStateOf(group, topic);
+      if (isState && await this.#hasOwnRecords(topic, logs)) {
+        written.push(topic);
+      }
+    }
+    if (written.length === 0) return [];
+    const [info] = await Array.fromAsync(
+      this.#clusters.target.groups.list({ names: [group] }),
+    );
+    if (!info?.protocolType) return written;
+    const copiedMs = copied.reduce(
+      (max, { topic, partition }) =>
+        Math.max(max, all.get(topic)?.[partition]?.createdMs ?? Infinity),
+      0,
+    );
+    return written.filter((topic) =>
+      all.get(topic)!.every(({ appendedMs = 0 }) => appendedMs < copiedMs)
+    );
+  }
+
+  /** Reports whether a copied topic has records beyond those of the source. */
+  async #hasOwnRecords(
+    topic: string,
+    logs: readonly LogInfo[],
+  ): Promise<boolean> {
+    const longer = logs.filter((log) => {
+      const { sourceId, offset } = readLabels(log);
+      return sourceId !== "" && log.nextOffset > offset;
+    });
+    if (longer.length === 0) return false;
+    if (longer.some((log) => readLabels(log).isClosed)) return true;
+    return (await this.#listEnds(topic)).some((end, partition) =>
+      !isProglogError(end) && (logs[partition]?.nextOffset ?? 0) > end.endOffset
+    );
+  }
+
+  #listEnds(topic: string): ReturnType<typeof listEnds> {
+    const { source, signal } = this.#clusters;
+    const partitions = (this.#metadata.topics.get(topic)?.leaderIds ?? [])
+      .map((_, partition) => ({ topic, partition }));
+    return listEnds(source, this.#metadata, partitions, { signal });
+  }
+
   #listLogs(): Promise<Map<string, LogInfo[]>> {
     return this.#logs ??= listLogs(this.#clusters.target);
   }
@@ -115,10 +175,7 @@ export class OtherTopics {
     topic: string,
     logs: readonly LogInfo[],
   ): Promise<boolean> {
-    const { source, signal } = this.#clusters;
-    const partitions = (this.#metadata.topics.get(topic)?.leaderIds ?? [])
-      .map((_, partition) => ({ topic, partition }));
-    const ends = await listEnds(source, this.#metadata, partitions, { signal });
+    const ends = await this.#listEnds(topic);
     // A partition whose end is unknown cannot count as complete.
     return ends.some((end, partition) =>
       isProglogError(end) ||

@@ -4,6 +4,7 @@ import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { listReaders, type Reader } from "./readers.ts";
+import { toKey } from "./source_groups.ts";
 
 /** A reader, with the position from which it continues in a new copy. */
 export interface Position extends Reader {
@@ -12,6 +13,16 @@ export interface Position extends Reader {
   readonly limit: Position["resetTo"];
   /** Whether it has yet to read records that the source does not have. */
   readonly skipsRecords: boolean;
+  /** Whether a new copy restores it, provided that the source still has the group's offset. */
+  readonly isCopied: boolean;
+}
+
+/** What the last copy of the groups has found. Both are by group, and then by `toKey`. */
+export interface SourcePositions {
+  /** The partitions in which the groups of the source have offsets. */
+  readonly sourceOffsets: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The offsets that early consumers have passed on the target. */
+  readonly passedOffsets: ReadonlyMap<string, ReadonlyMap<string, number>>;
 }
 
 /** Maximum number of commands that a remedy lists. */
@@ -27,15 +38,12 @@ export async function listPositions(
   const { commonEnd, log, ends: { startOffset } } = partition;
   // A group that has not moved gets its offset again, but not the records that the source lacks.
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
-  const readers = await listReaders(
-    target,
-    partition,
-    ({ nextOffset }) => nextOffset < idleEnd,
-  );
+  const readers = await listReaders(target, partition, () => true);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
     const skipsRecords = resetTo > reader.offset;
-    return { ...reader, resetTo, limit: commonEnd, skipsRecords };
+    const isCopied = reader.isIdle && reader.offset >= idleEnd;
+    return { ...reader, resetTo, limit: commonEnd, skipsRecords, isCopied };
   });
 }
 
@@ -47,13 +55,44 @@ export async function listForeignPositions(
 ): Promise<Position[]> {
   const positions: Position[] = [];
   for (const [partition, log] of logs.entries()) {
-    for (const reader of await listReaders(target, { topic, partition, log })) {
+    for (
+      const reader of await listReaders(
+        target,
+        { topic, partition, log },
+        () => true,
+      )
+    ) {
       const skipsRecords = reader.offset < log.nextOffset;
       const resetTo = "earliest";
-      positions.push({ ...reader, resetTo, limit: resetTo, skipsRecords });
+      positions.push({
+        ...reader,
+        resetTo,
+        limit: resetTo,
+        skipsRecords,
+        isCopied: reader.isIdle,
+      });
     }
   }
-  return positions;
+  // The offsets of a group that has not moved are of no use in another topic.
+  const moved = new Set(
+    positions.filter(({ isIdle }) => !isIdle).map(({ name }) => name),
+  );
+  return positions.filter(({ name }) => moved.has(name));
+}
+
+/** Returns the positions that an operator must restore, and no higher than where reading began. */
+export function selectPositions(
+  positions: readonly Position[],
+  { sourceOffsets, passedOffsets }: SourcePositions,
+): Position[] {
+  return positions.flatMap((position) => {
+    const { name, isGroup, isCopied, resetTo } = position;
+    const key = toKey(position);
+    if (isCopied && sourceOffsets.get(name)?.has(key)) return [];
+    const passed = isGroup ? passedOffsets.get(name)?.get(key) : undefined;
+    if (passed === undefined || resetTo === "earliest") return position;
+    return { ...position, resetTo: Math.min(resetTo, passed) };
+  });
 }
 
 /** Formats the command that moves a group in one partition. */

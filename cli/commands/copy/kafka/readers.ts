@@ -19,6 +19,8 @@ export interface Reader {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
+  /** Whether it is a group without members, whose offset only the copy has written. */
+  readonly isIdle: boolean;
 }
 
 /** A partition of the target. */
@@ -48,7 +50,7 @@ export async function listReaders(
     const isIdle = isImported(info) && !known?.memberCount;
     if (isIdle && !includesIdle?.(info)) return [];
     const [name, isGroup] = [group ?? cursor, group !== undefined];
-    return { name, isGroup, topic, partition, offset: nextOffset };
+    return { name, isGroup, topic, partition, offset: nextOffset, isIdle };
   });
 }
 

@@ -12,10 +12,13 @@ import { formatTable } from "../../../text/table.ts";
 import type { ClusterCopy, Findings } from "./cluster_copy.ts";
 import type { CopiedGroup } from "./groups.ts";
 import type { Plan } from "./plan.ts";
+import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
 
 const ITEMS_MAX = 10;
+const MAY_EXPAND =
+  "A compacted topic can need many times its size, because a compressed batch that compaction has thinned is stored uncompressed until it is packed";
 const BLOCKED = "Producers cannot switch until the problems are solved";
 const CORRECT = "The copy is correct so far";
 
@@ -173,9 +176,13 @@ export class Reporter {
     findings.problems.unshift(...plan.problems);
     const needed = formatKnownSize(plan.neededBytes);
     const free = formatKnownSize(plan.freeBytes);
+    const hasCompaction = this.copy.topics.some(({ settings }) =>
+      getTombstoneMs(settings) < Infinity
+    );
     this.#print({ event: "plan", ...plan, ...findings }, [
       ...shorten(table, ITEMS_MAX + 1),
-      `Space on each node: ${needed} needed, ${free} free`,
+      `Space on each node, estimated from the source's sizes: ${needed} needed, ${free} free`,
+      ...hasCompaction ? [MAY_EXPAND] : [],
       ...formatFindings(findings),
       "Nothing was changed",
     ]);
@@ -253,7 +260,7 @@ function describeGroup(
   if (hasMembers) {
     return "can move after their consumers stop on the source, and their last offsets are copied";
   }
-  if (state === "behind") return "wait for their records";
+  if (state === "behind") return "cannot move yet";
   if (otherTopics.length > 0) {
     return "can move if their other topics are copied too";
   }

@@ -3,7 +3,10 @@
  * named APPLICATION-STORE-changelog or APPLICATION-NAME-repartition, and the application's
  * group has the name APPLICATION.
  */
+import type { SourceGroup, SourceOffset } from "./source_groups.ts";
 
+/** Matches the Base64 of a version byte of 1 or 2 and a time of 8 bytes, which may be -1. */
+const STREAMS_METADATA = /^A[Qfgv][A-Za-z0-9+/]{10}[A-Za-z0-9+/=]*$/;
 /** The end of the names of the topics in which Kafka Streams keeps its state. */
 export const STREAMS_TOPIC = /-(changelog|repartition)$/;
 
@@ -19,21 +22,31 @@ export function listPossibleOwners(topic: string): string[] {
 
 /** The owners of state topics, among the groups of the source. */
 export class StateOwners {
-  readonly #groups: ReadonlySet<string>;
+  /** What the offsets of each group show about its consumers. */
+  readonly #groups = new Map<string, "streams" | "other" | "unknown">();
 
-  constructor(groups: Iterable<string>) {
-    this.#groups = new Set(groups);
+  constructor(groups: Iterable<Pick<SourceGroup, "name" | "offsets">> = []) {
+    for (const { name, offsets } of groups) {
+      const kind = offsets.some(isFromStreams) ? "streams" : "other";
+      this.#groups.set(name, offsets.length === 0 ? "unknown" : kind);
+    }
   }
 
   /**
    * Reports whether a topic holds the state of the application that has a group. One
-   * application's name may start with another's, so the longest name decides.
+   * application's name may start with another's, so the longest name decides. A group of
+   * other consumers yields to one that is known to be an application.
    */
   isStateOf(group: string, topic: string): boolean {
-    return topic.startsWith(group) &&
-      listPossibleOwners(topic).find((name) =>
-          name === group || this.#groups.has(name)
-        ) === group;
+    if (!topic.startsWith(group)) return false;
+    const groups = this.#groups;
+    const names = listPossibleOwners(topic).filter((name) =>
+      name === group || groups.has(name)
+    );
+    const hasApplication = names.some((name) => groups.get(name) === "streams");
+    return names.find((name) =>
+      !hasApplication || groups.get(name) !== "other"
+    ) === group;
   }
 
   /** Reports whether the source has the group of a topic's application. */
@@ -53,4 +66,9 @@ export class StateOwners {
       !(topic.endsWith("-changelog") && hasOffsetsIn(topic))
     );
   }
+}
+
+/** Reports whether Kafka Streams has committed an offset. It does not mark them before 2.4. */
+function isFromStreams({ metadata }: SourceOffset): boolean {
+  return STREAMS_METADATA.test(metadata);
 }

@@ -2,7 +2,12 @@
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { formatPositions, type Position } from "./positions.ts";
+import {
+  formatPositions,
+  type Position,
+  selectPositions,
+  type SourcePositions,
+} from "./positions.ts";
 import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
 
 /** The problem of a topic that has moved, and still grows on the source. */
@@ -37,8 +42,8 @@ const DELETES_SOONER =
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
-/** The facts about Streams applications on which a remedy depends. */
-export interface Applications {
+/** The facts about groups and Streams applications on which a remedy depends. */
+export interface Applications extends SourcePositions {
   readonly owners: StateOwners;
   /** Reports whether a group is a Streams application with state. */
   readonly hasState: (group: string) => boolean;
@@ -63,14 +68,24 @@ export function formatRunningOwner(group: string): string {
   } runs on the target, and would not restore the state that the copy adds. Stop it, wait until its group has no members, and copy again`;
 }
 
+/** Returns the problem of an application whose state in some topics is newer than its offsets. */
+export function formatNewerState(
+  topics: readonly string[],
+): string | undefined {
+  if (topics.length === 0) return undefined;
+  const names = formatNames(topics, topics.length);
+  return `It is a Kafka Streams application that has written state to ${names} on the target, but its offsets there are those of the source, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
+}
+
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
   { name: topic, phase }:
     & { readonly name: string }
     & Pick<NoticedTopic, "phase">,
-  positions: readonly Position[],
-  { owners, hasState, irreplaceable }: Applications,
+  readers: readonly Position[],
+  { owners, hasState, irreplaceable, ...source }: Applications,
 ): string {
+  const positions = selectPositions(readers, source);
   const isNeeded = irreplaceable.values().some((group) =>
     owners.isStateOf(group, topic) ||
     positions.some(({ name }) => name === group)

@@ -63,7 +63,7 @@ Deno.test("copy from Kafka", async (t) => {
     const { code, out } = await copy("/orders", "--dry-run");
     assert.match(
       out,
-      /^TOPIC .*\norders +1 +3 .*B\nSpace on each node: .*B needed, .*B free\nGroups .*: billing\nNote: source: It is proglog.*\nNothing was changed\n$/,
+      /^TOPIC .*\norders +1 +3 .*B\nSpace on each node, estimated .*: .*B needed, .*B free\nGroups .*: billing\nNote: source: It is proglog.*\nNothing was changed\n$/,
     );
     assert.equal(code, 0);
     await assert.rejects(target.client.topics.describe("orders"));

@@ -9,6 +9,8 @@ export class ModelSource extends KafkaSource {
   readonly configs = new Map();
   /** The offsets of each group, by "TOPIC/PARTITION". */
   readonly groups = new Map<string, Map<string, number>>();
+  /** The metadata of all offsets of a group, if it has any. */
+  readonly metadata = new Map<string, string>();
   /** The topics that the client may not describe. */
   readonly hidden = new Set<string>();
   /** The groups that have yet to commit for the first time, and so are not listed. */
@@ -70,7 +72,12 @@ export class ModelSource extends KafkaSource {
         const partitionIndex = Number(partition);
         return {
           name,
-          partitions: [{ partitionIndex, committedOffset, errorCode: 0 }],
+          partitions: [{
+            partitionIndex,
+            committedOffset,
+            metadata: this.metadata.get(groupId),
+            errorCode: 0,
+          }],
         };
       },
     );

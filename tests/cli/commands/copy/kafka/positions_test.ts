@@ -1,10 +1,18 @@
 /** Tests what a copy reports about the positions of groups, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import {
+  KAFKA_LOOPBACK,
+  KafkaClient,
+} from "../../../../support/kafka_client.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
 
 Deno.test("the positions of groups in a copy", async (t) => {
-  await using cluster = await TestCluster.start();
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const { client, source, start, advance, run, write } = createFixture(cluster);
 
   await t.step("names every reader that a new copy affects", async () => {
@@ -126,6 +134,61 @@ Deno.test("the positions of groups in a copy", async (t) => {
       );
       assert.equal(await run("early"), "can_switch");
       source.groups.delete("early");
+    },
+  );
+
+  await t.step(
+    "resets an early group to the same offset in each remedy",
+    async () => {
+      const [partition] = source.add("twice", batches(0, 9));
+      await run("twice");
+      source.groups.set("twice", new Map([["twice/0", 2]]));
+      const member = new GroupClient(kafka, "twice");
+      await member.commit("twice", 9, await member.join("twice"));
+      partition.batches.push(...batches(9, 10));
+      await write("twice");
+      const resets = (await run("twice")).matchAll(
+        /reset twice .*? --to (\d+)/g,
+      );
+      assert.deepEqual(Array.from(resets, ([, offset]) => offset), ["2", "2"]);
+      source.groups.delete("twice");
+    },
+  );
+
+  await t.step(
+    "restores the copied offsets that the source no longer has",
+    async () => {
+      const [first] = source.add("gone", batches(0, 5), batches(0, 5));
+      for (const name of ["gone", "still"]) {
+        source.groups.set(name, new Map([["gone/0", 2], ["gone/1", 3]]));
+      }
+      await run("gone", "release");
+      source.groups.delete("gone");
+      first.batches.push(...batches(5, 6));
+      await write("gone");
+      const result = await run("gone");
+      assert.match(
+        result,
+        /reset gone .* 0 --to 2` and .*reset gone .* 1 --to 3`/,
+      );
+      assert.doesNotMatch(result, /reset still/);
+      source.groups.delete("still");
+    },
+  );
+
+  await t.step(
+    "counts the metadata of an offset in characters, as Kafka does",
+    async () => {
+      source.add("meta", batches(0, 2));
+      source.groups.set("meta", new Map([["meta/0", 1]]));
+      source.metadata.set("meta", "é".repeat(4_096));
+      assert.equal(await run("meta"), "can_switch");
+      source.metadata.set("meta", "é".repeat(4_097));
+      assert.match(
+        await run("meta"),
+        /^blocked\nmeta: .*meta\/0.*4096 characters/,
+      );
+      source.groups.delete("meta");
     },
   );
 

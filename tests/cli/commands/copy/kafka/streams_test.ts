@@ -1,11 +1,19 @@
 /** Tests the copy of Kafka Streams applications, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import {
+  KAFKA_LOOPBACK,
+  KafkaClient,
+} from "../../../../support/kafka_client.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
 
 Deno.test("a copy of Streams applications", async (t) => {
-  await using cluster = await TestCluster.start();
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const { client, source, start, advance, run, ends, write } = createFixture(
     cluster,
   );
@@ -215,6 +223,77 @@ Deno.test("a copy of Streams applications", async (t) => {
       }
     },
   );
+
+  await t.step(
+    "gives no state topic to a plain group with a longer name",
+    async () => {
+      source.add("shadow-input", batches(0, 6));
+      const [state] = source.add("shadow-audit-s-changelog", batches(0, 2));
+      const names = ["shadow", "shadow-audit"];
+      for (const name of names) {
+        source.groups.set(
+          name,
+          new Map([["shadow-input/0", 6]]),
+        );
+      }
+      // Kafka Streams 4.4 commits this metadata for the partition time -1.
+      source.metadata.set("shadow", "Av//////////");
+      await run("shadow-*");
+      state.batches.push(...batches(2, 3));
+      const result = await run("shadow-input");
+      assert.match(
+        result,
+        /^blocked\n.*shadow: .*or state in shadow-audit-s-changelog/s,
+      );
+      assert.doesNotMatch(result, /^shadow-audit: /m);
+      for (const name of names) source.groups.delete(name);
+    },
+  );
+
+  const LOSSES = {
+    group: (name) => client.groups.delete({ names: [name] }),
+    input: (name) => client.topics.delete(`${name}-input`),
+  };
+  for (const [part, remove] of Object.entries(LOSSES)) {
+    await t.step(
+      `blocks an application that has its own state after its ${part} was copied again`,
+      async () => {
+        const name = `lost${part}`;
+        const topics = [`${name}-input`];
+        source.add(topics[0], batches(0, 6), batches(0, 1));
+        source.add(`${name}-s-changelog`, batches(0, 2));
+        source.groups.set(
+          name,
+          new Map([[`${name}-input/0`, 2], [`${name}-input/1`, 0]]),
+        );
+        await run(`${name}-*`, "release");
+        const member = new GroupClient(kafka, name);
+        const claim = await member.join(topics[0]);
+        await write(`${name}-s-changelog`);
+        assert.match(
+          await run(`${name}-*`),
+          /^can_switch/,
+          "before its first commit",
+        );
+        await member.commit(topics[0], 6, claim);
+        await member.leave(claim);
+        await remove(name);
+        assert.match(
+          await run(topics[0]),
+          /^blocked\n.*has written state to .*-s-changelog/s,
+        );
+        await client.groups.reset(name, { topics, partitions: [1], offset: 0 });
+        assert.match(
+          await run(`${name}-*`),
+          /^blocked/,
+          "after a partial reset",
+        );
+        await client.groups.reset(name, { topics, offset: 6 });
+        assert.match(await run(`${name}-*`), /^can_switch/);
+        source.groups.delete(name);
+      },
+    );
+  }
 
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));

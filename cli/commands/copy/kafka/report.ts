@@ -182,7 +182,7 @@ export class Reporter {
     this.#print({ event: "plan", ...plan, ...findings }, [
       ...shorten(table, ITEMS_MAX + 1),
       `Space on each node, estimated from the source's sizes: ${needed} needed, ${free} free`,
-      ...hasCompaction ? [MAY_EXPAND] : [],
+      ...hasCompaction && plan.neededBytes !== 0 ? [MAY_EXPAND] : [],
       ...formatFindings(findings),
       "Nothing was changed",
     ]);

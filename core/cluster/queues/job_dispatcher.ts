@@ -9,10 +9,10 @@
  *    not block other jobs. Jobs that ran together before the queue ordered by key
  *    may finish their attempts.
  * 3. Workers are served round-robin, each up to its capacity.
- * 4. A job is "lost" if its worker disconnects while running it. It then
- *    becomes a "suspect", because it may have crashed the worker. A worker runs
- *    one suspect at a time, and a job that was lost twice runs alone. A loss
- *    counts as a failed attempt only if a suspect was running alone.
+ * 4. A job is "lost" if its worker disconnects while running it. One that was lost
+ *    twice is a "suspect", because it may crash its workers. A worker runs one suspect
+ *    at a time, and a job that was lost three times runs alone. A loss counts as a
+ *    failed attempt only if the job was running alone, and was lost before.
  * 5. A job never overtakes a stored one with the same key. It joins the jobs of its key
  *    only when the store has been checked, and when the earlier timers have been taken.
  *
@@ -131,8 +131,10 @@ interface Suspension {
   readonly jobs: Set<Job>;
 }
 
+/** Number of losses after which a job is a suspect. A single one usually has another cause. */
+const SUSPECT_LOSS_THRESHOLD = 2;
 /** Number of losses after which a job runs alone. */
-const ISOLATION_LOSS_THRESHOLD = 2;
+const ISOLATION_LOSS_THRESHOLD = 3;
 
 /** Dispatches the jobs of one work queue to its workers. */
 export class JobDispatcher {
@@ -141,9 +143,9 @@ export class JobDispatcher {
   readonly #workers = new Map<string, Worker>();
   /** The workers that can accept a job, in round-robin order. */
   readonly #availableWorkers = new Set<Worker>();
-  /** The ready jobs that have not been lost. */
+  /** The ready jobs that are not suspects. */
   readonly #ready = new Heap<Job>(hasLowerOffset);
-  /** The ready jobs that were lost once. */
+  /** The ready suspects that may run beside other jobs. */
   readonly #suspects = new Heap<Job>(hasLowerOffset);
   /** The ready jobs that were lost repeatedly and must run alone. */
   readonly #isolated = new Heap<Job>(hasLowerOffset);
@@ -248,9 +250,11 @@ export class JobDispatcher {
     );
   }
 
-  /** Returns the ready jobs that have not been lost, roughly by offset. */
-  listReady(): IteratorObject<JobStatus> {
-    return this.#ready.values();
+  /** Returns up to `countMax` ready jobs and as many blocked ones, roughly the oldest. */
+  listDue(countMax: number): JobStatus[] {
+    return [this.#ready.values(), this.#blocked.values()].flatMap((jobs) =>
+      jobs.take(countMax).toArray()
+    );
   }
 
   /** The ready job with the lowest offset. */
@@ -670,7 +674,7 @@ export class JobDispatcher {
     job.worker = job.lastWorker = worker.name;
     job.attempt = job.attempts + 1;
     worker.running.add(job);
-    if (job.lossCount > 0) worker.suspect = job;
+    if (job.lossCount >= SUSPECT_LOSS_THRESHOLD) worker.suspect = job;
     this.#runningCount += 1;
     // Move the worker to the end of the round-robin order.
     this.#availableWorkers.delete(worker);
@@ -740,7 +744,7 @@ export class JobDispatcher {
     if (state === "retrying") return this.#retrying;
     if (state === "held") return this.#held;
     if (state !== "ready") return undefined;
-    if (lossCount === 0) return this.#ready;
+    if (lossCount < SUSPECT_LOSS_THRESHOLD) return this.#ready;
     return lossCount < ISOLATION_LOSS_THRESHOLD
       ? this.#suspects
       : this.#isolated;

@@ -319,9 +319,9 @@ export class LeaderQueue {
     return this.#dispatcher.firstReady;
   }
 
-  /** Returns the ready jobs that have not been lost, roughly by offset. */
-  listReady(): IteratorObject<JobStatus> {
-    return this.#dispatcher.listReady();
+  /** Returns up to `countMax` ready jobs and as many blocked ones, roughly the oldest. */
+  listDue(countMax: number): JobStatus[] {
+    return this.#dispatcher.listDue(countMax);
   }
 
   /** The job with the lowest offset that waits for `absentWorker`. */

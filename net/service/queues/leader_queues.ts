@@ -122,10 +122,13 @@ export class LeaderQueues {
     return this.#queues.get(toKey(ref));
   }
 
-  /** Returns how long the oldest job of a queue has been due, or `Cold`. It opens no queue. */
+  /** Returns how long the oldest job of a queue has been due, or `Cold`. */
   measureOverdueMs(state: QueueState, log: ServedLog): number | Cold {
     const { replica, clock } = this.#options;
-    const queue = this.get(state);
+    // Only an open queue can find the age of these jobs.
+    const { retrying, blocked } = state.store.summary;
+    const needsQueue = retrying + blocked > 0 && replica.isLeader;
+    const queue = needsQueue ? this.open(state) : this.get(state);
     const oldest = findOldestJob({
       replica,
       state,

@@ -14,7 +14,7 @@ const CHAINS_TEST = `tests/${QUEUES}/store/chain_building_test.ts`;
 const TIMERS_TEST = `tests/${QUEUES}/store/timers_test.ts`;
 const CLEANUP_TEST = `tests/${QUEUES}/store/store_cleanup_test.ts`;
 const FULL_DISK_TEST = `tests/${QUEUES}/store/full_disk_test.ts`;
-const OLDEST_TEST = `tests/${QUEUES}/store/oldest_retries_test.ts`;
+const OLDEST_TEST = `tests/${QUEUES}/store/oldest_waiters_test.ts`;
 const REPAIR_TEST = `tests/${QUEUES}/store/store_repair_test.ts`;
 
 export const JOB_STORE_MUTANTS: readonly Mutant[] = [
@@ -124,7 +124,7 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("omit_the_retries_of_an_earlier_leader", OLDEST_TEST, {
-    file: `${QUEUES}/store/oldest_retries.ts`,
+    file: `${QUEUES}/store/oldest_waiters.ts`,
     find: "mayHaveJobs ? BEFORE_ALL : AFTER_ALL",
     replace: "AFTER_ALL",
   }),

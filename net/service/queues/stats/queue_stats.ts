@@ -24,7 +24,7 @@ import { JobStore } from "../store/job_store.ts";
 /** The time after which a stored job should have returned if the workers keep up. */
 const OVERDUE_MS = 500;
 
-/** Maximum number of ready jobs whose due times a search for the oldest job compares. */
+/** Maximum number of ready jobs, and of blocked ones, whose due times a search for the oldest job compares. */
 const COMPARED_JOBS_MAX = 10_000;
 
 /** The inputs of `computeQueueStats`. */
@@ -124,10 +124,10 @@ export function findOldestJob(
     ? dueOffsets
     : [firstOpen];
   const jobs = listOldestStored(input, { isAlone: candidates.length === 0 });
-  const retry = queue?.mover.oldestRetries.find();
-  if (isCold(retry)) return retry;
-  if (retry !== undefined) {
-    const { offset, attempts, dueMs } = retry;
+  const waiter = queue?.mover.oldestWaiters.find();
+  if (isCold(waiter)) return waiter;
+  if (waiter !== undefined) {
+    const { offset, attempts, dueMs } = waiter;
     jobs.push({
       offset,
       attempts: state.failed.get(offset)?.attempts ?? attempts,
@@ -152,8 +152,8 @@ export function findOldestJob(
 }
 
 /**
- * Returns the running, failed and ready jobs that may have been due longest. A job that waits
- * for an earlier one with the same key need not be considered, since it follows one of those.
+ * Returns the active jobs that may have been due longest. That includes blocked ones, because
+ * the first job of their key may be postponed.
  */
 function listOldestCandidates(
   { state, log, queue }: QueueStatsInput,
@@ -162,7 +162,7 @@ function listOldestCandidates(
     offset >= log.lowestOffset || state.store.returned.has(offset);
   const live = [
     ...queue?.listRunningJobs() ?? [],
-    ...queue?.listReady().take(COMPARED_JOBS_MAX) ?? [],
+    ...queue?.listDue(COMPARED_JOBS_MAX) ?? [],
   ].filter(({ offset, attempts }) => attempts === 0 && exists(offset));
   // Only its record tells when a job without a delay, or one that has failed, was first due.
   let [plain, delayed] = [Infinity, { offset: Infinity, dueMs: Infinity }];
@@ -212,7 +212,7 @@ function readDueTime(
   const { attempts, dueMs = 0 } = state.failed.get(offset) ?? {};
   // A job that was postponed, and has never failed, is like a delayed one.
   if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) return dueMs;
-  // `OldestRetries` knows when a job that has failed in the store was first due.
+  // `OldestWaiters` knows when a job that has failed in the store was first due.
   if (state.store.returned.has(offset)) {
     const job = queue?.describe(offset) ??
       new JobStore(replica, state, log).readReturned(offset);

@@ -24,7 +24,7 @@ import type { GroupReplica } from "../../replica.ts";
 import { buildChains } from "./chain_building.ts";
 import { releaseChains } from "./chain_release.ts";
 import { JobParking, type JobParkingOptions } from "./job_parking.ts";
-import { OldestRetries } from "./oldest_retries.ts";
+import { OldestWaiters } from "./oldest_waiters.ts";
 import { forgetEndedJobs } from "./store_cleanup.ts";
 import type { PlacedJob } from "./store_format.ts";
 import { repairStore } from "./store_repair.ts";
@@ -100,7 +100,7 @@ interface Task {
 
 /** The background work on the store of one queue. */
 export class JobMover implements StoreView {
-  readonly oldestRetries: OldestRetries;
+  readonly oldestWaiters: OldestWaiters;
   readonly #options: JobMoverOptions;
   readonly #parking: JobParking;
   readonly #tasks: readonly Task[];
@@ -134,7 +134,7 @@ export class JobMover implements StoreView {
   constructor(options: JobMoverOptions) {
     const { store } = options.writer;
     this.#options = options;
-    this.oldestRetries = new OldestRetries({ ...options, store });
+    this.oldestWaiters = new OldestWaiters({ ...options, store });
     this.#parking = new JobParking(options);
     this.#firstTimer = findEarliest(store.queue.store.summary.runs);
     this.#hadChains = store.queue.store.summary.chainCount > 0;
@@ -235,7 +235,7 @@ export class JobMover implements StoreView {
   /** Updates the dispatcher after a write of any caller has been committed. */
   committed(write: StoreWrite): void {
     const { dispatcher } = this.#options;
-    this.oldestRetries.update(write);
+    this.oldestWaiters.update(write);
     for (const offset of write.parked) dispatcher.finish(offset);
     for (const job of write.returned) {
       this.#activate(job, { isInherited: write.areJobsClaimed });

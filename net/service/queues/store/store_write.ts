@@ -84,8 +84,8 @@ export class StoreWrite {
   readonly forgotten: number[] = [];
   /** The jobs that the write makes active. Their records are omitted. */
   readonly returned: PlacedJob[] = [];
-  /** The failed jobs whose entries the write stores. */
-  readonly retries: StoredJob[] = [];
+  /** The jobs whose entries the write stores, except those that are only delayed. */
+  readonly waiters: StoredJob[] = [];
   /** The waiting jobs whose entries the write deletes or replaces. */
   readonly removed: number[] = [];
   /** The active jobs whose entries are at new positions. */
@@ -186,7 +186,7 @@ export class StoreWrite {
     this.countWaiting(job);
     this.summary.hasUnchainedJobs ||= job.key !== undefined &&
       !this.store.queue.isByKey;
-    if (job.attempts > 0) this.retries.push(job);
+    if (job.attempts > 0 || job.state !== "delayed") this.waiters.push(job);
   }
 
   /** Moves an active job into the store. */
@@ -206,7 +206,7 @@ export class StoreWrite {
   copy(job: StoredJob): void {
     this.#copies.push({ offset: job.offset, index: this.#records.length });
     this.put(toJobKey(job.offset), STORED_JOB, job);
-    if (job.attempts > 0) this.retries.push(job);
+    this.waiters.push(job);
   }
 
   /** Makes a waiting job active. */

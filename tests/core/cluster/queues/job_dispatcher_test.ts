@@ -80,26 +80,28 @@ function crash(jobs: JobDispatcher, name: string): number[] {
   ) => job.offset);
 }
 
-Deno.test("JobDispatcher gives a worker one suspect at a time, and runs a job alone after two losses", () => {
+Deno.test("JobDispatcher restarts lost jobs together once, then one at a time, and then alone", () => {
   const jobs = createDispatch({ keys: ["", "", "", "", "", ""], capacity: 3 });
   jobs.leave("b");
-  assert.deepEqual(assignAll(jobs), ["a 0", "a 1", "a 2"]);
-  assert.deepEqual(crash(jobs, "a"), []);
+  for (let n = 0; n < 2; n++) {
+    assert.deepEqual(assignAll(jobs), ["a 0", "a 1", "a 2"]);
+    assert.deepEqual(crash(jobs, "a"), []);
+  }
   assert.deepEqual(assignAll(jobs), ["a 0", "a 3", "a 4"]);
   assert.deepEqual(crash(jobs, "a"), []);
   assert.deepEqual(assignAll(jobs), ["a 0"]);
   assert.deepEqual(crash(jobs, "a"), [0]);
   jobs.finish(0);
-  assert.deepEqual(assignAll(jobs), ["a 1", "a 5"]);
+  assert.deepEqual(assignAll(jobs), ["a 1", "a 3", "a 4"]);
 });
 
 Deno.test("JobDispatcher drains only one worker for a job that must run alone", () => {
   const jobs = createDispatch({ keys: Array(9).fill(""), capacity: 2 });
   assert.deepEqual(assignAll(jobs), ["a 0", "b 1", "a 2", "b 3"]);
-  for (let n = 0; n < 2; n++) {
+  for (let n = 0; n < 3; n++) {
     jobs.markLost("a", [0]);
     jobs.release(0);
-    assert.deepEqual(assignAll(jobs), n === 0 ? ["a 0"] : []);
+    assert.deepEqual(assignAll(jobs), n < 2 ? ["a 0"] : []);
   }
   jobs.finish(1);
   assert.deepEqual(assignAll(jobs), ["b 4"]);

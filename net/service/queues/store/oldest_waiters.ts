@@ -1,10 +1,11 @@
 /**
- * Finds the oldest failed job in a store, for the statistics of its queue. The store has
+ * Finds the oldest _waiter_ in a store, for the statistics of its queue. That is a job that
+ * has failed or waits for its key, so that no timer shows its age. The store has
  * no index by age, so the leader keeps the oldest such jobs in memory, and updates them
  * with each write. It scans the store when the statistics are requested after an
  * election, or after half of these jobs have ended.
  *
- * Invariant: `#jobs` has every failed job of the store that precedes `#completeBefore`.
+ * Invariant: `#jobs` has every waiter of the store that precedes `#completeBefore`.
  */
 import {
   findEarliest,
@@ -34,13 +35,13 @@ const RETRY_MS = 5_000;
 const BEFORE_ALL: Timer = { dueMs: -Infinity, offset: 0 };
 const AFTER_ALL: Timer = { dueMs: Infinity, offset: 0 };
 
-/** A failed job. `dueMs` is the time at which it first became due. */
-export interface Retry extends Timer {
+/** A failed or blocked job. `dueMs` is the time at which it first became due. */
+export interface Waiter extends Timer {
   readonly attempts: number;
 }
 
-/** The dependencies of `OldestRetries`. */
-export interface OldestRetriesOptions {
+/** The dependencies of `OldestWaiters`. */
+export interface OldestWaitersOptions {
   readonly store: JobStore;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -55,11 +56,11 @@ export interface OldestRetriesOptions {
   readonly onFailure: (cause: unknown) => void;
 }
 
-/** The oldest failed jobs of one store. */
-export class OldestRetries {
-  readonly #options: OldestRetriesOptions;
+/** The oldest waiters of one store. */
+export class OldestWaiters {
+  readonly #options: OldestWaitersOptions;
   /** The jobs by offset. */
-  readonly #jobs = new Map<number, Retry>();
+  readonly #jobs = new Map<number, Waiter>();
   #completeBefore: Timer;
   /** The bound from which jobs are left out. Only a scan raises it. */
   #limit = AFTER_ALL;
@@ -71,10 +72,10 @@ export class OldestRetries {
   /** The earliest start of the next scan, on the monotonic clock. */
   #nextScanMs = -Infinity;
 
-  constructor(options: OldestRetriesOptions) {
+  constructor(options: OldestWaitersOptions) {
     const { summary, returned } = options.store.queue.store;
     this.#options = options;
-    const mayHaveJobs = summary.retrying + returned.size > 0;
+    const mayHaveJobs = summary.retrying + summary.blocked + returned.size > 0;
     this.#completeBefore = mayHaveJobs ? BEFORE_ALL : AFTER_ALL;
   }
 
@@ -83,10 +84,10 @@ export class OldestRetries {
     for (const offset of [...write.removed, ...write.forgotten]) {
       this.#remove(offset);
     }
-    for (const job of write.retries) {
+    for (const job of write.waiters) {
       this.#remove(job.offset);
-      const retry = this.#select(job);
-      if (retry !== undefined) this.#add(retry);
+      const waiter = this.#select(job);
+      if (waiter !== undefined) this.#add(waiter);
     }
   }
 
@@ -94,9 +95,9 @@ export class OldestRetries {
    * Returns the oldest job that is still open, or `Cold` if a scan must find it first.
    * If that takes long, it returns the oldest job so far.
    */
-  find(): Retry | undefined | Cold {
+  find(): Waiter | undefined | Cold {
     const known = [...this.#jobs.values()].filter((job) => this.#isOpen(job));
-    const oldest = findEarliest(known);
+    const oldest = findEarliest(known.filter((job) => !this.#isReleased(job)));
     if (this.#completeBefore === AFTER_ALL) return oldest;
     const certainCount = known
       .filter((job) => isEarlier(job, this.#completeBefore)).length;
@@ -105,25 +106,36 @@ export class OldestRetries {
   }
 
   /** Reports whether a job that has an entry has not ended. */
-  #isOpen({ offset }: Retry): boolean {
+  #isOpen({ offset }: Waiter): boolean {
     const { returned } = this.#options.store.queue.store;
     return returned.get(offset)?.isOpen !== false;
   }
 
-  /** Returns a job if it has failed, and is old enough to be kept. */
-  #select(
-    { offset, attempts, appendTimeMs, record }: StoredJob,
-  ): Retry | undefined {
-    if (attempts === 0 || record.length === 0) return undefined;
-    if (appendTimeMs > this.#limit.dueMs) return undefined;
-    const notBeforeMs = parseNotBefore(decodeRecord(record, 0).headers);
-    const dueMs = Math.max(appendTimeMs, notBeforeMs);
-    const retry = { offset, attempts, dueMs };
-    return isEarlier(retry, this.#limit) ? retry : undefined;
+  /** Reports whether a job has left its chain, so that its entry no longer describes it. */
+  #isReleased({ offset, attempts }: Waiter): boolean {
+    return attempts === 0 &&
+      this.#options.store.queue.store.returned.has(offset);
   }
 
-  #add(retry: Retry): void {
-    this.#jobs.set(retry.offset, retry);
+  /** Returns a job if it is a waiter, and is old enough to be kept. */
+  #select(
+    { offset, state, attempts, appendTimeMs, record, ...job }: StoredJob,
+  ): Waiter | undefined {
+    if ((attempts === 0 && state !== "blocked") || record.length === 0) {
+      return undefined;
+    }
+    if (appendTimeMs > this.#limit.dueMs) return undefined;
+    // After a failure, the entry has the time of the next attempt.
+    const notBeforeMs = attempts === 0
+      ? job.dueMs
+      : parseNotBefore(decodeRecord(record, 0).headers);
+    const dueMs = Math.max(appendTimeMs, notBeforeMs);
+    const waiter = { offset, attempts, dueMs };
+    return isEarlier(waiter, this.#limit) ? waiter : undefined;
+  }
+
+  #add(waiter: Waiter): void {
+    this.#jobs.set(waiter.offset, waiter);
     if (this.#jobs.size < 2 * KEPT_JOBS) return;
     const dropped = [...this.#jobs.values()]
       .sort((a, b) => a.dueMs - b.dueMs || a.offset - b.offset)
@@ -174,12 +186,14 @@ export class OldestRetries {
     const range = { from: 0, end: await store.waitForEnd(scheduler) };
     for await (const record of store.scan(range, { signal, timeSlicer })) {
       const job = record.key.startsWith(KEY_KINDS.job) && decodeJob(record);
-      const retry = job && this.#select(job);
-      if (!retry || !this.#isOpen(retry)) continue;
+      const waiter = job && this.#select(job);
+      if (!waiter || !this.#isOpen(waiter)) continue;
       await timeSlicer.yieldIfDue();
-      this.#candidateOffset = retry.offset;
+      this.#candidateOffset = waiter.offset;
       const isCurrent = await store.isCurrent(record, signal);
-      if (isCurrent && this.#candidateOffset === retry.offset) this.#add(retry);
+      if (isCurrent && this.#candidateOffset === waiter.offset) {
+        this.#add(waiter);
+      }
     }
     this.#completeBefore = this.#limit;
   }

@@ -63,3 +63,46 @@ testQueue(
     assert.deepEqual(await describeOldest(f), [2, 0, 0]);
   },
 );
+
+for (
+  const [place, retryAfterMs] of [["in memory", 50_000], [
+    "in the store",
+    9 * DAY_MS,
+  ]]
+) {
+  testQueue(
+    `the oldest job may wait ${place} behind a postponed job of its key`,
+    async (f) => {
+      const worker = await f.join("a");
+      await f.add(2, { key: "k" });
+      await f.time.run(100);
+      await f.settle("a", worker.jobs.splice(0), "postponed", { retryAfterMs });
+      await f.time.run(20_000);
+      for (const leader of ["first", "next"]) {
+        const { oldest } = await f.time.settled(whenWarm(() => f.stats));
+        assert.deepEqual([oldest.offset, Math.floor(oldest.ageMs / 10_000)], [
+          1,
+          2,
+        ], leader);
+        f.lead();
+        await f.join("a");
+      }
+    },
+    { isByKey: true },
+  );
+}
+
+testQueue(
+  "measureOverdueMs() includes the stored jobs of a queue that the leader has not opened",
+  async (f) => {
+    await parkFailedJobs(f, await f.join("a"), 1);
+    await skip(f, 2 * DAY_MS);
+    f.lead();
+    f.queue.end(undefined);
+    const measure = () => f.queues.measureOverdueMs(f.state, f.log);
+    assert.equal(
+      Math.round(await f.time.settled(whenWarm(measure)) / DAY_MS),
+      2,
+    );
+  },
+);

@@ -8,6 +8,7 @@
  * 3. Each call starts by listing all held jobs, so that both sides agree on
  *    them.
  */
+import { crc32 } from "../../core/bytes/crc32.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   QUEUE_LEASE_DEFAULT_MS,
@@ -454,6 +455,7 @@ export class WorkSession implements JobSource {
     const holding = [...this.#heldJobs.values()].map((job) => ({
       ...toJobId(job),
       outcome: job.result?.outcome ?? Outcome.UNSPECIFIED,
+      ...job.result && { resultChecksum: crc32(job.result.result ?? "") },
     }));
     this.#isResending = [...this.#heldJobs.values()]
       .some(({ result }) => result?.result ?? result?.stack);

@@ -174,7 +174,8 @@ function toJobMessage(job: AssignedJob): api.Job {
 }
 
 function toHeldJob(
-  { offset, attempt, epoch, appendTimeMs, outcome }: api.JobResult,
+  { offset, attempt, epoch, appendTimeMs, outcome, resultChecksum }:
+    api.JobResult,
 ): HeldJob {
   return {
     offset: Number(offset),
@@ -182,6 +183,7 @@ function toHeldJob(
     epoch: Number(epoch),
     appendTimeMs,
     outcome: OUTCOMES[outcome],
+    resultChecksum,
   };
 }
 

@@ -409,7 +409,7 @@ export class LeaderQueue {
     }
     const recall = this.#claims.recall(holding);
     if (recall !== undefined) await recall;
-    const lookup = this.#claims.findOverruled(holding);
+    const lookup = this.#claims.findOverruled(holding, { hasExpired });
     const overruled = lookup && await lookup;
     this.#ended.signal.throwIfAborted();
     if (call !== undefined) this.#checkNotSuperseded(name, call.link);

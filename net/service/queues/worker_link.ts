@@ -36,6 +36,10 @@ export interface HeldJob {
    * not report it.
    */
   readonly outcome?: JobResult["outcome"] | undefined;
+  /** The value to store with a completion. A claim usually has only its checksum. */
+  readonly result?: Uint8Array | undefined;
+  /** The CRC-32 of that value, or 0 without one, if the worker reports it. */
+  readonly resultChecksum?: number | undefined;
 }
 
 /** The result of a job, as a worker or an operator reports it. */
@@ -46,8 +50,6 @@ export interface JobResult extends Omit<HeldJob, "outcome"> {
   readonly reason?: string | undefined;
   /** Whether the worker releases the job without having started it. */
   readonly isUnstarted?: boolean | undefined;
-  /** The value to store with a completion. */
-  readonly result?: Uint8Array | undefined;
   /** The stack trace of a failure. */
   readonly stack?: string | undefined;
   /** Whether an operator's "done" is recorded as a cancellation. */

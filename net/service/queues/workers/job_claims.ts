@@ -12,7 +12,10 @@
  *    the store has an earlier job of that key. It then precedes the chain.
  * 5. A claim does not undo an operator's restart, or a result of any worker. A poll can
  *    overtake the response to the worker's own result.
+ * 6. A worker that has missed a response is told that its result is settled only if the
+ *    job shows that result.
  */
+import { crc32 } from "../../../../core/bytes/crc32.ts";
 import type {
   JobDispatcher,
   JobStatus,
@@ -28,6 +31,7 @@ import type { JobPump } from "../dispatch/job_pump.ts";
 import type { Takeover } from "../dispatch/takeover.ts";
 import type { WorkerLeases } from "../dispatch/worker_leases.ts";
 import {
+  decodeFailure,
   decodeOutcome,
   type JobLedger,
   readDeath,
@@ -134,34 +138,63 @@ export class JobClaims {
   }
 
   /**
-   * Returns the jobs that are not active, and have not ended as a claim reports. The result
-   * is undefined if no claim reports the success or the death of such a job.
+   * Returns the jobs that are not active, and do not show the result that a claim reports
+   * (rule 6). The result is undefined if no claim needs such a check.
    */
-  findOverruled(claims: readonly HeldJob[]): Promise<Set<number>> | undefined {
+  findOverruled(
+    claims: readonly HeldJob[],
+    { hasExpired }: Pick<Claimant, "hasExpired">,
+  ): Promise<Set<number>> | undefined {
     const { state, storeWriter } = this.#options;
-    // Only from feature level 15 does a death have an entry.
-    const endings = claims.filter(({ offset, outcome, epoch }) =>
-      (outcome === "done" || (outcome === "dead" && storeWriter.isEnabled)) &&
-      epoch === state.epoch && !this.#isActive(offset)
+    // Only from feature level 15 do failures have entries. Until a worker has expired, no
+    // other worker can have run its jobs.
+    const needsCheck = ({ outcome }: HeldJob): boolean =>
+      outcome === "done" ||
+      (storeWriter.isEnabled &&
+        (outcome === "dead" ||
+          (hasExpired && (outcome === "retry" || outcome === "postponed"))));
+    const checked = claims.filter((claim) =>
+      needsCheck(claim) && claim.epoch === state.epoch &&
+      !this.#isActive(claim.offset)
     );
-    return endings.length === 0 ? undefined : this.#selectOverruled(endings);
+    return checked.length === 0 ? undefined : this.#selectOverruled(checked);
   }
 
   async #selectOverruled(claims: readonly HeldJob[]): Promise<Set<number>> {
-    const { state: queue, signal } = this.#options;
     const overruled = new Set<number>();
-    for (const { offset, outcome: claimed } of claims) {
-      const job = { queue, offset, kind: "outcome" } as const;
-      const isUnwritten = queue.deadOffsets.has(offset);
-      const outcome = await readEntry(this.#options, job, signal);
-      const death = await readDeath(this.#options, job, signal);
-      const hasFailed = outcome === undefined
-        ? isUnwritten || death?.isRetried === false
-        : decodeOutcome(outcome).result === undefined;
-      const hasDied = isUnwritten || death !== undefined;
-      if (claimed === "done" ? hasFailed : !hasDied) overruled.add(offset);
+    for (const claim of claims) {
+      if (!await this.#showsResult(claim)) overruled.add(claim.offset);
     }
     return overruled;
+  }
+
+  /** Reports whether a job that is not active is as the result of a claim would have left it. */
+  async #showsResult(claim: HeldJob): Promise<boolean> {
+    const { state: queue, storeWriter: { store }, signal } = this.#options;
+    const { offset, outcome: claimed, attempt } = claim;
+    const read = (kind: "outcome" | "failure") =>
+      readEntry(this.#options, { queue, offset, kind }, signal);
+    if (claimed === "postponed") {
+      return (await store.findWaiting(offset, signal))?.attempts ===
+        attempt - 1;
+    }
+    const isUnwritten = queue.deadOffsets.has(offset);
+    const outcome = await read("outcome");
+    const death = await readDeath(this.#options, { queue, offset }, signal);
+    const hasDied = isUnwritten || death !== undefined;
+    if (claimed === "dead") return hasDied;
+    if (claimed === "retry") {
+      const failure = await read("failure");
+      return hasDied ||
+        (failure !== undefined && decodeFailure(failure).attempts >= attempt);
+    }
+    const result = outcome && decodeOutcome(outcome).result;
+    const hasFailed = outcome === undefined
+      ? isUnwritten || death?.isRetried === false
+      : result === undefined;
+    const checksum = claim.result ? crc32(claim.result) : claim.resultChecksum;
+    return !hasFailed &&
+      (checksum === undefined || checksum === crc32(result ?? ""));
   }
 
   /**
@@ -244,8 +277,9 @@ export class JobClaims {
       return isRunning(claim) ? "lost" : "settled";
     }
     if (this.#isFailureCommitted(claim)) {
-      // The job is open, so that failure was not a death.
-      return claim.outcome === "dead" ? "lost" : "settled";
+      // The job is open, so that failure was not a death. A postponement is no failure.
+      const isOther = claim.outcome === "dead" || claim.outcome === "postponed";
+      return isOther ? "lost" : "settled";
     }
     const job = dispatcher.get(offset);
     if (job !== undefined && hasRunEnded(job, claim, claimant)) {

@@ -1,5 +1,6 @@
 /** Tests claims that reach the leader after it has decided about their jobs. */
 import assert from "node:assert/strict";
+import { crc32 } from "node:zlib";
 import { LEASE_MS, testQueue } from "./queue_fixture.ts";
 
 for (const outcome of ["retry", "postponed"]) {
@@ -100,3 +101,54 @@ for (
     },
   );
 }
+
+const FRESH = new TextEncoder().encode("fresh");
+/** The late claims of a job that another worker has completed with the result `FRESH`. */
+const LATE_CLAIMS = {
+  "the same result": [
+    { outcome: "done", resultChecksum: crc32(FRESH) },
+    "settled",
+  ],
+  "an unknown result": [{ outcome: "done" }, "settled"],
+  "another result": [
+    { outcome: "done", resultChecksum: crc32("stale") },
+    "lost",
+  ],
+  "another result in full": [
+    { outcome: "done", result: new Uint8Array(1) },
+    "lost",
+  ],
+  "a failure": [{ outcome: "retry" }, "lost"],
+  "a postponement": [{ outcome: "postponed" }, "lost"],
+};
+
+for (const [title, [claim, verdict]] of Object.entries(LATE_CLAIMS)) {
+  testQueue(
+    `a late claim with ${title} is ${verdict} after another worker's success`,
+    async (f) => {
+      await f.time.settled(f.queue.storeWriter.enable());
+      await f.add(1);
+      const { jobs } = await f.join("a", { kind: "poll" });
+      await f.time.run(3 * LEASE_MS);
+      await f.settle("b", (await f.join("b")).jobs, "done", { result: FRESH });
+      const holding = [{ ...jobs[0], ...claim }];
+      const { claims } = await f.join("a", { kind: "poll", holding });
+      assert.deepEqual(claims[verdict], [0]);
+    },
+  );
+}
+
+testQueue(
+  "a late claim of a failure that was committed is settled after a later success",
+  async (f) => {
+    await f.time.settled(f.queue.storeWriter.enable());
+    await f.add(1);
+    const { jobs } = await f.join("a", { kind: "poll" });
+    await f.settle("a", jobs, "retry", { retryAfterMs: 0 });
+    await f.time.run(3 * LEASE_MS);
+    await f.settle("b", (await f.join("b")).jobs, "done");
+    const holding = [{ ...jobs[0], outcome: "retry" }];
+    const { claims } = await f.join("a", { kind: "poll", holding });
+    assert.deepEqual(claims.settled, [0]);
+  },
+);

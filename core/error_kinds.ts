@@ -113,6 +113,7 @@ export type ErrorKind =
   | "overruled_commit"
   | "own_certificate"
   | "partition_count"
+  | "open_job"
   | "position"
   | "producer_full"
   | "queue_outage"

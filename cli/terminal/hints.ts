@@ -288,6 +288,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   temporary_file:
     "Set TMPDIR to a directory with enough space, or use an uncompressed file",
   too_old: "Install that version and try again; the data is intact",
+  open_job: "Repeat the command, or raise --wait",
   unknown_job: "",
   unknown_key:
     "`proglog consume --topic NAME --key KEY` prints the remaining records of a key",

@@ -247,6 +247,7 @@ function throwUnlessSucceeded(job: JobInfo): void {
     throw new ProglogError(
       "deadline_exceeded",
       `Job "${job.id}" has not finished within the time of --wait: it is ${job.state}`,
+      { details: { kind: "open_job" } },
     );
   }
   if (job.state !== "done" || job.isCanceled) {

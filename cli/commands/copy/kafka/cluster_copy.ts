@@ -411,6 +411,8 @@ export class ClusterCopy {
             { partition },
           ) => partition),
         ),
+        equalEnds: error ? [] : partitions.map(({ equalEnd }) => equalEnd),
+        leaders: partitions.map(({ leader }) => leader),
         unchecked,
         deleted,
         targetStarts: partitions.map(({ log }) => log.lowestOffset ?? 0),

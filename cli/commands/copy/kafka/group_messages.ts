@@ -37,6 +37,15 @@ export function describeExceeded(
   return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
 }
 
+/** Returns a notice if a group has moved in only some partitions of a topic. */
+export function describeFollowing(
+  offsets: readonly PlannedOffset[],
+): string | undefined {
+  if (offsets.length === 0) return undefined;
+  const names = formatNames(offsets.map(toKey), offsets.length);
+  return `It has yet to commit in ${names} on the target, so those offsets still follow the source. Do not reset it there`;
+}
+
 /** Returns a notice if a group uses topics that are not selected. */
 export function describeOtherTopics(
   { otherTopics }: PlannedGroup,

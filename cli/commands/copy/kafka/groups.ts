@@ -8,15 +8,18 @@
  * 1. The target never has a higher offset than the source until it has moved. One that is
  *    behind is stored as the end of the copied records, so that a consumer that starts too
  *    early repeats records, and skips none.
+ *    None is stored beyond the records that are known to be equal.
  * 2. The result is complete only if the target has an offset wherever the source has one,
  *    and the records from each offset on that has not moved.
  *    No consumer may have passed the source's offset from a start of its own choice.
  * 3. It is complete for the state topics of a Streams application only if that has stopped.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
+import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import {
   describeEarly,
   describeExceeded,
+  describeFollowing,
   describeOtherTopics,
   describeOvertaken,
   describePassed,
@@ -32,6 +35,7 @@ import {
   planOffsets,
 } from "./offset_plan.ts";
 import { OtherTopics } from "./other_topics.ts";
+import { describeLeader } from "./partition_copy.ts";
 import { findOffset, readPositions } from "./readers.ts";
 import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
 import { StateOwners } from "./state_owners.ts";
@@ -130,9 +134,15 @@ export async function copyGroups(
     readonly history?: GroupHistory;
   },
 ): Promise<CopiedGroups> {
-  const metadata = await clusters.source.fetchMetadata(clusters.signal);
-  const copied = new Map(topics.map((topic) => [topic.name, topic]));
-  const pages = await Array.fromAsync(readGroups(clusters, metadata));
+  const { source, signal } = clusters;
+  const pages = await Array.fromAsync(
+    readGroups(clusters, await source.fetchMetadata(signal)),
+  );
+  // Only metadata that is newer than the offsets shows to which records they refer.
+  const metadata = await source.fetchMetadata(signal);
+  const copied = new Map(
+    topics.map((topic) => [topic.name, distrustChanges(topic, metadata)]),
+  );
   const owners = findStateOwners(pages);
   const result = createCopiedGroups(owners);
   const otherTopics = new OtherTopics(clusters, metadata, owners);
@@ -151,6 +161,23 @@ export async function copyGroups(
   }
   result.groups.sort((a, b) => a.name < b.name ? -1 : 1);
   return result;
+}
+
+/** Returns a topic without the equal ends of the partitions that may have changed since their check. */
+function distrustChanges(
+  topic: CopiedTopic,
+  metadata: ClusterMetadata,
+): CopiedTopic {
+  const { name, leaders, nextOffsets, equalEnds = nextOffsets } = topic;
+  if (leaders === undefined) return topic;
+  const isUnchanged = (partition: number): boolean =>
+    leaders[partition] === describeLeader(metadata.topics.get(name), partition);
+  return {
+    ...topic,
+    equalEnds: equalEnds.map((end, partition) =>
+      isUnchanged(partition) ? end : -1
+    ),
+  };
 }
 
 /** Records the partitions of a group, and what prevents or limits its copy. */
@@ -362,6 +389,10 @@ function addGroup(
   }
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
+  const following = planned.filter((item) =>
+    movedTopics.has(item.topic) && !moved.has(item) && item.stored !== undefined
+  );
+  addProblem(result, { name, message: describeFollowing(following) });
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
   const hasRun = wasBehind || changed.some((item) => moved.has(item));
   if ((hasRun || passed.length > 0) && group.hasState) {

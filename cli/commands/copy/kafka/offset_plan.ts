@@ -138,16 +138,20 @@ function planOffset(
 
 /** Returns the highest offset that skips no record on the target (invariant 1). */
 function findStored(
-  { nextOffsets, unchecked }: CopiedTopic,
+  { nextOffsets, equalEnds = nextOffsets, unchecked }: CopiedTopic,
   { partition, offset, isBeyondEnd }: Pick<
     PlannedOffset,
     "partition" | "offset" | "isBeyondEnd"
   >,
 ): number | undefined {
   const copiedEnd = nextOffsets[partition] ?? -1;
-  if (offset < 0 || copiedEnd < 0) return undefined;
+  const equalEnd = Math.min(copiedEnd, equalEnds[partition] ?? -1);
+  if (offset < 0 || equalEnd < 0) return undefined;
+  if (offset <= equalEnd) return offset;
+  // The target has other records from there on, which the group has not read.
+  if (equalEnd < copiedEnd) return undefined;
   // An offset beyond the source's end has no records to wait for.
-  if (offset <= copiedEnd || isBeyondEnd) return offset;
+  if (isBeyondEnd) return offset;
   // The end of an unchecked partition may be lower than its start.
   return unchecked?.has(partition) ? undefined : copiedEnd;
 }

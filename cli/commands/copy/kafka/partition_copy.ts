@@ -20,6 +20,7 @@ import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import type {
   CommittedRange,
   PartitionEnds,
+  TopicMetadata,
 } from "../../../../net/kafka_client/types.ts";
 import { type CopyLabels, readLabels } from "./labels.ts";
 import type { Verdict } from "./verify.ts";
@@ -55,8 +56,10 @@ export class PartitionCopy {
    * It holds until the source may have been truncated again.
    */
   #difference: { readonly found: number; readonly first: number } | undefined;
-  /** The ID and the epoch of the source's leader. */
-  #leader = "";
+  /** The result of `describeLeader` at the last refresh. */
+  leader = "";
+  /** Whether the tails have been found equal under that leader. */
+  #isCompared = false;
 
   constructor(
     readonly topic: string,
@@ -110,14 +113,24 @@ export class PartitionCopy {
     return Math.max(startOffset, Math.min(first, nextOffset));
   }
 
+  /** The offset up to which a position on the source is valid on the target, or -1 if that is unknown. */
+  get equalEnd(): number {
+    const hasDifference = [this.error, this.verdict?.error].some((error) =>
+      getDifference(error) !== undefined
+    );
+    if (hasDifference) return this.commonEnd;
+    return this.#isCompared ? this.nextOffset : -1;
+  }
+
   /** Takes the state of the target's log, and the source's leader. */
   update(log: LogInfo, leader: string): this {
-    if (leader !== this.#leader) {
+    if (leader !== this.leader) {
       this.fail(this.error);
+      this.#isCompared = this.state === "moved";
       this.#difference = undefined;
     }
     this.log = log;
-    this.#leader = leader;
+    this.leader = leader;
     return this;
   }
 
@@ -261,6 +274,7 @@ export class PartitionCopy {
   /** Continues at an offset up to which the target has the records of the source. */
   #resumeAt(offset: number): void {
     this.offset = this.nextOffset = offset;
+    this.#isCompared = true;
     this.state = this.log.nextOffset > offset ? "moved" : "copying";
     if (this.state === "moved") return this.#checkMoved();
     // With more to copy, the error may recur. Only the next append clears it.
@@ -282,6 +296,19 @@ export class PartitionCopy {
     const message = `In partition ${this.partition}, ${reason}`;
     this.fail(new ProglogError("conflict", message, { details: { offset } }));
   }
+}
+
+/**
+ * Returns a text that changes when the source may have lost or replaced records of a
+ * partition: the ID of the topic, and the ID and epoch of the leader.
+ */
+export function describeLeader(
+  topic: TopicMetadata | undefined,
+  partition: number,
+): string {
+  return `${topic?.id} ${topic?.leaderIds[partition]} ${
+    topic?.leaderEpochs[partition]
+  }`;
 }
 
 /** Returns the offset at which the clusters differ, if an error is such a conflict. */

@@ -10,6 +10,7 @@ import { StatusLine } from "../../../terminal/status_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import { formatTable } from "../../../text/table.ts";
 import type { ClusterCopy, Findings } from "./cluster_copy.ts";
+import { IN_TRANSACTION } from "./group_messages.ts";
 import type { CopiedGroup } from "./groups.ts";
 import type { Plan } from "./plan.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
@@ -141,7 +142,7 @@ export class Reporter {
       // A busy group alternates between "behind" and "current".
       groups: all.groups.filter((group) =>
         group.state !== "behind" &&
-        isNew(`group ${group.name}`, describeGroup(group))
+        isNew(`group ${group.name}`, describeGroup(group, all.problems))
       ),
       accessChanges: all.accessChanges.filter((line) => isNew(line)),
       problems: all.problems.filter(({ name, message }) =>
@@ -242,7 +243,10 @@ function describeRetention({ topics }: ClusterCopy): string {
 /** Formats one line for each state of a group, and for each distinct problem. */
 function formatFindings(findings: Findings): string[] {
   const { groups, accessChanges, problems } = findings;
-  const byState = Map.groupBy(groups, describeGroup);
+  const byState = Map.groupBy(
+    groups,
+    (group) => describeGroup(group, problems),
+  );
   const groupLines = [...byState].map(([state, list]) =>
     `Groups that ${state}: ${shorten(list.map(({ name }) => name)).join(", ")}`
   );
@@ -254,13 +258,19 @@ function formatFindings(findings: Findings): string[] {
 
 /** Returns the phrase that follows "Groups that" for a group. */
 function describeGroup(
-  { state, hasMembers, isStopped, otherTopics }: CopiedGroup,
+  { name, state, hasMembers, isStopped, otherTopics }: CopiedGroup,
+  problems: readonly Problem[],
 ): string {
   if (state === "moved") return "have moved";
   if (hasMembers) {
     return "can move after their consumers stop on the source, and their last offsets are copied";
   }
-  if (state === "behind") return "cannot move yet";
+  if (state === "behind") {
+    const hasOtherCause = problems.some((it) =>
+      it.isBlocking || (it.name === name && it.message === IN_TRANSACTION)
+    );
+    return hasOtherCause ? "cannot move yet" : "wait for their records";
+  }
   if (otherTopics.length > 0) {
     return "can move if their other topics are copied too";
   }

@@ -34,7 +34,7 @@ import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
 import { findRunningOwner } from "./early_consumers.ts";
 import { formatLabels, readLabels } from "./labels.ts";
-import { PartitionCopy } from "./partition_copy.ts";
+import { describeLeader, PartitionCopy } from "./partition_copy.ts";
 import {
   listForeignPositions,
   listPositions,
@@ -92,6 +92,8 @@ export class TopicCopy {
   targetConfigs: Readonly<Record<string, string>> = {};
   /** Whether retention runs although a reader has little time to catch up. */
   hasUnprotectedReader = false;
+  /** The former number of partitions, if this run adds some after the switch. */
+  grownFromCount: number | undefined;
   #sourceId = "";
   /** The source's settings when `targetConfigs` were read. */
   #comparedConfigs = "";
@@ -176,7 +178,8 @@ export class TopicCopy {
     mode: "do" | "dry_run",
   ): Promise<void> {
     const { name, target, settings: { configs, problems } } = this;
-    const { id, errorCode, leaderIds, leaderEpochs } = source.topics.get(name)!;
+    const metadata = source.topics.get(name)!;
+    const { id, errorCode, leaderIds } = metadata;
     const sourceId = `${source.clusterId}/${id}`;
     const partitionCount = leaderIds.length;
     if (errorCode !== 0) throw toSourceError(errorCode, "describe the topic");
@@ -192,6 +195,9 @@ export class TopicCopy {
       throw new ProglogError("conflict", conflict);
     }
     if (logs.length < partitionCount) {
+      if (logs.some((log) => readLabels(log).isSwitched)) {
+        this.grownFromCount = logs.length;
+      }
       const settings = { partitionCount, configs };
       const topic = await target.topics.ensure(name, settings, mode);
       if (mode === "do") {
@@ -204,9 +210,9 @@ export class TopicCopy {
     }
     this.#sourceId = sourceId;
     this.error = undefined;
-    this.partitions = leaderIds.map((leaderId, index) => {
+    this.partitions = leaderIds.map((_, index) => {
       const log = logs[index] ?? MISSING_LOG;
-      const leader = `${leaderId} ${leaderEpochs[index]}`;
+      const leader = describeLeader(metadata, index);
       const known = this.partitions[index];
       if (known?.log.id === log.id) return known.update(log, leader);
       this.#comparedConfigs = "";

@@ -1,5 +1,6 @@
 /** Formats the remedies and the notices of one topic of a copy from Kafka. */
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
+import { DEFAULT_LOG } from "../../../../core/names.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
@@ -21,6 +22,8 @@ const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out with `--exclude TOPIC`";
 const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has. An application that has moved does not write them again, and `proglog copy --topic TOPIC --to OTHER` saves them first";
+const KEEP_DEFAULT =
+  ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
   "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. Those that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
@@ -58,6 +61,7 @@ export interface NoticedTopic {
   readonly settingChanges: readonly string[];
   readonly hasUnprotectedReader: boolean;
   readonly deletesSooner: boolean;
+  readonly grownFromCount: number | undefined;
   follows(kind: "settings" | "deletions"): boolean;
 }
 
@@ -85,6 +89,7 @@ export function formatConflictRemedy(
   readers: readonly Position[],
   { owners, hasState, irreplaceable, ...source }: Applications,
 ): string {
+  if (topic === DEFAULT_LOG) return KEEP_DEFAULT;
   const positions = selectPositions(readers, source);
   const isNeeded = irreplaceable.values().some((group) =>
     owners.isStateOf(group, topic) ||
@@ -124,6 +129,11 @@ export function listNotices(
     labels.pause === pauses.CONFIRMED
   );
   if (gapNotice !== undefined) notices.push(gapNotice);
+  if (topic.grownFromCount !== undefined) {
+    notices.push(
+      `It grows from ${topic.grownFromCount} to ${partitions.length} partitions, as on the source, which changes the partitions of keys for producers on the target`,
+    );
+  }
   if (staysPaused) notices.push(STAYS_PAUSED);
   if (topic.hasUnprotectedReader) notices.push(READER_AT_RISK);
   if (phase !== "switched") return notices;

@@ -51,6 +51,10 @@ export interface CopiedTopic {
   readonly closed?: ReadonlySet<number>;
   /** The offset from which each partition is verified. The default is its start. */
   readonly fromOffsets?: readonly number[];
+  /** The offset up to which each partition is known to equal the source, or -1. The default is `nextOffsets`. */
+  readonly equalEnds?: readonly number[];
+  /** The result of `describeLeader` for each partition when it was checked. */
+  readonly leaders?: readonly string[];
   /** The partitions whose ends on the target have not been checked. */
   readonly unchecked?: ReadonlySet<number>;
   /** The range of source offsets that the target has deleted, by partition. */

@@ -192,6 +192,75 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  const CHANGES = {
+    truncated: (partition) =>
+      partition.batches.splice(2, 7, ...batches(2, 12, "new")),
+    recreated: (partition, name) => {
+      partition.batches.splice(0, 9, ...batches(0, 12, "new"));
+      source.topics.get(name).id = "another";
+    },
+  };
+  for (const [name, change] of Object.entries(CHANGES)) {
+    await t.step(
+      `copies no offset that refers to the new records of a ${name} source`,
+      async () => {
+        const [partition] = source.add(name, batches(0, 9));
+        source.groups.set(name, new Map([[`${name}/0`, 1]]));
+        const copy = await start(name);
+        await advance(copy);
+        await copy.forEachTopic((topic) => topic.finish("keep"));
+        change(partition, name);
+        source.groups.set(name, new Map([[`${name}/0`, 7]]));
+        // A recreation shows in the metadata, even before the next refresh.
+        if (name === "recreated") await copy.copyExtras();
+        const rerun = await start(name);
+        assert.match(await advance(rerun), /^blocked/);
+        assert.ok(
+          rerun.listFindings().groups.every(({ state }) => state === "behind"),
+        );
+        assert.equal(await new GroupClient(kafka, name).fetch(name), 1);
+        source.groups.delete(name);
+      },
+    );
+  }
+
+  await t.step(
+    "notes the offsets of a moved group that still follow the source",
+    async () => {
+      source.add("half", batches(0, 5), batches(0, 5));
+      source.groups.set("half", new Map([["half/0", 2], ["half/1", 2]]));
+      await run("half");
+      await client.groups.reset("half", {
+        topics: ["half"],
+        partitions: [0],
+        offset: 3,
+      });
+      assert.match(
+        await run("half"),
+        /^can_switch\nhalf: .*in half\/1 .*follow the source/,
+      );
+      source.groups.delete("half");
+    },
+  );
+
+  await t.step("notes the growth of a topic that has switched", async () => {
+    source.add("grown", batches(0, 5));
+    await run("grown", "release");
+    source.topics.get("grown").partitions.push(...source.add("added", []));
+    assert.match(
+      await run("grown"),
+      /^can_switch\ngrown: .*from 1 to 2 partitions/,
+    );
+  });
+
+  await t.step("does not advise to delete the default topic", async () => {
+    source.add("default", batches(0, 2));
+    await write("default");
+    const result = await run("default");
+    assert.match(result, /^blocked\n.*--exclude default/);
+    assert.doesNotMatch(result, /topics delete/);
+  });
+
   await t.step("notes a group that is beyond the end", async () => {
     source.add("beyond", batches(0, 3));
     source.groups.set("beyond", new Map([["beyond/0", 5]]));

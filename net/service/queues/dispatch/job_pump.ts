@@ -126,6 +126,12 @@ export class JobPump implements ThrottledPartition {
       canPark: () => options.mover.canPark,
       inheritedEnd: options.takeover.inheritedEnd,
       ignoresDelays: () => options.findLimits()?.ignoresDelays === 1,
+      findDueTimer: () => {
+        const timer = options.mover.firstTimer;
+        return timer && timer.dueMs <= options.clock.wallMs()
+          ? timer
+          : undefined;
+      },
       onAdvance: (offset) => options.mover.placeJobsBefore(offset),
       onLost: (range) => this.#skip("deleted", range),
       onGap: (range) => this.#skip("done", range),
@@ -247,6 +253,7 @@ export class JobPump implements ThrottledPartition {
       const result = this.#scanner.step(
         clock.wallMs(),
         this.#share.countFree(),
+        last + 1,
       );
       if (result === "at_end" || this.#scanner.nextOffset > last) break;
       await this.#pauseAfter(result);
@@ -383,6 +390,7 @@ export class JobPump implements ThrottledPartition {
     const { dispatcher, mover } = this.#options;
     // The jobs that have returned precede those of the main line.
     return mover.isLoaded && !mover.isBacklogged &&
+      !this.#scanner.isWaitingForStore &&
       (!dispatcher.hasReadyJob || this.#hasUnreadInheritedJobs) &&
       this.#isBelowWaitingLimit(1);
   }

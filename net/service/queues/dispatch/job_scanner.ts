@@ -2,12 +2,16 @@
  * Reads the open (unfinished) jobs of a queue from its log into the dispatcher,
  * in small steps. While the queue cannot use its store, delayed jobs that do not fit
  * into memory are deferred, and read again when they are due.
+ *
+ * With order by key, the scan waits at a job until the stored jobs that were due at its
+ * append have returned, because one of them may have the same key.
  */
 import type {
   JobDispatcher,
   UnfinishedJob,
 } from "../../../../core/cluster/queues/job_dispatcher.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import type { Timer } from "../../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
 import { isProglogError } from "../../../../core/errors.ts";
@@ -48,6 +52,8 @@ export interface JobScannerOptions {
   readonly canPark: () => boolean;
   /** The offset below which a worker of an earlier leader may be running a job. */
   readonly inheritedEnd: number;
+  /** Returns the earliest timer of the store if it is due. */
+  readonly findDueTimer: () => Timer | undefined;
   /** Called when a step has added all open jobs below an offset. */
   readonly onAdvance: (offset: number) => void;
   /** Called for jobs that the scan skips because their loss has been accepted. */
@@ -56,11 +62,19 @@ export interface JobScannerOptions {
   readonly onGap: (range: OffsetRange) => void;
 }
 
+/** The position and the time of a record. */
+interface AppendedRecord {
+  readonly offset: number;
+  readonly appendTimeMs: number;
+}
+
 /** Tracks how far the log of one queue has been read. */
 export class JobScanner {
   readonly #options: JobScannerOptions;
   #nextOffset = 0;
   #recordsPerStep = STEP_RECORDS_INITIAL;
+  /** The record before which the last step has stopped for a stored job, if it has. */
+  #waitingRecord: AppendedRecord | undefined;
 
   constructor(options: JobScannerOptions) {
     this.#options = options;
@@ -76,8 +90,17 @@ export class JobScanner {
     return this.nextOffset >= this.#options.log.stableOffset;
   }
 
-  /** Reads up to `countMax` new records, and adds or defers their open jobs. */
-  step(nowMs: number, countMax: number): ScanResult {
+  /** Whether the next record must wait until a stored job has returned. */
+  get isWaitingForStore(): boolean {
+    const record = this.#waitingRecord;
+    return record?.offset === this.nextOffset && this.#followsTimer(record);
+  }
+
+  /**
+   * Reads up to `countMax` new records, and adds or defers their open jobs. It does not wait
+   * for the store below `startedEnd`, because a worker may be running those jobs.
+   */
+  step(nowMs: number, countMax: number, startedEnd = 0): ScanResult {
     if (this.isAtEnd) return "at_end";
     const { dispatcher, deferred, onAdvance } = this.#options;
     const range = { fromOffset: this.nextOffset, endOffset: Infinity };
@@ -89,6 +112,7 @@ export class JobScanner {
         if (this.#mustDefer(job, nowMs)) deferred.add(job.offset, job.dueMs);
         else dispatcher.add(job, nowMs);
       },
+      Math.max(startedEnd, this.#options.inheritedEnd),
     );
     if (typeof next !== "number") return next;
     this.#nextOffset = next;
@@ -146,12 +170,14 @@ export class JobScanner {
 
   /**
    * Reads up to `countMax` records of a range, and visits the open jobs that the
-   * dispatcher does not have. Returns the offset at which to continue.
+   * dispatcher does not have. From `waitsFrom` on, it stops at a job that follows a stored
+   * one. Returns the offset at which to continue.
    */
   #scan(
     { fromOffset, endOffset }: OffsetRange,
     countMax: number,
     visit: (job: UnfinishedJob) => void,
+    waitsFrom = Infinity,
   ): number | "unreadable" | Cold {
     const { log, state, onLost, onGap } = this.#options;
     let next = this.#findOpenOffset(fromOffset);
@@ -192,9 +218,25 @@ export class JobScanner {
       next = offset + 1;
       if (!this.#isNew(offset)) continue;
       const key = state.isByKey ? readKey(cursor) : undefined;
+      if (
+        key !== undefined && offset >= waitsFrom && !state.failed.has(offset)
+      ) {
+        const record = { offset, appendTimeMs: batch.appendTimeMs };
+        if (this.#followsTimer(record)) {
+          this.#waitingRecord = record;
+          return offset;
+        }
+      }
       visit(this.#toJob(offset, key, ignoresDelays ? 0 : readDueTime(cursor)));
     }
     return next;
+  }
+
+  /** Reports whether an earlier job in the store was due when a record was appended. */
+  #followsTimer({ offset, appendTimeMs }: AppendedRecord): boolean {
+    const timer = this.#options.findDueTimer();
+    return timer !== undefined && timer.offset < offset &&
+      timer.dueMs <= appendTimeMs;
   }
 
   #toJob(

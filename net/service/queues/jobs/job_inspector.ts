@@ -678,7 +678,7 @@ export class JobInspector {
       ...{ appendTimeMs, letter: undefined, record },
     };
     const isBlocked = state === JobState.READY &&
-      await this.#blockers.isBlocked(offset, record);
+      await this.#blockers.isBlocked({ offset, record, appendTimeMs });
     return isBlocked ? { ...described, state: JobState.BLOCKED } : described;
   }
 
@@ -689,7 +689,7 @@ export class JobInspector {
     const state = this.#toWaitingState(job);
     const isBlocked = state === JobState.READY &&
       (job.state === "blocked" ||
-        await this.#blockers.isBlocked(offset, record));
+        await this.#blockers.isBlocked({ offset, record, appendTimeMs }));
     return {
       ...{ offset, attempts, reason, dueMs, appendTimeMs, record },
       state: isBlocked ? JobState.BLOCKED : state,

@@ -56,8 +56,11 @@ export class KeyBlockers {
 
   /** Reports whether a due job that is in no chain is blocked. */
   async isBlocked(
-    offset: number,
-    record: NewRecord | undefined,
+    { offset, record, appendTimeMs }: {
+      readonly offset: number;
+      readonly record: NewRecord | undefined;
+      readonly appendTimeMs: number;
+    },
   ): Promise<boolean> {
     const { store, context, findQueue } = this.#options;
     const key = store.queue.isByKey && record?.key && toOrderKey(record.key);
@@ -72,12 +75,15 @@ export class KeyBlockers {
       if (chain !== undefined) return chain.guard !== offset;
     }
     const stored = (this.#firstStored ??= await this.#searchStore()).get(key);
-    // A job that has left the main line is ordered by the store. One that has not can
-    // still start before a stored job that has neither started nor returned.
+    // A job that has left the main line is ordered by the store. One that has not can still
+    // start before a stored job that has neither started nor returned, and was due later.
     if (store.queue.finished.has(offset)) {
       return stored !== undefined && stored.offset !== offset;
     }
     if (stored?.state === "retrying") return true;
+    if (stored && stored.offset < offset && stored.dueMs <= appendTimeMs) {
+      return true;
+    }
     if (stored && store.queue.store.returned.has(stored.offset)) return true;
     await this.#search(key, offset);
     this.#remember(key, offset);
@@ -129,7 +135,9 @@ export class KeyBlockers {
       this.#searchedCount += 1;
       this.#searchedBytes += sizeBytes;
       const found = record.key && toOrderKey(record.key);
-      const isDue = getNotBeforeMs(record) <= clock.wallMs();
+      // A job that has started, or that an operator has made due, has a place in its key.
+      const isDue = queue.failed.has(offset) ||
+        getNotBeforeMs(record) <= clock.wallMs();
       if (found && isDue && !queue.deadOffsets.has(offset)) {
         this.#remember(found, offset);
       }

@@ -309,3 +309,24 @@ Deno.test("a plan counts the unresolved letters that it deletes", () =>
       /letters of up to 2 dead jobs/,
     );
   }));
+
+for (const origin of ["dead", "delayed"]) {
+  Deno.test(`get() shows a job as blocked behind a ${origin} one that was retried without a worker`, () =>
+    withClient(async (client, fixture) => {
+      const queue = client.queue("jobs", { byKey: true });
+      const first = { ...QUEUE, ids: ["a"] };
+      await queue.add("a", { id: "a", key: "k", delayMs: DAY_MS });
+      if (origin === "dead") await client.queues.discardJobs(first);
+      await client.queues.retryJobs(first);
+      await fixture.sleep(100);
+      await queue.add("b", { id: "b", key: "k" });
+      await fixture.changeLeader();
+      assert.equal((await queue.get("a")).state, "ready");
+      assert.equal((await queue.get("b")).state, "blocked");
+      const order = [];
+      const worker = queue.work(({ id }) => void order.push(id));
+      await Promise.all(["a", "b"].map((id) => queue.waitFor(id)));
+      await worker.close();
+      assert.deepEqual(order, ["a", "b"]);
+    }));
+}

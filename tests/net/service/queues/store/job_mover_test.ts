@@ -11,6 +11,7 @@ import {
   listOffsets,
   MOVE_MS,
   park,
+  range,
   skip,
 } from "./store_fixture.ts";
 
@@ -248,3 +249,26 @@ testQueue(
   },
   BY_KEY,
 );
+
+for (const event of ["an election", "a backlog of due jobs"]) {
+  testQueue(
+    `a stored job that is due precedes the later jobs of its key after ${event}`,
+    async (f) => {
+      const first = await f.join("a");
+      const earlierCount = event === "an election" ? 0 : 200;
+      await park(f, earlierCount, { delayMs: DAY_MS });
+      await park(f, 1, { key: "k", delayMs: DAY_MS });
+      await first.leave("done");
+      if (event === "an election") f.lead();
+      await skip(f, DAY_MS);
+      await f.add(2, { key: "k" });
+      await f.time.settled(f.queue.waitForScan());
+      const offsets = await drain(f, await f.join("b", { capacity: 300 }));
+      assert.deepEqual(
+        offsets.filter((offset) => offset >= earlierCount),
+        range(earlierCount, earlierCount + 3),
+      );
+    },
+    BY_KEY,
+  );
+}

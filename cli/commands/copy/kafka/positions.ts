@@ -11,6 +11,8 @@ export interface Position extends Reader {
   readonly resetTo: number | "earliest";
   /** The highest position in its partition that skips nothing, however far it reads meanwhile. */
   readonly limit: Position["resetTo"];
+  /** The lowest offset that a new copy has. */
+  readonly startOffset: number;
   /** Whether it has yet to read records that the source does not have. */
   readonly skipsRecords: boolean;
   /** Whether a new copy restores it, provided that the source still has the group's offset. */
@@ -43,7 +45,14 @@ export async function listPositions(
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
     const skipsRecords = resetTo > reader.offset;
     const isCopied = reader.isIdle && reader.offset >= idleEnd;
-    return { ...reader, resetTo, limit: commonEnd, skipsRecords, isCopied };
+    return {
+      ...reader,
+      resetTo,
+      limit: commonEnd,
+      startOffset,
+      skipsRecords,
+      isCopied,
+    };
   });
 }
 
@@ -68,6 +77,7 @@ export async function listForeignPositions(
         ...reader,
         resetTo,
         limit: resetTo,
+        startOffset: 0,
         skipsRecords,
         isCopied: reader.isIdle,
       });
@@ -86,12 +96,15 @@ export function selectPositions(
   { sourceOffsets, passedOffsets }: SourcePositions,
 ): Position[] {
   return positions.flatMap((position) => {
-    const { name, isGroup, isCopied, resetTo } = position;
+    const { name, isGroup, isCopied, resetTo, startOffset } = position;
     const key = toKey(position);
     if (isCopied && sourceOffsets.get(name)?.has(key)) return [];
     const passed = isGroup ? passedOffsets.get(name)?.get(key) : undefined;
     if (passed === undefined || resetTo === "earliest") return position;
-    return { ...position, resetTo: Math.min(resetTo, passed) };
+    return {
+      ...position,
+      resetTo: Math.max(startOffset, Math.min(resetTo, passed)),
+    };
   });
 }
 

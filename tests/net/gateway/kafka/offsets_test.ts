@@ -142,7 +142,7 @@ test("OffsetCommit stores any offset, and the cursor shows its lag", async ({ bi
   }
   assert.equal(await billing.commit("orders", 2 ** 60), 1);
   assert.equal(
-    await billing.commit("orders", 1, { metadata: "é".repeat(2_049) }),
+    await billing.commit("orders", 1, { metadata: "é".repeat(4_097) }),
     12,
   );
   assert.equal(await billing.fetch("orders"), 50);

@@ -85,7 +85,10 @@ export interface JobStatus<Data = unknown, Result = unknown> {
   readonly result: Result | undefined;
   /** The input of the job; undefined if its record was deleted or is not JSON. */
   readonly data: Data | undefined;
-  /** The due time of an open job that was delayed or has failed, in milliseconds since the Unix epoch. */
+  /**
+   * The due time of an open job that was delayed or has failed, in milliseconds since the
+   * Unix epoch.
+   */
   readonly dueMs?: number;
 }
 
@@ -296,8 +299,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
   /**
    * Cancels a job that has not finished, and reports whether it did. If the job is
    * running, its signal is aborted and its result is discarded. A running job that it
-   * has replaced is aborted too, even if the answer is false. Like `retry`, it is not repeated if the leader
-   * fails during the call: the error's outcome is then "unknown".
+   * has replaced is aborted too, even if the answer is false. Like `retry`, it is not
+   * repeated if the leader fails during the call: the error's outcome is then "unknown".
    *
    * @throws {ProglogError} `conflict` if the job is open but cannot be canceled.
    */

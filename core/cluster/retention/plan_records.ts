@@ -32,7 +32,7 @@ export interface LogWithCursors {
   readonly cursors: readonly CursorState[];
   /** The work queues among the cursors. */
   readonly queues?: readonly QueueState[];
-  /** For a dead-letter log, returns the number of unresolved records before an offset. */
+  /** Returns the number of unresolved letters before an offset. Only dead-letter logs have it. */
   readonly countLetters?: ((endOffset: number) => number) | undefined;
 }
 

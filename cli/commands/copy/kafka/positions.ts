@@ -19,7 +19,10 @@ export interface Position extends Reader {
   readonly isCopied: boolean;
 }
 
-/** What the last copy of the groups has found. Both are by group, and then by `toKey`. */
+/**
+ * The positions of the source's groups, as of the last copy. Each map is keyed by group
+ * name, and identifies a partition by `toKey`.
+ */
 export interface SourcePositions {
   /** The partitions in which the groups of the source have offsets. */
   readonly sourceOffsets: ReadonlyMap<string, ReadonlySet<string>>;
@@ -90,7 +93,10 @@ export async function listForeignPositions(
   return positions.filter(({ name }) => moved.has(name));
 }
 
-/** Returns the positions that an operator must restore, and no higher than where reading began. */
+/**
+ * Returns the positions that an operator must restore. The offset to restore is never
+ * higher than the one at which an early consumer started to read.
+ */
 export function selectPositions(
   positions: readonly Position[],
   { sourceOffsets, passedOffsets }: SourcePositions,

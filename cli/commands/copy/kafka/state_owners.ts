@@ -22,7 +22,7 @@ export function listPossibleOwners(topic: string): string[] {
 
 /** The owners of state topics, among the groups of the source. */
 export class StateOwners {
-  /** What the offsets of each group show about its consumers. */
+  /** The kind of consumer of each group, according to the metadata of its offsets. */
   readonly #groups = new Map<string, "streams" | "other" | "unknown">();
 
   constructor(groups: Iterable<Pick<SourceGroup, "name" | "offsets">> = []) {

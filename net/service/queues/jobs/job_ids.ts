@@ -163,7 +163,7 @@ export async function changeJobsById(
     for (const job of response.changed) {
       changed.push({ ...job, log, id: registered.get(job.offset)!.id });
     }
-    // An ID counts as skipped if the job that has it now is, whatever the earlier ones do.
+    // An ID is reported as skipped if its current job was skipped. Replaced jobs do not count.
     for (const job of response.skipped) {
       const owner = registered.get(job.offset)!;
       if (owners.has(owner)) skipped.push({ ...job, id: owner.id });

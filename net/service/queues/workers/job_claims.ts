@@ -12,8 +12,8 @@
  *    the store has an earlier job of that key. It then precedes the chain.
  * 5. A claim does not undo an operator's restart, or a result of any worker. A poll can
  *    overtake the response to the worker's own result.
- * 6. A worker that has missed a response is told that its result is settled only if the
- *    job shows that result.
+ * 6. When a worker resends a result after a lost response, the leader confirms it only if
+ *    the stored state of the job matches that result.
  */
 import { crc32 } from "../../../../core/bytes/crc32.ts";
 import type {

@@ -36,6 +36,7 @@ const CREATE_CONCURRENCY = 64;
 
 const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["shows the nodes, their load and a health summary", checkClusterView],
+  ["keeps the items of an open menu in place", checkMenuIsStable],
   ["previews and rejects the removal of a live node", planRemoval],
   ["filters logs by a part of their name", findLog],
   ["finds records by text, JavaScript, offset and time", findRecords],
@@ -131,6 +132,28 @@ async function checkClusterView(
   await page.getByText("There are no cursors yet").waitFor();
   await page.getByRole("cell", { name: "default" }).waitFor();
   await checkAccessibility(page, "cluster");
+}
+
+async function checkMenuIsStable(
+  { page, cluster }: ConsoleSession,
+): Promise<void> {
+  const [name] = cluster.names;
+  const locateItem = (text: string) =>
+    page.getByRole("button", { name: text, disabled: false });
+  const measureRemove = () =>
+    locateItem("Remove…").evaluate((item) => item.offsetTop);
+  const statusCalls = "**/proglog.v1.Admin/GetStatus";
+  await page.route(statusCalls, (route) => route.abort());
+  await page.getByRole("row", { name: new RegExp(`^${name}.* silent`) })
+    .waitFor();
+  await page.getByRole("button", { name: `Actions for ${name}` }).click();
+  const item = await locateItem("Remove…").elementHandle();
+  const top = await measureRemove();
+  await page.unroute(statusCalls);
+  await locateItem("Drain…").waitFor();
+  assert.equal(await item.textContent(), "Remove…");
+  assert.equal(await measureRemove(), top);
+  await page.keyboard.press("Escape");
 }
 
 async function planRemoval({ page, cluster }: ConsoleSession): Promise<void> {

@@ -26,7 +26,7 @@ import {
 } from "./format.ts";
 import type { ComponentChild } from "preact";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
-import { Menu } from "./menu.ts";
+import { Menu, type MenuItem } from "./menu.ts";
 import { OpenTransactions } from "./transaction_table.ts";
 import { renderUsage } from "./usage_table.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
@@ -237,29 +237,24 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
     : server.isLeader
     ? "leader"
     : replica?.role ?? "follower";
-  const items: [string, () => void][] = [
-    ["Remove…", () => onRequestConfirmation({ action: "remove", node })],
-  ];
-  if (isDrained) {
-    const endDrainAction = {
+  const makeLeader = () =>
+    onAction({ method: TRANSFER_LEADER_METHOD, request: { to: id } });
+  const drain = () => onRequestConfirmation({ action: "drain", node });
+  const endDrain = () =>
+    onAction({
       method: DRAIN_METHOD,
       request: { end: true },
       node: server.rpcAddr,
-    };
-    items.unshift(["Return to service", () => onAction(endDrainAction)]);
-  } else if (status !== undefined) {
-    items.unshift([
-      "Drain…",
-      () => onRequestConfirmation({ action: "drain", node }),
-    ]);
-    const transferAction = {
-      method: TRANSFER_LEADER_METHOD,
-      request: { to: id },
-    };
-    if (!server.isLeader) {
-      items.unshift(["Make leader", () => onAction(transferAction)]);
-    }
-  }
+    });
+  const isResponding = status !== undefined;
+  const canLead = isResponding && !isDrained && !server.isLeader;
+  const items: MenuItem[] = [
+    ["Make leader", canLead ? makeLeader : undefined],
+    isDrained
+      ? ["Return to service", endDrain]
+      : ["Drain…", isResponding ? drain : undefined],
+    ["Remove…", () => onRequestConfirmation({ action: "remove", node })],
+  ];
   return html`
     <tr class=${isUnreachable ? "unreachable" : ""}>
       <td><strong>${id}</strong> <small>${server.rpcAddr}</small></td>

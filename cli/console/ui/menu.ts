@@ -2,10 +2,20 @@
 import { useId } from "preact/hooks";
 import { html, isReadOnly } from "./view.ts";
 
+/** An item of a menu. It is disabled if it has no action. */
+export type MenuItem = readonly [
+  name: string,
+  action: (() => void) | undefined,
+];
+
 interface Props {
   /** The accessible name of the menu button. */
   readonly label: string;
-  readonly items: readonly (readonly [name: string, action: () => void])[];
+  /**
+   * The items. A poll may change them while the menu is open, so disable an item
+   * instead of omitting it: otherwise another action moves under the pointer.
+   */
+  readonly items: readonly MenuItem[];
 }
 
 /**
@@ -19,8 +29,8 @@ export function Menu({ label, items }: Props) {
       <span aria-hidden="true">•••</span></button>
     <div popover id=${id} class="menu">${items.map(([name, action]) =>
       html`
-        <button popovertarget=${id} popovertargetaction="hide"
-          onClick=${action}>${name}</button>
+        <button key=${name} popovertarget=${id} popovertargetaction="hide"
+          disabled=${action === undefined} onClick=${action}>${name}</button>
       `
     )}</div>
   `;

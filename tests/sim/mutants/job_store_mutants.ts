@@ -33,6 +33,20 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
     find: " || this.#getStore().hasChains",
     replace: "",
   }),
+  mutant("pass_a_stored_job_that_is_due", SIMULATOR, {
+    file: `${QUEUES}/dispatch/job_scanner.ts`,
+    find: "if (this.#followsTimer(record)) {",
+    replace: "if (false) {",
+  }),
+  mutant(
+    "revive_the_link_of_a_retried_job",
+    `tests/${QUEUES}/dead_jobs_test.ts`,
+    {
+      file: `${QUEUES}/store/key_chains.ts`,
+      find: "job.appendTimeMs === link.appendTimeMs",
+      replace: "true",
+    },
+  ),
   mutant("forget_a_guard_without_advancing_its_chain", CLEANUP_TEST, {
     file: CLEANUP,
     find: "if (isGuard && !await",

@@ -33,6 +33,8 @@ class ModelJob {
   mustHaveEnded = false;
   /** The number of times that the operator has retried it after its death. */
   generation = 0;
+  /** The jobs of its key that were due when it was added or retried, and so precede it. */
+  predecessors = [];
 
   constructor({ offset, recordKey, dueMs }) {
     Object.assign(this, { offset, recordKey, firstDueMs: dueMs, dueMs });
@@ -57,6 +59,8 @@ export class QueueModel {
   /** The jobs that workers are running, by "worker offset". */
   readonly #running = new Map();
   #isByKey = false;
+  /** The offset below which the current leader must have read the log. */
+  #readEnd = 0;
 
   constructor(clock) {
     this.#clock = clock;
@@ -66,7 +70,24 @@ export class QueueModel {
   add({ key, dueMs }) {
     const offset = this.jobs.length;
     this.jobs.push(new ModelJob({ offset, recordKey: key, dueMs }));
-    if (this.#isByKey) this.jobs[offset].key = key;
+    if (!this.#isByKey || key === undefined) return;
+    const nowMs = this.#clock.wallMs();
+    const predecessors = this.#listOpenJobs(key)
+      .filter(({ firstDueMs }) => firstDueMs <= nowMs);
+    Object.assign(this.jobs[offset], { key, predecessors });
+  }
+
+  /** Records a takeover, after which jobs keep only the order of their offsets. */
+  takeOver() {
+    this.#readEnd = 0;
+    for (const job of this.jobs) job.predecessors = [];
+  }
+
+  /** Returns the jobs of a key that have a place in its order, and cannot have ended. */
+  #listOpenJobs(key) {
+    return this.jobs.filter((job) =>
+      job.key === key && !job.mayHaveEnded && !job.isReleased
+    );
   }
 
   /** Records that the queue orders by key from now on. */
@@ -88,7 +109,16 @@ export class QueueModel {
     const { recordKey, key, generation } = previous;
     const job = new ModelJob({ offset, recordKey, dueMs: 0 });
     // It follows the jobs of its key that are due, whatever their offsets.
-    const state = { key, isReleased: true, generation: generation + 1 };
+    const predecessors = key === undefined ? [] : this.#listOpenJobs(key)
+      .filter((other) =>
+        other.firstDueMs === 0 && other.offset < this.#readEnd
+      );
+    const state = {
+      key,
+      predecessors,
+      isReleased: true,
+      generation: generation + 1,
+    };
     this.jobs[offset] = Object.assign(job, state);
   }
 
@@ -98,7 +128,17 @@ export class QueueModel {
     assert.ok(!job.ending, `job ${offset} runs after it was ${job.ending}`);
     assert.ok(!job.isReplaced, `job ${offset} runs after it was replaced`);
     // A worker that reports a success takes the job, whatever it waits for.
-    if (job.isReleased || job.requestedEndings.includes("done")) return;
+    if (job.requestedEndings.includes("done")) return;
+    const first = job.predecessors.find((other) => !other.mayHaveEnded);
+    if (first) {
+      assert.fail(
+        `job ${offset} overtakes ${first.offset}, which was due before it`,
+      );
+    }
+    if (job.isReleased) return;
+    if (job.firstDueMs === 0 && job.key === undefined && job.dueMs === 0) {
+      this.#readEnd = Math.max(this.#readEnd, offset);
+    }
     const earlyMs = job.dueMs - this.#clock.wallMs();
     assert.ok(earlyMs <= 0, `job ${offset} runs ${earlyMs} ms early`);
     if (job.key === undefined || job.isUnordered) return;
@@ -107,7 +147,9 @@ export class QueueModel {
       !other.mayHaveEnded && !other.isReleased
     );
     if (passed) {
-      assert.fail(`${JSON.stringify(job)} overtakes ${JSON.stringify(passed)}`);
+      assert.fail(
+        `job ${offset} overtakes ${passed.offset}, which precedes it`,
+      );
     }
   }
 

@@ -37,6 +37,8 @@ const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const WORKERS = 4;
 /** One in this many seeds begins at a feature level that has no stores. */
 const PINNED_SEED_PERIOD = 4;
+/** The last digits of the seeds in which new jobs race with stored ones that become due. */
+const RACING_SEED_DIGITS = [3, 4, 6, 8, 9];
 const LEVEL_WITHOUT_STORE = FEATURES.jobStores.level - 1;
 const LONG_LEASE_MS = 12_000;
 /** The lengths of long waits and of the steps of the wall clock. */
@@ -66,7 +68,10 @@ export async function runQueueSeed(seed) {
   const { log, time } = await makeLogService();
   const sim = new QueueSim(log, time, new SeededRandom(seed));
   try {
-    await sim.run({ isPinned: seed % PINNED_SEED_PERIOD === 0 });
+    await sim.run({
+      isPinned: seed % PINNED_SEED_PERIOD === 0,
+      isRacing: RACING_SEED_DIGITS.includes(seed % 10),
+    });
     return sim.coverage;
   } catch (cause) {
     const title = `Queue seed ${seed}, replay with TEST_SEED=${seed}: ${cause}`;
@@ -118,6 +123,8 @@ export class QueueSim {
   #isRetrying = false;
   /** Whether a pause was confirmed, and no resumption has been requested since. */
   #isPaused = false;
+  /** The queue of the leader that the model last heard of. */
+  #modelQueue;
   #violation;
 
   constructor(log, time, random) {
@@ -147,7 +154,7 @@ export class QueueSim {
   }
 
   /** Runs all phases and checks the result. With `isPinned`, the faults precede the store. */
-  async run({ isPinned }) {
+  async run({ isPinned, isRacing }) {
     await this.#addJobs(100);
     const bytes = encodeQueueCommand({
       ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "", retryMs: 50 },
@@ -157,7 +164,7 @@ export class QueueSim {
     const { featureGate } = this.#log;
     if (isPinned) await this.time.settled(featureGate.pin(LEVEL_WITHOUT_STORE));
     for (let n = 0; n < WORKERS; n++) this.#addWorker();
-    await this.#injectFaults();
+    await this.#injectFaults({ isRacing });
     if (isPinned) await this.time.settled(featureGate.unpin());
     await this.#checkIdleQueue();
     await this.#finishJobs();
@@ -165,7 +172,7 @@ export class QueueSim {
     this.#checkNothingRemains();
   }
 
-  async #injectFaults() {
+  async #injectFaults({ isRacing }) {
     const { time, random, leader } = this;
     const faults = [
       () => this.#addJobs(1 + random.below(40)),
@@ -190,6 +197,7 @@ export class QueueSim {
         return leader.change();
       },
     ];
+    if (isRacing) faults.push(...Array(4).fill(() => this.#raceStoredJobs()));
     while (time.monotonicMs() < SAFETY_MS) {
       await time.run(random.below(random.pick([50, 1_000])));
       if (this.#violation) throw this.#violation;
@@ -253,6 +261,7 @@ export class QueueSim {
 
   /** Appends jobs. Half of those with a key have the same one. */
   async #addJobs(count) {
+    this.#noteTakeover();
     const { random, time } = this;
     const records = Array.from({ length: count }, () => {
       const number = random.chance(0.5) ? 0 : random.below(this.#keyCount);
@@ -270,6 +279,12 @@ export class QueueSim {
     await time.settled(
       this.#log.propose({ records: encodeRecords(records), count }),
     );
+  }
+
+  /** Adds jobs at the moment at which stored ones become due. */
+  async #raceStoredJobs() {
+    this.#stepClock(this.random.pick(WAIT_HOURS));
+    await this.#addJobs(30);
   }
 
   /**
@@ -323,6 +338,7 @@ export class QueueSim {
   /** Retries some dead jobs with new values, in the background, until that succeeds. */
   #correctDeadJobs() {
     if (this.#requestCount > 0 || !this.queue.storeWriter.isEnabled) return;
+    this.#noteTakeover();
     const { jobs } = this.#model;
     const letters = this.#readLetters()
       .filter(({ offset, value }) => value === formatValue(jobs[offset]))
@@ -427,8 +443,16 @@ export class QueueSim {
     }
   }
 
+  /** Tells the model if an election or a failed write has restarted the queue. */
+  #noteTakeover() {
+    const queue = this.leader.queues.get(QUEUE);
+    if (queue !== this.#modelQueue) this.#model.takeOver();
+    this.#modelQueue = queue;
+  }
+
   /** Checks that the leader may send these jobs to a worker now. */
   checkAssignment(jobs) {
+    this.#noteTakeover();
     this.#lastAssignmentMs = this.time.monotonicMs();
     this.#check(() => {
       assert.ok(!this.#isPaused, "a paused queue assigned a job");

@@ -23,6 +23,7 @@ Deno.test("a queue runs every job on time and in the order of its key, despite w
 
 Deno.test("the seeds that have found faults pass", async () => {
   const seeds = {
+    "a new job whose key has a stored job that is due": 109,
     "a replaced job while the store is being loaded": 667,
     "a write that commits during a later plan": 1402,
     "a key that is parked after a claim": 5111,

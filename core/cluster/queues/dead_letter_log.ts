@@ -61,3 +61,21 @@ export function findDeadLetterLog(
     logs.findId(`${logName}${DEAD_LETTER_LOG_SUFFIX}`);
   return id === undefined ? undefined : logs.get(id);
 }
+
+/**
+ * Returns the parent of a dead-letter log, which is the log that it is named after, if
+ * that exists. A shortened name is resolved only if the parent has a queue.
+ */
+export function findParentLog(
+  { logs, queues }: {
+    readonly logs: Pick<Logs, "findId" | "get">;
+    readonly queues: { values(): Iterable<CursorRef> };
+  },
+  name: string,
+): LogState | undefined {
+  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
+  const id = logs.findId(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
+  if (id !== undefined) return logs.get(id);
+  return [...queues.values()].map(({ logId }) => logs.get(logId))
+    .find((log) => log !== undefined && deadLetterLogName(log.name) === name);
+}

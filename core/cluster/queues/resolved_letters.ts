@@ -7,7 +7,7 @@ import type { LogId } from "../../ids.ts";
 import type { Cursors } from "../cursors/cursors.ts";
 import type { Logs, LogState } from "../logs/logs.ts";
 import {
-  DEAD_LETTER_LOG_SUFFIX,
+  findParentLog,
   REQUEUE_CURSOR,
   RESOLVED_QUEUE,
 } from "./dead_letter_log.ts";
@@ -34,22 +34,35 @@ export function findUnresolvedOffset(
 }
 
 /**
+ * Returns the number of unresolved records in a range of a dead-letter log. The range must
+ * not start before the log's lowest offset.
+ */
+export function countUnresolved(
+  sections: Resolutions,
+  { logId, from, end }: {
+    readonly logId: LogId;
+    readonly from: number;
+    readonly end: number;
+  },
+): number {
+  const start = findUnresolvedOffset(sections, { logId, from });
+  if (start >= end) return 0;
+  const resolved = sections.queues.get({ logId, name: RESOLVED_QUEUE })
+    ?.finished;
+  if (resolved === undefined) return end - start;
+  return resolved.countOpenBelow(end) - resolved.countOpenBelow(start);
+}
+
+/**
  * Returns a function that counts the unresolved records before an offset, if a log is the
  * dead-letter log of a log with a queue.
  */
 export function createLetterCounter(
   sections: Resolutions & { readonly logs: Logs },
-  { id: logId, name, startOffset }: LogState,
-): ((endOffset: number) => number) | undefined {
-  const { logs, queues } = sections;
-  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
-  const sourceId = logs.findId(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
-  if (sourceId === undefined || queues.listByLog(sourceId).length === 0) {
-    return undefined;
-  }
-  const from = findUnresolvedOffset(sections, { logId, from: startOffset });
-  const resolved = queues.get({ logId, name: RESOLVED_QUEUE })?.finished;
-  const countBelow = (offset: number): number =>
-    resolved?.countOpenBelow(offset) ?? offset;
-  return (endOffset) => Math.max(0, countBelow(endOffset) - countBelow(from));
+  { id: logId, name, startOffset: from }: LogState,
+): ((end: number) => number) | undefined {
+  const parent = findParentLog(sections, name);
+  if (parent === undefined) return undefined;
+  if (sections.queues.listByLog(parent.id).length === 0) return undefined;
+  return (end) => countUnresolved(sections, { logId, from, end });
 }

@@ -34,7 +34,10 @@ import { leaderAccessContext } from "../../leader_reads.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { checkLogId } from "../../read_access.ts";
 import { waitForPublication } from "../../records/publication.ts";
-import { findUnresolvedOffset } from "../../../../core/cluster/queues/resolved_letters.ts";
+import {
+  countUnresolved,
+  findUnresolvedOffset,
+} from "../../../../core/cluster/queues/resolved_letters.ts";
 import type { Call } from "../../types.ts";
 import {
   type ScanContext,
@@ -159,11 +162,8 @@ export class DeadLetterLog {
 
   /** Returns the number of unresolved records from an offset on. */
   countUnresolvedFrom(from: number): number {
-    const { resolvedOffsets, log: { stableOffset } } = this;
-    if (from >= stableOffset) return 0;
-    if (resolvedOffsets === undefined) return stableOffset - from;
-    return resolvedOffsets.countOpenBelow(stableOffset) -
-      resolvedOffsets.countOpenBelow(from);
+    const end = this.log.stableOffset;
+    return countUnresolved(this.#replica, { logId: this.id, from, end });
   }
 
   /** Yields the unresolved records of a range. */

@@ -14,8 +14,8 @@ import { STORE_PAGE_BASE } from "../store/store_format.ts";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import {
   DEAD_LETTER_LOG_SUFFIX,
-  deadLetterLogName,
   findDeadLetterLog,
+  findParentLog,
   REQUEUE_CURSOR,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
@@ -401,7 +401,7 @@ async function requeueBatch(
     readonly call: Call;
   },
 ): Promise<RequeueResult> {
-  const parentLog = findParentLog(raftGroup, deadLetterLog);
+  const parentLog = findParentLog(raftGroup.replica, deadLetterLog.name);
   let batch: JobBatch | undefined;
   let skipped = 0;
   let readBytes = 0;
@@ -459,22 +459,6 @@ function requeueError(
     "too_large",
     `Cannot requeue job ${letter.offset}: ${rejectionReason}. Raise the limit, or discard the job`,
   );
-}
-
-/**
- * Returns the parent of a dead-letter log, which is the log that it is named
- * after, if that exists.
- */
-function findParentLog(
-  raftGroup: RaftGroup,
-  { name }: DeadLetterLog,
-): LogState | undefined {
-  const { logs, queues } = raftGroup.replica;
-  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
-  const id = logs.findId(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
-  if (id !== undefined) return logs.get(id);
-  return [...queues.values()].map(({ logId }) => logs.get(logId))
-    .find((log) => log !== undefined && deadLetterLogName(log.name) === name);
 }
 
 /**

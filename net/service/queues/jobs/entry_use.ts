@@ -18,7 +18,8 @@ import { parseHistoryKey } from "../outcomes/reset_history.ts";
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
  * ending other than a success of a job that can still be found, and would seem done.
- * The death of a retried job stays while it qualifies what else is known about the job.
+ * The death of a retried job stays while the job is open, while its record has data that
+ * the retry replaced, or while other entries count only the attempts since the retry.
  * The mark of a replaced job stays while a new queue could read the job's record, and
  * the history of a queue's resets while it describes a record.
  */

@@ -354,3 +354,27 @@ Deno.test("queues set warns that an application may undo the change of a queue",
     );
     assert.equal((await run(`queues set other ${change}`)).err, "");
   }));
+
+Deno.test("queues discard aborts a replaced run, and fails because the new job is done", async () => {
+  await using cluster = await TestCluster.start();
+  const queue = cluster.client.queue("m");
+  const [started, aborted] = [Promise.withResolvers(), Promise.withResolvers()];
+  const worker = queue.work(({ data, signal }) => {
+    if (data === "new") return;
+    signal.addEventListener("abort", aborted.resolve);
+    started.resolve();
+    return aborted.promise;
+  }, { concurrency: 2, onWarning() {} });
+  await queue.add("old", { id: "r" });
+  await started.promise;
+  await queue.add("new", { id: "r", replace: true });
+  await queue.waitFor("r");
+  const { code, out, err } = await cluster.run(
+    "queues discard m --id r --drop --yes".split(" "),
+  );
+  await aborted.promise;
+  await worker.close();
+  assert.equal(code, 1);
+  assert.match(out, /1 running job: aborted and canceled/);
+  assert.match(err, /it is done/);
+});

@@ -1,0 +1,70 @@
+/** Tests what a worker and an operator are told about jobs that have ended, on a simulated cluster. */
+import assert from "node:assert/strict";
+import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { SHORT_NAME_BYTES_MAX } from "../../../core/names.ts";
+import { ClientMachine } from "../../sim/node/client_machine.ts";
+import {
+  runFor,
+  runUntilSettled,
+  startCluster,
+} from "../../sim/node/scenario.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+
+const HANG_MS = 60_000;
+
+async function start() {
+  const { world, machine: { client } } = await startCluster();
+  const settle = (promise) => runUntilSettled(world, promise, HANG_MS);
+  return { world, client, settle };
+}
+
+for (
+  const [kind, topic] of [
+    ["whole", "mail"],
+    ["shortened", "m".repeat(SHORT_NAME_BYTES_MAX)],
+  ]
+) {
+  Deno.test(`plans count the letters in a dead-letter log with a ${kind} name`, async () => {
+    const { world, client, settle } = await start();
+    const queue = client.queue(topic);
+    const worker = queue.work((job) => job.dead("bad"), { worker: "w" });
+    await settle(queue.addBulk([0, 1, 2].map((id) => ({ id, data: id }))));
+    await runFor(world, 5_000);
+    await settle(worker.close());
+    await settle(queue.retry(1));
+    const log = deadLetterLogName(topic);
+    const plans = await settle(Promise.all([
+      client.logs.delete(log, "dry_run"),
+      client.logs.alter(log, { retentionMs: 1_000 }, "dry_run"),
+    ]));
+    for (const plan of plans) {
+      assert.match(JSON.stringify(plan), /letters of up to 2 dead jobs/);
+    }
+  });
+}
+
+for (const [result, expected] of [["fresh", "resolved"], ["stale", "fenced"]]) {
+  Deno.test(`a late done() with a ${result} result is ${expected} after another worker has succeeded`, async () => {
+    const { world, client, settle } = await start();
+    world.clients.push("other");
+    const other = new ClientMachine(world, "other", new SeededRandom(2)).client;
+    const [isCut, verdict] = [Promise.withResolvers(), Promise.withResolvers()];
+    const slow = client.queue("mail").work(async (job) => {
+      await isCut.promise;
+      verdict.resolve(
+        await job.done({ result }).then(() => "resolved", ({ code }) => code),
+      );
+    }, { worker: "slow", onWarning() {} });
+    const queue = other.queue("mail");
+    await settle(queue.add("data", { id: "a" }));
+    await runFor(world, 1_000);
+    const fast = queue.work(() => "fresh", { worker: "fast" });
+    const to = [...world.hosts.keys()];
+    world.network.split({ from: ["client"], to, ways: "both" });
+    isCut.resolve();
+    assert.equal(await settle(queue.waitFor("a")), "fresh");
+    world.network.heal();
+    assert.equal(await settle(verdict.promise), expected);
+    await settle(Promise.all([slow.close(), fast.close()]));
+  });
+}

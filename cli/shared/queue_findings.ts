@@ -29,6 +29,7 @@ export interface QueueFinding {
     | "dead_letters"
     | "unwritten_letters"
     | "old_job"
+    | "stalled"
     | "unknown";
   /** The affected queue, such as "queue mail of log jobs". */
   readonly subject: string;
@@ -70,6 +71,14 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     problem: string,
     remedy: string,
   ) => findings.push({ kind, subject, problem, remedy });
+  const isStalled = info.stallReason !== undefined && !info.isPaused;
+  if (isStalled) {
+    addFinding(
+      "stalled",
+      `no job can end: ${info.stallReason}`,
+      "Free disk space; the jobs then continue",
+    );
+  }
   if (info.isAtLimit && !info.isPaused) {
     const limit = formatCount(QUEUE_WAITING_JOBS_MAX, "job");
     addFinding(
@@ -122,7 +131,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     );
   }
   // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
-  const isHeldBack = info.isPaused ||
+  const isHeldBack = info.isPaused || isStalled ||
     (info.isThrottled && info.limits?.runningMax === undefined);
   if (!isHeldBack && oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
     const age = formatDuration(oldest.ageMs);

@@ -145,6 +145,7 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
     paused: info.isPaused,
     throttled: info.isThrottled ?? false,
     limits: toPlainJson(info.limits ?? {}),
+    stall_reason: info.stallReason ?? null,
     at_limit: info.isAtLimit,
     retention_held_ms: info.retentionHeldMs,
     oldest: oldest === undefined ? null : {

@@ -759,6 +759,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
     deadLog: queue.deadLog || undefined,
     isAtLimit: queue.isAtLimit,
     isPaused: queue.isPaused,
+    ...(queue.stallReason !== "" && { stallReason: queue.stallReason }),
     ...(queue.ignoresDelays && { ignoresDelays: true }),
     ...(queue.unwrittenLetters > 0 && {
       unwrittenLetters: {

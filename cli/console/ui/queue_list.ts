@@ -147,6 +147,7 @@ export interface Problem {
     | "dead_letters"
     | "unwritten_letters"
     | "old_job"
+    | "stalled"
     | "at_limit"
     | "holds_retention"
     | "deleted_jobs";
@@ -168,7 +169,14 @@ export function findProblems(queue: Queue): Problem[] {
   const ageMs = Number(queue.oldestMs);
   // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
   const isRateLimited = queue.isThrottled && !queue.limits?.runningMax;
+  const isStalled = !isPaused && Boolean(queue.stallReason);
   const problems: (Problem | false)[] = [
+    isStalled && {
+      kind: "stalled",
+      text: "cannot end any job",
+      remedy: `${queue.stallReason}. Free disk space; the jobs then continue.`,
+      target: "open",
+    },
     queue.unwrittenLetters > 0 && {
       kind: "unwritten_letters",
       text: `cannot write ${pluralize(queue.unwrittenLetters, "dead letter")}`,
@@ -179,10 +187,10 @@ export function findProblems(queue: Queue): Problem[] {
       kind: "at_limit",
       text: "is at its limit of delayed, failed and blocked jobs",
       remedy:
-        "Later jobs are not dispatched. Move jobs with long delays to a separate log.",
+        "Later jobs wait. Start a worker, and raise the feature level to 15 so that waiting jobs move to disk.",
       target: "open",
     },
-    !isPaused && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
+    !isPaused && !isStalled && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
       text: `has an open job that was first due ${formatDuration(ageMs)} ago`,
       remedy: workers === 0

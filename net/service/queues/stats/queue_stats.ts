@@ -46,7 +46,14 @@ export interface QueueStatsInput {
 export function computeQueueStats(input: QueueStatsInput): QueueStats | Cold {
   const counts = countJobs(input);
   const oldest = counts.open === 0 ? undefined : findOldestJob(input);
-  return isCold(oldest) ? oldest : { ...counts, oldest };
+  if (isCold(oldest)) return oldest;
+  const { fullError } = input.replica.atomicWriter;
+  const isStalled = fullError !== undefined && counts.open > counts.delayed;
+  return {
+    ...counts,
+    oldest,
+    ...isStalled && { stallReason: fullError.message },
+  };
 }
 
 /** The statistics of a queue that do not depend on its records. */

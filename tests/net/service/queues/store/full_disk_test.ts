@@ -65,11 +65,16 @@ Deno.test("jobs stay running while a full disk refuses the results of their work
       const infos = await Array.fromAsync(client.queues.list());
       assert.equal(infos.reduce((sum, { running }) => sum + running, 0), 2);
       assert.equal((await queue.get("slow")).state, "running");
+      for (const { open, stallReason = "" } of infos) {
+        assert.match(stallReason, open > 0 ? /full|space/ : /^$/);
+      }
     }
     for (const { disk } of fixture.cluster.world.nodes.values()) {
       disk.setFreeBytes(Infinity);
     }
     assert.equal(await queue.waitFor("fast"), "sent");
+    const infos = await Array.fromAsync(client.queues.list());
+    assert.deepEqual(infos.filter(({ stallReason }) => stallReason), []);
     await worker.close();
     assert.equal(runCount, 2);
   }));

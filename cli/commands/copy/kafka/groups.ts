@@ -67,6 +67,7 @@ export interface CopiedGroups {
   readonly sourceOffsets: Map<string, Set<string>>;
   /** The offsets that early consumers have passed on the target, by group and `toKey`. */
   readonly passedOffsets: Map<string, Map<string, number>>;
+  /** The Streams applications that own the state topics. */
   readonly owners: StateOwners;
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
@@ -163,7 +164,10 @@ export async function copyGroups(
   return result;
 }
 
-/** Returns a topic without the equal ends of the partitions that may have changed since their check. */
+/**
+ * Returns a topic in which no record counts as equal if its partition has a new leader on
+ * the source. That leader may have truncated the records since they were compared.
+ */
 function distrustChanges(
   topic: CopiedTopic,
   metadata: ClusterMetadata,

@@ -45,6 +45,10 @@ import {
   type TakeoverPoint,
 } from "./dispatch/takeover.ts";
 import { WorkerLeases } from "./dispatch/worker_leases.ts";
+import {
+  type RegistryCommand,
+  WorkerRegistry,
+} from "./dispatch/worker_registry.ts";
 import { toOutcome } from "./outcomes/attempts.ts";
 import { JobWaiters } from "./outcomes/job_waiters.ts";
 import { OperatorResults } from "./outcomes/operator_results.ts";
@@ -59,7 +63,14 @@ import { JobStore } from "./store/job_store.ts";
 import { endStoredJobs } from "./store/store_cleanup.ts";
 import { MOVED_JOBS_MAX, type StoreWrite } from "./store/store_write.ts";
 import { queueChangedError, StoreWriter } from "./store/store_writer.ts";
-import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
+import type {
+  ClaimResult,
+  HeldJob,
+  JobResult,
+  JoinRequest,
+  Settlement,
+  WorkerLink,
+} from "./worker_link.ts";
 import { JobClaims, type JobIdentity } from "./workers/job_claims.ts";
 import { TransientWorkers } from "./workers/transient_workers.ts";
 
@@ -98,41 +109,9 @@ export interface LeaderQueueOptions {
   readonly onEnd: () => void;
 }
 
-/** A worker's request to join a queue. */
-export interface JoinRequest {
-  /** The jobs that the worker claims to hold. A stream lists all of them. */
-  readonly holding: readonly HeldJob[];
-  /** The lease duration. The default is the worker's previous one. */
-  readonly leaseMs?: number;
-  /**
-   * The worker's open call. For a poll, `capacity` does not include the jobs
-   * that the worker already holds.
-   */
-  readonly call?: { readonly link: WorkerLink; readonly capacity: number };
-}
-
-/** The leader's decision on the jobs that a worker claims to hold. */
-export interface ClaimResult {
-  /** The jobs that the worker must stop. */
-  readonly lost: number[];
-  /** The jobs whose results are already committed. */
-  readonly settled: number[];
-  readonly leaseMs: number;
-}
-
-/**
- * The offsets whose results were rejected, and the pending commit of the
- * others.
- */
-export interface Settlement {
-  readonly lost: readonly number[];
-  readonly written: Promise<void>;
-}
-
 /** A command of the queue, without the fields that identify the queue. */
 type OwnCommand =
-  | { readonly kind: "join"; readonly worker: string; readonly leaseMs: number }
-  | { readonly kind: "leave"; readonly worker: string }
+  | RegistryCommand
   | { readonly kind: "settle"; readonly outcomes: readonly Outcome[] }
   | { readonly kind: "reserve"; readonly endOffset: number };
 
@@ -150,6 +129,7 @@ export class LeaderQueue {
   readonly #dispatcher: JobDispatcher = new JobDispatcher(() => this.mover);
   readonly #deferred = new DeferredJobs();
   readonly #leases: WorkerLeases;
+  readonly #registry: WorkerRegistry;
   readonly #takeover: Takeover;
   readonly #outcomeWriter: OutcomeWriter;
   readonly #waiters: JobWaiters;
@@ -157,8 +137,6 @@ export class LeaderQueue {
   readonly #claims: JobClaims;
   readonly #operator: OperatorResults;
   readonly #deadLetterWriter: DeadLetterWriter;
-  /** Workers that are being removed from the replicated state. */
-  readonly #leavingWorkers = new Set<string>();
   readonly #ended = new AbortController();
   /** The order in which the streams of workers were opened. */
   readonly #streamNumbers = new WeakMap<WorkerLink, number>();
@@ -180,11 +158,11 @@ export class LeaderQueue {
     const share = new JobShare(base);
     const resultWriter = new ResultWriter(options);
     this.#waiters = new JobWaiters(options.scheduler);
-    this.#leases = new WorkerLeases({
-      ...options,
-      onWorkerExpired: (name, reason) => this.#expireWorker(name, reason),
-      onJobsExpired: (name, offsets, reason) =>
-        this.#requeueLostJobs(name, offsets, reason),
+    this.#leases = this.#createLeases();
+    this.#registry = new WorkerRegistry({
+      ...base,
+      execute: (command) => this.#execute(command),
+      onChanged: () => this.#pump.run(),
     });
     this.superseded = new SupersededJobs({
       ...base,
@@ -401,16 +379,15 @@ export class LeaderQueue {
     await this.#claims.load(holding);
     // The bound of takeover.ts matters most if a worker may be absent for long.
     if (leaseMs > QUEUE_LEASE_DEFAULT_MS) await this.storeWriter.enable();
-    while (
-      this.#state.workers.get(name) !== leaseMs ||
-      this.#leavingWorkers.has(name)
-    ) {
-      await this.#execute({ kind: "join", worker: name, leaseMs });
-    }
-    const recall = this.#claims.recall(holding);
-    if (recall !== undefined) await recall;
-    const lookup = this.#claims.findOverruled(holding, { hasExpired });
-    const overruled = lookup && await lookup;
+    let overruled: Set<number> | undefined;
+    // The worker can become idle or expire during the lookups.
+    do {
+      await this.#registry.add(name, leaseMs);
+      const recall = this.#claims.recall(holding);
+      if (recall !== undefined) await recall;
+      const lookup = this.#claims.findOverruled(holding, { hasExpired });
+      overruled = lookup && await lookup;
+    } while (!this.#registry.has(name, leaseMs));
     this.#ended.signal.throwIfAborted();
     if (call !== undefined) this.#checkNotSuperseded(name, call.link);
     if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
@@ -613,6 +590,20 @@ export class LeaderQueue {
     throw new ProglogError("unavailable", `Worker "${name}" has reconnected`);
   }
 
+  #createLeases(): WorkerLeases {
+    return new WorkerLeases({
+      ...this.#options,
+      onWorkerExpired: (name, reason) => this.#expireWorker(name, reason),
+      onJobsExpired: (name, offsets, reason) =>
+        this.#requeueLostJobs(name, offsets, reason),
+      onWorkerIdle: (name) => {
+        const mayHoldJobs = name === this.#proxyName ||
+          this.listRunningJobs(name).length > 0;
+        if (!mayHoldJobs) this.#registry.markIdle(name);
+      },
+    });
+  }
+
   #createTakeover(): Takeover {
     return new Takeover({
       ...this.#options,
@@ -728,11 +719,7 @@ export class LeaderQueue {
    */
   #deregister(name: string): void {
     this.#dispatcher.leave(name);
-    this.#leavingWorkers.add(name);
-    this.#execute({ kind: "leave", worker: name })
-      .finally(() => this.#leavingWorkers.delete(name))
-      .then(() => this.#pump.run())
-      .catch((error) => this.end(error));
+    this.#registry.remove(name);
   }
 
   /** Updates the in-memory state after outcomes were committed. */

@@ -77,3 +77,34 @@ export interface WorkerLink {
   /** Ends the call. */
   end(reason: ProglogError): void;
 }
+
+/** A worker's request to join a queue. */
+export interface JoinRequest {
+  /** The jobs that the worker claims to hold. A stream lists all of them. */
+  readonly holding: readonly HeldJob[];
+  /** The lease duration. The default is the worker's previous one. */
+  readonly leaseMs?: number;
+  /**
+   * The worker's open call. For a poll, `capacity` does not include the jobs
+   * that the worker already holds.
+   */
+  readonly call?: { readonly link: WorkerLink; readonly capacity: number };
+}
+
+/** The leader's decision on the jobs that a worker claims to hold. */
+export interface ClaimResult {
+  /** The jobs that the worker must stop. */
+  readonly lost: number[];
+  /** The jobs whose results are already committed. */
+  readonly settled: number[];
+  readonly leaseMs: number;
+}
+
+/**
+ * The offsets whose results were rejected, and the pending commit of the
+ * others.
+ */
+export interface Settlement {
+  readonly lost: readonly number[];
+  readonly written: Promise<void>;
+}

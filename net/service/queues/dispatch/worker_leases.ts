@@ -2,7 +2,7 @@
  * Tracks the workers of a queue and their leases on the leader. A worker
  * expires when it has sent no request for the lease duration and has no poll
  * open. A job delivered by a poll also has its own lease, which the worker must
- * extend.
+ * extend. A worker is idle when it has had no call and no such lease for a moment.
  */
 import type { Clock, Scheduler } from "../../../../core/env.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -13,6 +13,8 @@ import type { WorkerLink } from "../worker_link.ts";
  * keep its jobs.
  */
 const RECONNECT_GRACE_MS = 200;
+/** The time after which a worker is idle. One that polls in a loop never is. */
+const IDLE_MS = 1_000;
 
 /** The dependencies of `WorkerLeases`. */
 export interface WorkerLeasesOptions {
@@ -20,6 +22,8 @@ export interface WorkerLeasesOptions {
   readonly scheduler: Scheduler;
   /** Called when a worker has expired and is removed. */
   readonly onWorkerExpired: (name: string, reason: string) => void;
+  /** Called once when a worker has become idle. It keeps its lease. */
+  readonly onWorkerIdle: (name: string) => void;
   /** Called when the leases of polled jobs have ended. */
   readonly onJobsExpired: (
     name: string,
@@ -34,6 +38,8 @@ interface Worker {
   leaseMs: number;
   /** When the worker expires, on the monotonic clock. */
   expiresAtMs: number;
+  /** When it becomes idle unless it has a call or a job, or Infinity if it has been reported. */
+  idleAtMs: number;
   link: WorkerLink | undefined;
   /** When the lease of each polled job ends, by offset. */
   readonly jobExpiries: Map<number, number>;
@@ -90,6 +96,7 @@ export class WorkerLeases {
         name,
         leaseMs,
         expiresAtMs: 0,
+        idleAtMs: 0,
         link,
         jobExpiries: new Map(),
         cancelTimer: () => undefined,
@@ -101,6 +108,7 @@ export class WorkerLeases {
     this.#workers.set(name, worker);
     this.#hasHadWorker = true;
     this.renew(name);
+    worker.idleAtMs = this.#nowMs + IDLE_MS;
     this.#scheduleExpiryCheck(worker);
     if (previous !== worker.link) previous?.end(replacedError(name));
   }
@@ -121,7 +129,11 @@ export class WorkerLeases {
 
   /** Ends the lease of a job that the worker no longer holds. */
   release(name: string, offset: number): void {
-    this.#workers.get(name)?.jobExpiries.delete(offset);
+    const worker = this.#workers.get(name);
+    if (worker?.jobExpiries.delete(offset) && worker.jobExpiries.size === 0) {
+      worker.idleAtMs = this.#nowMs + IDLE_MS;
+      this.#scheduleExpiryCheck(worker);
+    }
   }
 
   /**
@@ -133,6 +145,7 @@ export class WorkerLeases {
     if (worker === undefined) return;
     if (worker.link?.kind === "poll") this.renew(name);
     worker.link = undefined;
+    worker.idleAtMs = this.#nowMs + IDLE_MS;
     if (endReason === "broken") {
       worker.expiresAtMs = this.#nowMs + RECONNECT_GRACE_MS;
     }
@@ -160,7 +173,7 @@ export class WorkerLeases {
     const isPolling = worker.link?.kind === "poll";
     let nextDeadlineMs = isPolling
       ? this.#nowMs + worker.leaseMs
-      : worker.expiresAtMs;
+      : Math.min(worker.expiresAtMs, getIdleTimeMs(worker));
     for (const expiresAtMs of worker.jobExpiries.values()) {
       nextDeadlineMs = Math.min(nextDeadlineMs, expiresAtMs);
     }
@@ -184,15 +197,23 @@ export class WorkerLeases {
       atMs <= nowMs ? offset : []
     );
     for (const offset of expired) jobExpiries.delete(offset);
+    const isIdle = getIdleTimeMs(worker) <= nowMs;
+    if (isIdle) worker.idleAtMs = Infinity;
     this.#scheduleExpiryCheck(worker);
-    if (expired.length === 0) return;
-    const reason = `worker ${name} did not extend its lease of ${leaseMs} ms`;
-    this.#options.onJobsExpired(name, expired, reason);
+    if (expired.length > 0) {
+      const reason = `worker ${name} did not extend its lease of ${leaseMs} ms`;
+      this.#options.onJobsExpired(name, expired, reason);
+    }
+    if (isIdle) this.#options.onWorkerIdle(name);
   }
 
   get #nowMs(): number {
     return this.#options.clock.monotonicMs();
   }
+}
+
+function getIdleTimeMs({ link, jobExpiries, idleAtMs }: Worker): number {
+  return link === undefined && jobExpiries.size === 0 ? idleAtMs : Infinity;
 }
 
 function replacedError(name: string): ProglogError {

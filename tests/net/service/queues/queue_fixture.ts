@@ -55,7 +55,7 @@ export class Fixture {
   get stats() {
     const { state, log, queue, time } = this;
     return computeQueueStats({
-      replica: this.replica,
+      replica: this.group,
       state,
       log,
       queue,
@@ -90,7 +90,10 @@ export class Fixture {
   }
 
   /** Joins a worker. A stream sends heartbeats until `isSilent`. */
-  async join(name, { kind = "stream", capacity = 1, holding = [] } = {}) {
+  async join(
+    name,
+    { kind = "stream", capacity = 1, holding = [], leaseMs = LEASE_MS } = {},
+  ) {
     const { queue, time } = this;
     const worker: TestWorker = {
       name,
@@ -112,7 +115,7 @@ export class Fixture {
     };
     const call = { link, capacity };
     worker.claims = await time.settled(
-      queue.join(name, { leaseMs: LEASE_MS, holding, call }),
+      queue.join(name, { leaseMs, holding, call }),
     );
     const heartbeat = () => {
       if (worker.isSilent || worker.ended) return;

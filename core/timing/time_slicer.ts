@@ -53,7 +53,10 @@ const QUOTAS = {
   access_entry: { cost: 1_000 },
   /** Bytes that are searched for the state of a Durable Stream. */
   stream_search: { cost: 256 * 1024, resumedMax: 16 },
-  /** Blocks of packs that are searched for a key. A block may have thousands of runs. */
+  /**
+   * Reads for the lookup of a key or a job. Each may verify an entry, or search a block of
+   * a pack, with thousands of records.
+   */
   key_search: { cost: 4, isTimed: true, resumedMax: 16 },
   /** Jobs that move into or out of the store of their queue. */
   job_move: { cost: 0, isTimed: true, resumedMax: 64 },

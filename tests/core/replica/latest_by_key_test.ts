@@ -295,6 +295,24 @@ Deno.test("findLatestByKey() searches no block while the budget of the turn is s
   assert.deepEqual([events[1], events.at(-1)], ["ask", "search"]);
 });
 
+Deno.test("findLatestByKey() reads no record while the budget of the turn is spent", async () => {
+  const log = createLongLog();
+  await log.find("absent");
+  log.readCount = 0;
+  const turn = Promise.withResolvers();
+  const isDeferred = Promise.withResolvers();
+  log.slicer.deferIfDue = () => {
+    isDeferred.resolve();
+    return { cold: turn.promise };
+  };
+  const lookup = log.find("key 7");
+  await Promise.race([isDeferred.promise, lookup]);
+  assert.equal(log.readCount, 0);
+  log.slicer.deferIfDue = () => undefined;
+  turn.resolve();
+  assert.equal((await lookup)?.offset, 7);
+});
+
 Deno.test("findLatestByKey() never returns an older value for one that it cannot read", async () => {
   const log = new ModelLog();
   for (const value of ["old", "new"]) {

@@ -278,13 +278,19 @@ class KeySearch {
     return found;
   }
 
-  /** Reads the first live records of a range. Returns undefined if all were trimmed. */
+  /**
+   * Reads the first live records of a range, unless the lookups of this turn have used up
+   * their budget. Returns undefined if all were trimmed.
+   */
   #readRange(
     { fromOffset, endOffset }: OffsetRange,
   ): ScannedBatch | undefined | Cold {
-    const { log } = this.#lookup;
+    const { log, slicer } = this.#lookup;
     const start = Math.max(fromOffset, log.lowestOffset);
     if (start >= endOffset) return undefined;
+    const turn = slicer.deferIfDue("key_search");
+    if (turn !== undefined) return turn;
+    slicer.charge("key_search", 1);
     return log.read({
       offset: offset(start),
       endOffset: offset(endOffset),

@@ -149,10 +149,13 @@ export class JobInspector {
    * been deleted.
    */
   read(offset: number): Promise<ScannedRecord | undefined> {
-    return readWhenWarm(
-      this.context,
-      () => readRecord(this.store, offset),
-    );
+    const { timeSlicer } = this.#raftGroup;
+    return readWhenWarm(this.context, () => {
+      const turn = timeSlicer.deferIfDue("key_search");
+      if (turn !== undefined) return turn;
+      timeSlicer.charge("key_search", 1);
+      return readRecord(this.store, offset);
+    });
   }
 
   /**

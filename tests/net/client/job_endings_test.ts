@@ -68,3 +68,33 @@ for (const [result, expected] of [["fresh", "resolved"], ["stale", "fenced"]]) {
     await settle(Promise.all([slow.close(), fast.close()]));
   });
 }
+
+for (const deaths of [["first"], ["first", "second"], ["same", "same"]]) {
+  Deno.test(`the letters of the deaths "${deaths}" keep their own failures after a success`, async () => {
+    const { client, settle } = await start();
+    const queue = client.queue("mail", { attemptsMax: 1 });
+    const worker = queue.work(({ data }) => {
+      if (data === deaths.length) return;
+      throw Object.assign(new Error(deaths[data]), { stack: `stack ${data}` });
+    }, { worker: "w", onWarning() {} });
+    await settle(queue.add(0, { id: "a" }));
+    for (const index of deaths.keys()) {
+      await assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
+      await settle(queue.retry("a", { data: index + 1 }));
+    }
+    await settle(queue.waitFor("a"));
+    await settle(worker.close());
+    for (const [offset, expected] of deaths.entries()) {
+      const { reason, stack } = await settle(
+        client.queues.job({
+          log: "mail",
+          queue: "workers",
+          offset,
+          isLetter: true,
+        }),
+      );
+      assert.equal(reason, expected);
+      assert.equal(stack, deaths.length === 1 ? "stack 0" : undefined);
+    }
+  });
+}

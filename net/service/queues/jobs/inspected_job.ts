@@ -13,6 +13,7 @@ import {
   type AgedDeath,
   decodeFailure,
   decodeOutcome,
+  type StoredFailure,
 } from "../outcomes/job_entries.ts";
 
 /** A job and its state. */
@@ -108,10 +109,9 @@ export function addFailures(
   const isLastFailure = isLastDeath || job.attempts === 0
     ? stored?.isDead
     : stored?.attempts === job.attempts && !isBeforeRetry;
-  // The entry describes the job's last failure, which may follow this letter.
-  const isEarlierLetter = letter !== undefined && death !== undefined &&
-    !isLastDeath && !(death.isRetried && stored?.isDead);
-  const failure = isLastFailure && !isEarlierLetter ? stored : undefined;
+  const mayFollowLetter = letter !== undefined && !isLastDeath &&
+    !isOnlyDeath(job, death, stored);
+  const failure = isLastFailure && !mayFollowLetter ? stored : undefined;
   const hasOwnRecord = letter !== undefined ||
     (state !== JobState.DONE && state !== JobState.RESOLVED);
   const lastReason = failure?.reason ?? (job.reason || (death?.reason ?? ""));
@@ -128,6 +128,20 @@ export function addFailures(
     reason: hasReason ? (job.isCanceled && job.reason) || lastReason : "",
     stack: hasReason ? failure?.stack : undefined,
   };
+}
+
+/**
+ * Reports whether a letter is that of the job's only death, and `failure` has caused it. A
+ * retry drops the position of the letter, so only the attempts and the reason can tell.
+ */
+function isOnlyDeath(
+  letter: InspectedJob,
+  death: AgedDeath | undefined,
+  failure: StoredFailure | undefined,
+): boolean {
+  if (failure?.reason !== letter.reason) return false;
+  return death === undefined ||
+    (death.isRetried && failure.isDead && death.attempts === letter.attempts);
 }
 
 /** Returns how much of a job's failures is known, and has not expired. */

@@ -369,10 +369,14 @@ async function requeueStoredJobs(
     if (state.store.summary.dead === 0) continue;
     checkCursorNotDenied(raftGroup, call.peer, state, "consume");
     const queue = consumers.queues.open(state);
-    const count = await retryOldestStoredJobs(raftGroup, queue, range.end);
-    if (count > 0) {
-      return { requeued: { [source.name]: count }, skipped: 0, next: range };
-    }
+    const { retried, discarded } = await retryOldestStoredJobs(
+      raftGroup,
+      queue,
+      { untilMs: range.end, signal: call.signal },
+    );
+    if (retried + discarded === 0) continue;
+    const requeued = retried > 0 ? { [source.name]: retried } : {};
+    return { requeued, skipped: discarded, next: range };
   }
   return { requeued: {}, skipped: 0, next: undefined };
 }

@@ -3,7 +3,12 @@ import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
-import { readDeath } from "../outcomes/job_entries.ts";
+import {
+  isJobReplaced,
+  readDeath,
+  readIdHeader,
+} from "../outcomes/job_entries.ts";
+import { cancelReopenedJobs } from "../outcomes/replacements.ts";
 import { decodeValue } from "../store/job_store.ts";
 import { visitRecords } from "../store/store_cleanup.ts";
 import {
@@ -21,11 +26,12 @@ const BATCH_JOBS_MAX = 1_000;
 
 /**
  * Retries or discards dead jobs, and returns the offsets of those that it found. A retry
- * gives a job `value`, if that is set. Throws `too_large`.
+ * gives a job `value`, if that is set. The caller must not retry a job that is marked as
+ * replaced. Throws `too_large`.
  */
 export async function changeStoredDeadJobs(
   raftGroup: RaftGroup,
-  { storeWriter, mover }: LeaderQueue,
+  { storeWriter, mover, state: { logId } }: LeaderQueue,
   { offsets, action, value }: {
     readonly offsets: readonly number[];
     readonly action: "retry" | "discard";
@@ -36,6 +42,7 @@ export async function changeStoredDeadJobs(
   // The jobs become due in this order, which is the order of their keys.
   offsets = offsets.toSorted((a, b) => a - b);
   const changed = new Set<number>();
+  const jobs: { id: string; offset: number }[] = [];
   for (let index = 0; index < offsets.length;) {
     await storeWriter.run(async ({ write, timeSlicer }) => {
       const { store, signal } = write;
@@ -50,6 +57,7 @@ export async function changeStoredDeadJobs(
           const result = await addRetry(raftGroup, write, { ...dead, value });
           if (result === "write_full") return;
           if (result === "record_deleted") continue;
+          if (result.id !== undefined) jobs.push({ id: result.id, offset });
         }
         write.delete(toDeadKey(offset));
         write.summary.dead = Math.max(0, write.summary.dead - 1);
@@ -57,15 +65,22 @@ export async function changeStoredDeadJobs(
       }
     });
   }
+  await cancelReopenedJobs(raftGroup, { logId, jobs });
   return changed;
 }
 
-/** Retries one batch of the jobs that died until `untilMs`, and returns their number. */
+/**
+ * Retries one batch of the jobs that died until `untilMs`, and discards the replaced ones
+ * among them. Returns the numbers of both.
+ */
 export async function retryOldestStoredJobs(
   raftGroup: RaftGroup,
   queue: LeaderQueue,
-  untilMs: number,
-): Promise<number> {
+  { untilMs, signal }: {
+    readonly untilMs: number;
+    readonly signal: AbortSignal;
+  },
+): Promise<{ readonly retried: number; readonly discarded: number }> {
   const { storeWriter, state: { store, logId } } = queue;
   const offsets: number[] = [];
   let next: number | undefined = store.summary.deadPosition;
@@ -94,19 +109,32 @@ export async function retryOldestStoredJobs(
       return position;
     });
   }
-  return (await changeStoredDeadJobs(raftGroup, queue, {
-    offsets,
-    action: "retry",
-  })).size;
+  const selected = { retry: [] as number[], discard: [] as number[] };
+  for (const offset of offsets) {
+    const isReplaced = await isJobReplaced(
+      raftGroup,
+      { logId, offset },
+      signal,
+    );
+    selected[isReplaced ? "discard" : "retry"].push(offset);
+  }
+  const change = async (action: "retry" | "discard"): Promise<number> => {
+    const request = { offsets: selected[action], action };
+    return (await changeStoredDeadJobs(raftGroup, queue, request)).size;
+  };
+  return { retried: await change("retry"), discarded: await change("discard") };
 }
 
+/** Adds the retry of a dead job to a write, and returns the ID in its header. */
 async function addRetry(
   raftGroup: RaftGroup,
   write: StoreWrite,
   { value, ...dead }: StoredDeadJob & {
     readonly value: Uint8Array | undefined;
   },
-): Promise<"added" | "write_full" | "record_deleted"> {
+): Promise<
+  { readonly id: string | undefined } | "write_full" | "record_deleted"
+> {
   const { store, signal } = write;
   const [{ queue }, { offset }] = [store, dead];
   const job = (await store.readDeadRecord(dead, { signal }))?.record;
@@ -121,5 +149,5 @@ async function addRetry(
   if (!write.fits(record.length)) return "write_full";
   const death = await readDeath(raftGroup, { queue, offset }, signal) ?? dead;
   reopenJob(raftGroup, write, { offset, job, record, death });
-  return "added";
+  return { id: readIdHeader(job) };
 }

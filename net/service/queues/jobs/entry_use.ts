@@ -6,6 +6,7 @@ import {
   decodeFailure,
   decodeOutcome,
   isJobOpen,
+  listQueues,
   mayBeDead,
   parseEntryKey,
   parseReplacedKey,
@@ -13,15 +14,15 @@ import {
   readEntry,
   resolveIdEntry,
 } from "../outcomes/job_entries.ts";
-import { parseHistoryKey } from "../outcomes/reset_history.ts";
+import { findEndingEpoch, parseHistoryKey } from "../outcomes/reset_history.ts";
 
 /**
  * Reports whether an expired entry must stay: the ID of a job that is still known, or an
  * ending other than a success of a job that can still be found, and would seem done.
  * The death of a retried job stays while the job is open, while its record has data that
  * the retry replaced, or while other entries count only the attempts since the retry.
- * The mark of a replaced job stays while a new queue could read the job's record, and
- * the history of a queue's resets while it describes a record.
+ * The mark of a replaced job stays while the job could run again, and the history of a
+ * queue's resets while it describes a record.
  */
 export async function isEntryInUse(
   raftGroup: RaftGroup,
@@ -32,7 +33,13 @@ export async function isEntryInUse(
     return await resolveIdEntry(raftGroup, entry, signal) !== undefined;
   }
   const replaced = parseReplacedKey(entry.key);
-  if (replaced !== undefined) return isRecordKept(raftGroup, entry, replaced);
+  if (replaced !== undefined) {
+    return await mayRunAgain(
+      raftGroup,
+      { ...replaced, ownerId: entry.ownerId },
+      signal,
+    );
+  }
   const jobKey = parseEntryKey(entry.key);
   const key = jobKey ?? parseHistoryKey(entry.key);
   if (key === undefined) return false;
@@ -79,15 +86,32 @@ export async function isEntryInUse(
   return false;
 }
 
-/** Reports whether the topic of an entry still has the record at some position. */
-function isRecordKept(
-  { replica: { topics, logs } }: RaftGroup,
-  { ownerId }: LedgerEntry,
-  { partition, offset }: {
+/** Reports whether a new queue could read the record of a job, or an operator could retry it. */
+async function mayRunAgain(
+  raftGroup: RaftGroup,
+  { ownerId, partition, offset }: Pick<LedgerEntry, "ownerId"> & {
     readonly partition: number;
     readonly offset: number;
   },
-): boolean {
-  const logId = topics.findByLog(ownerId)?.topic.logIds[partition];
-  return logId !== undefined && offset >= (logs.startOffset(logId) ?? Infinity);
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { replica } = raftGroup;
+  const logId = replica.topics.findByLog(ownerId)?.topic.logIds[partition];
+  if (logId === undefined) return false;
+  if (offset >= (replica.logs.startOffset(logId) ?? Infinity)) return true;
+  for (const queue of listQueues(replica, logId)) {
+    const ending = await findEndingEpoch(raftGroup, { queue, offset }, signal);
+    // A dead letter outlives the reset of its queue.
+    for (
+      const epoch of [
+        queue.epoch,
+        ...typeof ending === "number" ? [ending] : [],
+      ]
+    ) {
+      if (await mayBeDead(raftGroup, { queue, offset, epoch }, signal)) {
+        return true;
+      }
+    }
+  }
+  return false;
 }

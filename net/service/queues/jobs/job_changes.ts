@@ -4,7 +4,11 @@
 import { isInternalCursor } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isRetriable } from "../../../../core/outcomes.ts";
-import { readDeath, readEntry } from "../outcomes/job_entries.ts";
+import {
+  isJobReplaced,
+  readDeath,
+  readEntry,
+} from "../outcomes/job_entries.ts";
 import { listSupersededJobs } from "../outcomes/superseded_jobs.ts";
 import { changeStoredDeadJobs } from "../dead_letters/stored_dead_jobs.ts";
 import type { Call } from "../../types.ts";
@@ -33,6 +37,8 @@ import {
 /** Maximum number of jobs in one request. */
 const JOBS_MAX = 1_000;
 const DEFAULT_REASON = "discarded by an operator";
+const REPLACED_PROBLEM =
+  "a newer job with its ID has replaced it, so it can only be discarded";
 const SUPERSEDED_PROBLEM =
   "a newer job has replaced it, so it can only finish its attempt or be canceled";
 
@@ -333,12 +339,21 @@ export class JobChange {
   /** Changes the dead jobs of a share group, and removes their offsets from `missing`. */
   async #changeStoredDeadJobs(missing: Set<number>): Promise<void> {
     const { request, action, call } = this.#options;
-    const { store, openedLog } = this.#inspector;
+    const { store, context, openedLog, queue: { logId } } = this.#inspector;
     const offsets: number[] = [];
     for (const offset of missing) {
-      if (await store.findDead(offset, call.signal) === undefined) continue;
+      const dead = await store.findDead(offset, call.signal);
+      if (dead === undefined) continue;
+      // A real retry finds that out when it reads the record.
+      const isLost = request.dryRun && action === "retry" &&
+        await store.readDeadRecord(dead, context) === undefined;
+      if (isLost) continue;
       missing.delete(offset);
-      if (this.#checkStateFilter(offset, JobState.DEAD)) offsets.push(offset);
+      if (!this.#checkStateFilter(offset, JobState.DEAD)) continue;
+      const isRefused = action === "retry" &&
+        await isJobReplaced(this.#raftGroup, { logId, offset }, call.signal);
+      if (isRefused) this.#skip(offset, REPLACED_PROBLEM);
+      else offsets.push(offset);
     }
     if (offsets.length === 0) return;
     if (action === "discard") this.#authorizeOwner();
@@ -389,7 +404,7 @@ export class JobChange {
         batch ??= new JobBatch(this.#raftGroup, logName, call);
         const job = await deadLetterLog.readJob(letter);
         const problem = await batch.isReplaced(job, letter)
-          ? "a newer job with its ID has replaced it, so it can only be discarded"
+          ? REPLACED_PROBLEM
           : batch.add(job, letter, request.value);
         if (problem !== undefined) {
           this.#skip(requestedOffset, problem);

@@ -1,5 +1,6 @@
 /** Tests the retry of dead jobs, and how long their IDs are known. */
 import assert from "node:assert/strict";
+import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
 import { outcomeOf, ProglogError } from "../../../../core/errors.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { isEntryInUse } from "../../../../net/service/queues/jobs/entry_use.ts";
@@ -330,3 +331,78 @@ for (const origin of ["dead", "delayed"]) {
       assert.deepEqual(order, ["a", "b"]);
     }));
 }
+
+/** Makes the queue keep its dead jobs in its store, as that of a share group does. */
+async function makeShareQueue(client, { cluster }) {
+  await client.queue("jobs").open();
+  const { replica } = cluster.leader.group;
+  await replica.execute(encodeSettingsChange({
+    ...{ logId: replica.logs.findId("jobs"), name: "workers" },
+    settings: new Map([["partitionRunningMax", "100"]]),
+  }));
+}
+
+for (const kind of ["native", "share"]) {
+  for (const isOld of [false, true]) {
+    Deno.test(`a replaced dead job of a ${kind} queue is not retried${isOld ? ", even without its record" : ""}`, () =>
+      withClient(async (client, fixture) => {
+        if (kind === "share") await makeShareQueue(client, fixture);
+        const queue = client.queue("jobs");
+        const worker = queue.work((job) => job.dead("bad"), { concurrency: 1 });
+        for (const id of ["a", "b"]) {
+          await queue.add(id, { id, delayMs: DAY_MS });
+          await fixture.sleep(2_000);
+          await client.queues.retryJobs({ ...QUEUE, ids: [id] });
+          await assert.rejects(queue.waitFor(id), { code: "conflict" });
+        }
+        await worker.close();
+        await queue.add("new", { id: "a", replace: true, delayMs: DAY_MS });
+        const { replica } = fixture.cluster.leader.group;
+        assert.equal(
+          replica.logs.findId("jobs.dead") === undefined,
+          kind === "share",
+        );
+        if (isOld) {
+          // Like retention, and unlike an operator's trim, this leaves the store alone.
+          await replica.logById(replica.logs.findId("jobs")).trim(2);
+          await expireEntries(fixture);
+        }
+        for (const mode of ["dry_run", "do"]) {
+          const { changed, skipped } = await client.queues.retryJobs({
+            ...QUEUE,
+            offsets: [0],
+          }, mode);
+          assert.deepEqual(changed, []);
+          assert.match(skipped[0].reason, /has replaced it/);
+        }
+        assert.deepEqual(await client.queues.requeue("jobs"), {
+          requeued: { jobs: 1 },
+          skipped: 1,
+        });
+        const [{ open, deadLetters }] = await Array.fromAsync(
+          client.queues.list(),
+        );
+        assert.deepEqual({ open, deadLetters }, { open: 2, deadLetters: 0 });
+      }));
+  }
+}
+
+Deno.test("a dry run does not promise the retry of a share group's job without a record", () =>
+  withClient(async (client, fixture) => {
+    await makeShareQueue(client, fixture);
+    const queue = client.queue("jobs");
+    const worker = queue.work((job) => job.dead("bad"));
+    await queue.add("data", { id: "a" });
+    await assert.rejects(queue.waitFor("a"), { code: "conflict" });
+    await worker.close();
+    const { replica } = fixture.cluster.leader.group;
+    await replica.logById(replica.logs.findId("jobs")).trim(1);
+    for (const mode of ["dry_run", "do"]) {
+      const { changed, skipped } = await client.queues.retryJobs({
+        ...QUEUE,
+        offsets: [0],
+      }, mode);
+      assert.deepEqual(changed, []);
+      assert.match(skipped[0].reason, /record was deleted/);
+    }
+  }));

@@ -104,26 +104,30 @@ export class JobListing {
     const { queue } = inspector;
     const { ownerId } = locateLog(replica, queue.logId);
     if (!ledgers.has(ownerId)) return [];
-    const jobs = new Map<number, Summary>();
+    const jobs: Summary[] = [];
+    const seenOffsets = new Set<number>();
     let readBytes = 0;
     const { signal } = inspector.context;
     for await (
       const entry of ledgers.scanRecent(ownerId, RECENT_ENTRIES_MAX, signal)
     ) {
       readBytes += entry.value.length;
-      if (jobs.size === limit || readBytes >= RECENT_BYTES_MAX) break;
+      if (jobs.length === limit || readBytes >= RECENT_BYTES_MAX) break;
       const offset = Number(entry.key.split(" ")[1]);
       const { key } = toOutcomeKey(replica, { queue, offset }, "outcome");
-      if (entry.key !== key || entry.isExpired) continue;
+      // An older entry of a job has the result that an erasure has removed.
+      if (entry.key !== key || seenOffsets.has(offset)) continue;
+      seenOffsets.add(offset);
+      if (entry.isExpired) continue;
       await timeSlicer.yieldIfDue();
       const scanned = await inspector.read(offset);
       readBytes += scanned?.sizeBytes ?? 0;
       const job = addOutcome(describeFinishedJob(offset, scanned), entry);
-      jobs.set(offset, summarize(await inspector.addDetails(job)));
+      jobs.push(summarize(await inspector.addDetails(job)));
     }
     inspector.context.recheck?.();
     // The sweeper appends old entries again.
-    return [...jobs.values()].sort((a, b) => b.finishedMs! - a.finishedMs!);
+    return jobs.sort((a, b) => b.finishedMs! - a.finishedMs!);
   }
 
   async *#visit(

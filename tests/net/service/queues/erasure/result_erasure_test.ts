@@ -85,6 +85,27 @@ Deno.test("topic.trim() with eraseResults keeps the results of the jobs that rem
     assert.equal((await queue.get("done")).result, "secret of done");
   }));
 
+Deno.test("the listing of results omits those that were erased", () =>
+  withEndedJobs(async ({ client, topic }) => {
+    await topic.trim({ eraseResultOf: "done" });
+    const results = {};
+    for await (const { log } of client.queues.list()) {
+      const listing = client.queues.jobs({
+        log,
+        queue: "workers",
+        state: "done",
+      });
+      for await (const { id, result } of listing) {
+        results[id] = result && text({ value: result });
+      }
+    }
+    assert.deepEqual(results, {
+      canceled: undefined,
+      done: "",
+      other: '"secret of other"',
+    });
+  }));
+
 Deno.test("topic.trim() with eraseResultOf erases one job that has ended", () =>
   withEndedJobs(async ({ queue, topic, listStates }) => {
     const { change, records } = await topic.trim({ eraseResultOf: "done" });

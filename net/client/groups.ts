@@ -95,6 +95,11 @@ export interface GroupTopic {
    * undefined if there are none, if they are unreadable, or before agent 0.7.0.
    */
   readonly uncommittedLag?: GroupLag | undefined;
+  /**
+   * The values in effect in this topic that differ from the settings of a share group,
+   * because its queue has others. It is absent in the results of {@link Groups.list}.
+   */
+  readonly overrides?: Readonly<Record<string, string>>;
   /** All partitions in order. It is empty in the results of {@link Groups.list}. */
   readonly partitions: readonly GroupPartition[];
 }
@@ -459,12 +464,13 @@ function toGroupInfo(group: WireGroup): GroupInfo {
     activeMs: Number(group.activeMs) || undefined,
     lag: toLag(group.lag),
     topics: group.topics.map((
-      { topic, lag, uncommittedCount, uncommittedLag, partitions },
+      { topic, lag, uncommittedCount, uncommittedLag, overrides, partitions },
     ) => ({
       topic,
       lag: toLag(lag),
       uncommittedCount,
       ...uncommittedLag && { uncommittedLag: toLag(uncommittedLag) },
+      ...Object.keys(overrides).length > 0 && { overrides: { ...overrides } },
       partitions: partitions.map(toPartition),
     })),
     members: group.members.map((member) => toMember(member, group)),

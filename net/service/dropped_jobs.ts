@@ -5,13 +5,9 @@ import type { QueueState } from "../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { recordReset } from "./queues/outcomes/reset_history.ts";
-import { JobStore } from "./queues/store/job_store.ts";
-import { KEY_KINDS } from "./queues/store/store_format.ts";
+import { listStoredJobsBelow } from "./queues/store/stored_offsets.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { Call } from "./types.ts";
-
-/** Maximum number of records that a plan reads from a store in order to be exact. */
-const SCANNED_RECORDS_MAX = 500_000;
 
 /** A queue, and the offset at which a reset starts it again. */
 interface QueueMove {
@@ -74,27 +70,4 @@ async function countJobsBelow(
   return offsets === undefined
     ? { count: Math.min(total, toOffset), isBound: true }
     : { count: offsets.size, isBound: false };
-}
-
-/** Returns the offsets of the open stored jobs before a queue's new start, unless its store is too large. */
-async function listStoredJobsBelow(
-  { replica, scheduler, timeSlicer }: RaftGroup,
-  { signal }: Call,
-  { queue, toOffset }: QueueMove,
-): Promise<Set<number> | undefined> {
-  const offsets = new Set<number>();
-  if (countStoredJobs(queue.store) === 0 || toOffset === 0) return offsets;
-  const store = new JobStore(replica, queue);
-  const end = await store.waitForEnd(scheduler);
-  if ((store.log?.countRecords(0) ?? 0) > SCANNED_RECORDS_MAX) return undefined;
-  const records = store.scan({ from: 0, end }, { signal, timeSlicer });
-  for await (const { key, value } of records) {
-    if (!key.startsWith(KEY_KINDS.job)) continue;
-    const offset = Number(key.slice(KEY_KINDS.job.length));
-    const hasEnded = value === undefined ||
-      queue.store.returned.get(offset)?.isOpen === false;
-    if (hasEnded) offsets.delete(offset);
-    else if (offset < toOffset) offsets.add(offset);
-  }
-  return offsets;
 }

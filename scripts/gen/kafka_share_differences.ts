@@ -49,7 +49,7 @@ export const SHARE_DIFFERENCES = [
     cases: ["after acknowledgements", "all topics"],
     fields: { startOffset: [0, 2] },
     reason:
-      "The start offset is that of the first unfinished record. Kafka reports a stored offset, which lags behind the acknowledgements.",
+      "The start offset is that of the first unfinished record, or a lower one if the queue's store has more than 500,000 records. Kafka reports a stored offset, which lags behind the acknowledgements.",
   },
   {
     apis: ["DescribeShareGroupOffsets"],

@@ -90,12 +90,26 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
     ["active", formatAge(group.activeMs, view.nowMs)],
     ...owner === undefined ? [] : [["owner", owner]],
   ]);
-  const tables = [formatMembers(group, view), formatPartitions(group, view)];
+  const tables = [
+    formatOverrides(group),
+    formatMembers(group, view),
+    formatPartitions(group, view),
+  ];
   return [
     ...summary,
     ...formatConfigs(group),
     ...tables.flatMap((lines) => lines.length > 1 ? ["", ...lines] : []),
   ];
+}
+
+/** Formats the settings of a share group that its queues override. */
+function formatOverrides({ topics }: GroupInfo): string[] {
+  return formatEscapedTable([
+    ["TOPIC", "OVERRIDDEN BY ITS QUEUE", "VALUE"],
+    ...topics.flatMap(({ topic, overrides = {} }) =>
+      Object.entries(overrides).sort().map((row) => [topic, ...row])
+    ),
+  ]);
 }
 
 /** Returns a row with the worst case in the partitions without a commit, if it is known. */

@@ -8,6 +8,7 @@ import {
   type GroupDescription,
 } from "../../../core/kafka/types.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import {
@@ -17,7 +18,9 @@ import {
 } from "../cursors/cursor_lag.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { isPermitted } from "../logs/log_access.ts";
+import { findFirstOpenOffset } from "../queues/store/stored_offsets.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { listOverrides } from "../share_groups/share_queue.ts";
 import type { Call } from "../types.ts";
 import type { Assignment } from "../../../core/kafka/consumer_protocol.ts";
 import {
@@ -128,12 +131,19 @@ export async function inspectGroup(
   const snapshot = takeSnapshot(raftGroup, name);
   if (snapshot === undefined) throw noSuchGroupError(name);
   const progress = await readProgress(raftGroup, call, snapshot);
+  for (const item of progress) {
+    await includeStoredJobs(raftGroup, call, name, item);
+  }
   return {
     ...summarize(snapshot, progress),
     configs: Object.fromEntries(readGroupConfigs(raftGroup.replica, name)),
     topics: progress.map((item) => ({
       ...summarizeTopic(item),
       partitions: describePartitions(raftGroup, item),
+      overrides: listOverrides(raftGroup, {
+        groupId: name,
+        logId: item.topic.logIds[0]!,
+      }),
     })),
     members: snapshot.members.map((member, index) => ({
       id: member.id,
@@ -312,6 +322,26 @@ function summarizeTopic(
       ? worst.reduce(addLag)
       : undefined,
   };
+}
+
+/** Lowers the positions of a share group to the records that wait in the stores of its queues. */
+async function includeStoredJobs(
+  raftGroup: RaftGroup,
+  call: Call,
+  groupId: string,
+  { topic, positions }: TopicProgress,
+): Promise<void> {
+  const name = toCursorName(groupId);
+  for (const [partition, position] of positions) {
+    const queue = raftGroup.replica.queues.get({
+      logId: topic.logIds[partition]!,
+      name,
+    });
+    if (queue === undefined) continue;
+    const offset = await findFirstOpenOffset(raftGroup, call, queue);
+    if (offset >= position.committedOffset) continue;
+    positions.set(partition, { ...position, committedOffset: offset });
+  }
 }
 
 function describePartitions(

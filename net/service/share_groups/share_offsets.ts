@@ -12,6 +12,7 @@ import * as access from "../kafka/consumer_groups/group_access.ts";
 import { authorizeGroup } from "../kafka/consumer_groups/group_store.ts";
 import * as groups from "../kafka/consumer_groups/share_group.ts";
 import { toFailure } from "../kafka/partition_lookup.ts";
+import { findFirstOpenOffset } from "../queues/store/stored_offsets.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Dispatcher, UnaryOperation } from "../requests/dispatcher.ts";
 import type { Call } from "../types.ts";
@@ -72,13 +73,17 @@ async function describeOffsets(
   authorizeGroup(raftGroup, call.peer, groupId, "describe");
   const { replica, coordinator } = raftGroup;
   const name = toCursorName(groupId);
-  const read = (logId: LogId) => {
+  const read = async (logId: LogId) => {
     const queue = replica.queues.get({ logId, name });
     if (!queue || !coordinator.isShareGroup(groupId)) return {};
     const { floor } = queue.finished;
     const log = replica.logById(logId);
     const records = log.countRecords(Math.max(floor, log.lowestOffset));
-    return { startOffset: floor, lag: countOpenJobs(queue, records) };
+    const lag = countOpenJobs(queue, records);
+    return {
+      startOffset: await findFirstOpenOffset(raftGroup, call, queue),
+      lag,
+    };
   };
   const selected = topics ?? listTopics(raftGroup, groupId);
   const all = await visit(raftGroup, call, selected, "describe-offsets", read);

@@ -246,10 +246,40 @@ function toQueueSettings(
   copy(LOCKS_KEY, "partitionRunningMax", group.recordLocksMax);
   copy("proglog.delays.enable", "ignoresDelays", group.allowsDelays ? 0 : 1);
   copy("proglog.rate.max", "rateMax", group.rateMax);
+  // The rate of a group refers to the default window, which is one second.
+  copy("proglog.rate.max", "rateWindowMs", 0);
   const options = {
     ...keys.has("share.delivery.count.limit") && { attemptsMax: deliveryMax },
     ...keys.has("proglog.retry.backoff.ms") && { retryMs },
     ...keys.has("proglog.order.by.key") && { isByKey },
   };
   return { options, settings };
+}
+
+/**
+ * Returns the values in effect in a topic that differ from the settings of a share group,
+ * by the group's keys. They come from an adopted queue, or from a change of the queue.
+ */
+export function listOverrides(
+  { replica }: RaftGroup,
+  { groupId, logId }: SharePartition,
+): Record<string, string> {
+  const queue = replica.queues.get({ logId, name: toCursorName(groupId) });
+  if (queue === undefined || !isShareQueue(replica, queue)) return {};
+  const group = readGroupSettings(replica, groupId);
+  const { rateMax = 0, rateWindowMs = 1_000, ignoresDelays } = findQueueLimits(
+    replica,
+    queue,
+  )!;
+  const rows: [key: GroupKey, inEffect: unknown, set: unknown][] = [
+    ["proglog.delays.enable", ignoresDelays !== 1, group.allowsDelays],
+    ["proglog.order.by.key", queue.isByKey, group.isByKey],
+    ["proglog.rate.max", rateMax * 1_000 / rateWindowMs, group.rateMax],
+    ["proglog.retry.backoff.ms", queue.retryMs, group.retryMs],
+    ["share.delivery.count.limit", queue.attemptsMax, group.deliveryMax],
+  ];
+  return Object.fromEntries(
+    rows.filter(([, inEffect, set]) => inEffect !== set)
+      .map(([key, inEffect]) => [key, `${inEffect}`]),
+  );
 }

@@ -9,6 +9,7 @@ import { DAY_MS } from "../../../../core/timing/time.ts";
 import { SHARE_FETCH } from "../../../../net/protocol/kafka/messages/share_records.ts";
 import { encodeBatch } from "../../../../net/protocol/kafka/records/encode_batch.ts";
 import { JobState } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { ConfigOperation } from "../../../../net/rpc/gen/proglog/v1/topics_pb.ts";
 import { StoreSweeper } from "../../../../net/service/queues/store_sweeper.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { testBroker, valuesOf } from "./support/partition_world.ts";
@@ -163,6 +164,74 @@ testSingle("a waiting record outlives retention", async (broker) => {
   assert.equal(await x.acknowledge([[1, 1, ACCEPT]]), 0);
   assert.deepEqual((await poll(x, 2_000)).ranges, []);
 });
+
+testSingle(
+  "the start offset does not pass a record that waits in the store",
+  async (broker) => {
+    const [x] = await setUp(broker, 3, {
+      "proglog.retry.backoff.ms": "200000",
+    });
+    const describe = async () => {
+      const request = { groupId: "g", topics: null };
+      const [{ partitions: [{ startOffset, lag }] }] = await broker.settled(
+        broker.service.shareOffsets.describe(call, request),
+      );
+      const { topics: [{ partitions }] } = await broker.settled(
+        broker.service.groupAdmin.describe(call, { name: "g" }),
+      );
+      assert.equal(partitions[0].committedOffset, startOffset);
+      return { startOffset, lag };
+    };
+    await poll(x, 0);
+    assert.equal(await x.acknowledge([[0, 2, ACCEPT, RELEASE, ACCEPT]]), 0);
+    await broker.world.time.until(() => getQueue(broker).finished.floor === 3);
+    assert.deepEqual(await describe(), { startOffset: 1, lag: 1 });
+    const cancel = {
+      ...QUEUE,
+      offsets: [1],
+      ids: [],
+      state: 0,
+      reason: "",
+      drop: true,
+    };
+    await broker.settled(broker.service.queues.discardJobs(call, cancel));
+    assert.deepEqual(await describe(), { startOffset: 3, lag: 0 });
+  },
+);
+
+testSingle(
+  "a group reports the settings that its queue overrides, until they are set again",
+  async (broker) => {
+    const settings = {
+      "proglog.order.by.key": "true",
+      "proglog.rate.max": "10",
+    };
+    await setUp(broker, 1, settings).then(([x]) => poll(x, 0));
+    const { queues, groupAdmin: groups } = broker.service;
+    const listOverrides = async () => {
+      const group = await broker.settled(groups.describe(call, { name: "g" }));
+      return group.topics[0].overrides;
+    };
+    assert.deepEqual(await listOverrides(), {});
+    await broker.settled(queues.put(call, {
+      options: { ...QUEUE, byKey: false, attemptsMax: 36 },
+      limits: { rateMax: 10, rateWindowMs: 20_000 },
+      ...{ isTopic: true, finished: [], failed: [] },
+    }));
+    const attempts = { "share.delivery.count.limit": "36" };
+    assert.deepEqual(await listOverrides(), {
+      ...{ "proglog.order.by.key": "false", "proglog.rate.max": "0.5" },
+      ...attempts,
+    });
+    const changes = Object.entries(settings).map(([key, value]) => ({
+      key,
+      value,
+      operation: ConfigOperation.SET,
+    }));
+    await broker.settled(groups.configure(call, { name: "g", changes }));
+    assert.deepEqual(await listOverrides(), attempts);
+  },
+);
 
 testSingle(
   "a reset to the start does not drop a waiting record",

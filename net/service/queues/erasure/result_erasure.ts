@@ -4,6 +4,7 @@
  * deleted, and replaces each selected entry with a redacted one. The ledger is compacted,
  * so the next erasure of the cluster removes the replaced entries from the disks.
  */
+import { findDeadLetterLog } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import type { Plan } from "../../../../core/cluster/retention/plan.ts";
 import type { Topic } from "../../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -30,6 +31,8 @@ const PAGE_ENTRIES_MAX = 10_000;
 const PAGE_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum number of entries in one write. */
 const BATCH_ENTRIES_MAX = 256;
+/** Maximum number of dead-letter logs that a plan names. */
+const NAMED_LOGS_MAX = 16;
 /** The part of a full disk's reserve for copies that must remain for the sweeper. */
 const SWEEPER_FRACTION = 3 / 4;
 
@@ -99,15 +102,30 @@ export class ResultErasure {
       return addResultsRemark(this.#raftGroup, plan, this.#ownerId);
     }
     const remark = eraseResults
-      ? "this erases the results and errors of all deleted jobs; their IDs and states remain, and dead letters need a trim of their own"
-      : "its ID, its state, its record and any dead letter remain";
+      ? "this erases the results and errors of all deleted jobs; their IDs and states remain"
+      : "its ID, its state and its record remain";
     const jobs = eraseResults
       ? "the deleted jobs"
       : `job ${quoteName(eraseResultOf)}`;
     const change = beforeLatest || beforeTimeMs > 0
       ? plan.change
       : `erase the results and errors of ${jobs} in topic ${this.#topic.name}`;
-    return { ...plan, change, remarks: [...plan.remarks, remark] };
+    const remarks = [...plan.remarks, remark, ...this.#describeLetters()];
+    return { ...plan, change, remarks };
+  }
+
+  /** Returns a remark that names the dead-letter logs with records, if there are any. */
+  #describeLetters(): string[] {
+    const { logs } = this.#raftGroup.replica;
+    const names = this.#topic.logIds.flatMap((logId) => {
+      const log = findDeadLetterLog(logs, logs.name(logId) ?? "");
+      return log && log.startOffset < log.nextOffset ? log.name : [];
+    });
+    if (names.length === 0) return [];
+    const restCount = names.length - NAMED_LOGS_MAX;
+    const listed = names.slice(0, NAMED_LOGS_MAX).join(", ") +
+      (restCount > 0 ? ` and ${restCount} more` : "");
+    return [`dead letters keep their data and errors until you trim ${listed}`];
   }
 
   /** Erases one page of the ledger, unless it is a dry run, and returns the fields of the response. */

@@ -58,10 +58,11 @@ Deno.test("topic.trim() keeps results and says so, and erases them on request", 
     assert.match(remarks.join(), /results and errors of deleted jobs remain/);
     const { plan } = await client.trim({ log: TOPIC, before: 0 });
     assert.match(plan.remarks.join(), /--erase-results/);
-    await topic.trim({ eraseResults: true, mode: "dry_run" });
+    const preview = await topic.trim({ eraseResults: true, mode: "dry_run" });
     assert.equal((await queue.get("done")).result, "secret of done");
     for await (const { name } of client.logs.list({ prefix: TOPIC })) {
       if (!name.endsWith(".dead")) continue;
+      assert.ok(preview.remarks.at(-1).endsWith(`until you trim ${name}`));
       const { nextOffset } = await client.logs.describe(name);
       await client.trim({ log: name, before: nextOffset });
     }

@@ -272,14 +272,21 @@ export class JobInspector {
     death: StoredDeath,
   ): Promise<InspectedJob> {
     const { offset } = job;
-    const { attempts, reason } = death;
+    const { reason } = death;
+    // Unlike the death, the failure counts only the attempts since the last retry.
+    const entry = await this.#readEntry(offset, "failure");
+    const failure = entry && decodeFailure(entry);
+    const { attempts } = failure?.isDead ? failure : death;
     if (death.letter === undefined) {
       const stored = await this.store.findDead(offset, this.#call.signal);
       if (stored === undefined) {
         return { ...job, state: JobState.RESOLVED, attempts, reason };
       }
       const scanned = await this.store.readDeadRecord(stored, this.context);
-      return describeFinishedJob(offset, scanned, death);
+      return describeFinishedJob(offset, scanned, {
+        attempts: stored.attempts,
+        reason,
+      });
     }
     const deadLetterLog = this.#openDeadLetterLog();
     if (deadLetterLog && this.#isUnpublished(deadLetterLog, death.letter)) {

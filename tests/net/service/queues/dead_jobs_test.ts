@@ -406,3 +406,30 @@ Deno.test("a dry run does not promise the retry of a share group's job without a
       assert.match(skipped[0].reason, /record was deleted/);
     }
   }));
+
+for (const kind of ["native", "share"]) {
+  Deno.test(`job() separates the attempts of the deaths in a ${kind} queue`, () =>
+    withClient(async (client, fixture) => {
+      if (kind === "share") await makeShareQueue(client, fixture);
+      const queue = client.queue("jobs", { attemptsMax: 2, retryMs: 1 });
+      const worker = queue.work(() => Promise.reject(new Error("bad")), {
+        onWarning() {},
+      });
+      const count = async () => {
+        const { attempts, earlierAttempts } = await client.queues.job({
+          ...QUEUE,
+          id: "a",
+        });
+        return [attempts, earlierAttempts];
+      };
+      await queue.add("data", { id: "a" });
+      for (let round = 0; round < 3; round++) {
+        if (round > 0) await queue.retry("a");
+        await assert.rejects(queue.waitFor("a"), { code: "conflict" });
+      }
+      await worker.close();
+      assert.deepEqual(await count(), [6, 4]);
+      await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
+      assert.deepEqual(await count(), [6, 4]);
+    }));
+}

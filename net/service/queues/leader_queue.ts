@@ -226,6 +226,7 @@ export class LeaderQueue {
     });
     this.transient = new TransientWorkers({
       ...{ ...parts, pump: this.#pump, proxyName: this.#proxyName },
+      registry: this.#registry,
       registerProxy: (leaseMs) =>
         this.join(this.#proxyName, { holding: [], leaseMs })
           .then(() => undefined, base.onFailure),
@@ -597,9 +598,10 @@ export class LeaderQueue {
       onJobsExpired: (name, offsets, reason) =>
         this.#requeueLostJobs(name, offsets, reason),
       onWorkerIdle: (name) => {
-        const mayHoldJobs = name === this.#proxyName ||
-          this.listRunningJobs(name).length > 0;
-        if (!mayHoldJobs) this.#registry.markIdle(name);
+        const hasJobs = name === this.#proxyName
+          ? this.transient.hasJobs
+          : this.listRunningJobs(name).length > 0;
+        if (!hasJobs) this.#registry.markIdle(name);
       },
     });
   }

@@ -92,7 +92,7 @@ export class Takeover {
   /** The name of a worker that may be running the inherited jobs, if any. */
   get absentWorker(): string | undefined {
     const name = this.#absent.keys().next().value;
-    return name?.startsWith(PROXY_PREFIX) ? "a former leader's member" : name;
+    return name?.startsWith(PROXY_PREFIX) ? "an unknown member" : name;
   }
 
   /** Reports whether an earlier leader may have started a job that this one now assigns. */

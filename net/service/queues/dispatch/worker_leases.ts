@@ -108,8 +108,7 @@ export class WorkerLeases {
     this.#workers.set(name, worker);
     this.#hasHadWorker = true;
     this.renew(name);
-    worker.idleAtMs = this.#nowMs + IDLE_MS;
-    this.#scheduleExpiryCheck(worker);
+    this.restartIdleTimer(name);
     if (previous !== worker.link) previous?.end(replacedError(name));
   }
 
@@ -131,9 +130,16 @@ export class WorkerLeases {
   release(name: string, offset: number): void {
     const worker = this.#workers.get(name);
     if (worker?.jobExpiries.delete(offset) && worker.jobExpiries.size === 0) {
-      worker.idleAtMs = this.#nowMs + IDLE_MS;
-      this.#scheduleExpiryCheck(worker);
+      this.restartIdleTimer(name);
     }
+  }
+
+  /** Starts the time after which a worker is idle. Call it when its last job has ended. */
+  restartIdleTimer(name: string): void {
+    const worker = this.#workers.get(name);
+    if (worker === undefined) return;
+    worker.idleAtMs = this.#nowMs + IDLE_MS;
+    this.#scheduleExpiryCheck(worker);
   }
 
   /**

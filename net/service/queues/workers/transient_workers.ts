@@ -6,6 +6,7 @@
  * 1. It is not in the replicated state, so a new leader does not wait for it. In a queue
  *    that orders jobs by key, one registered worker stands for all transient ones. It
  *    never reconnects, so the next leader holds their jobs until the leases have expired.
+ *    While they hold no job, it is idle, and must register again before they take one.
  * 2. Each job whose lease expires, or that it abandons, counts as a failed attempt.
  * 3. It has no claim to a job after the lease has expired.
  */
@@ -22,6 +23,7 @@ import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../../core/limits.ts";
 import type { Takeover } from "../dispatch/takeover.ts";
 import type { WorkerLeases } from "../dispatch/worker_leases.ts";
+import type { WorkerRegistry } from "../dispatch/worker_registry.ts";
 import { toOutcome } from "../outcomes/attempts.ts";
 
 /** The end of the reason of a failure that a worker has reported itself. */
@@ -37,6 +39,7 @@ export interface TransientWorkersOptions {
   readonly pump: JobPump;
   readonly takeover: Takeover;
   readonly leases: WorkerLeases;
+  readonly registry: WorkerRegistry;
   /** The name of the worker of rule 1. No earlier leader may have used it. */
   readonly proxyName: string;
   /** Registers that worker. */
@@ -87,6 +90,11 @@ export class TransientWorkers {
     return Math.max(names.size, this.#options.pump.readyListeners.size);
   }
 
+  /** Whether any of them holds a job. */
+  get hasJobs(): boolean {
+    return this.#leases.size > 0;
+  }
+
   /** Whether a transient worker has asked for jobs. */
   get isUsed(): boolean {
     return this.#leaseMs !== undefined;
@@ -109,10 +117,12 @@ export class TransientWorkers {
 
   /** Returns how many consecutive jobs from one on may be taken now, given rule 1. */
   limitTake({ offset }: JobStatus, count: number): number {
-    const { state, leases, takeover, proxyName, registerProxy } = this.#options;
+    const { state, leases, registry, takeover, proxyName, registerProxy } =
+      this.#options;
     if (!state.isByKey) return count;
     const leaseMs = this.#leaseMs ?? QUEUE_LEASE_DEFAULT_MS;
-    if ((leases.getLeaseMs(proxyName) ?? 0) >= leaseMs) {
+    const proxyLeaseMs = leases.getLeaseMs(proxyName) ?? 0;
+    if (proxyLeaseMs >= leaseMs && registry.has(proxyName, proxyLeaseMs)) {
       return Math.min(count, takeover.reserve(offset, count));
     }
     if (!this.#isRegistering) {
@@ -255,6 +265,8 @@ export class TransientWorkers {
       onEmpty: () => {
         this.#leases.get(lease)?.();
         this.#leases.delete(lease);
+        const { leases, proxyName } = this.#options;
+        if (this.#leases.size === 0) leases.restartIdleTimer(proxyName);
       },
     };
     return lease;

@@ -96,10 +96,41 @@ testQueue(
     await f.time.run(100);
     assert.deepEqual(take(f, "a", 1), ["0/1"]);
     f.lead();
-    assert.equal(f.queue.absentWorker, "a former leader's member");
+    assert.equal(f.queue.absentWorker, "an unknown member");
   },
   { isByKey: true },
 );
+
+for (const isHolding of [false, true]) {
+  testQueue(
+    `a new leader ${
+      isHolding
+        ? "waits for a transient worker that took a job after a pause"
+        : "does not wait for transient workers that were idle"
+    }`,
+    async (f) => {
+      const takeOne = async (worker) => {
+        const more = { leaseMs: 60 * LEASE_MS };
+        // The first request may only register the worker that stands for all of them.
+        const jobs = take(f, worker, 1, more);
+        await f.time.run(100);
+        return [...jobs, ...take(f, worker, 1 - jobs.length, more)];
+      };
+      await f.add(1, { key: "k" });
+      await f.time.run(100);
+      assert.deepEqual(await takeOne("a"), ["0/1"]);
+      await settle(f, "a", [0, 1, "done"]);
+      await f.time.run(2 * LEASE_MS);
+      await f.add(1, { key: "k" });
+      if (isHolding) assert.deepEqual(await takeOne("a"), ["1/1"]);
+      await f.time.run(2 * LEASE_MS);
+      f.lead();
+      await f.time.run(2 * LEASE_MS);
+      assert.deepEqual(await takeOne("b"), isHolding ? [] : ["1/1"]);
+    },
+    { isByKey: true },
+  );
+}
 
 testQueue("whenReady() reports the next due job once", async (f) => {
   const calls = [];

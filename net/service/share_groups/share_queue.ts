@@ -32,6 +32,7 @@ import {
   changedSettings,
   checkCursorNotLeased,
 } from "../queues/setup/open_queue.ts";
+import { releaseDelayedJobs } from "../queues/store/delay_release.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { executeCommand } from "../replica.ts";
@@ -47,6 +48,7 @@ import {
 import { identifyGroup } from "../kafka/consumer_groups/group_store.ts";
 
 const LOCKS_KEY: GroupKey = "share.partition.max.record.locks";
+const DELAYS_KEY: GroupKey = "proglog.delays.enable";
 
 /** A share group in one partition. */
 export interface SharePartition {
@@ -182,7 +184,7 @@ export async function updateShareQueues(
   groupId: string,
   keys: ReadonlySet<string>,
 ): Promise<void> {
-  const { replica, guard, shareQueueWrites } = raftGroup;
+  const { replica, guard, consumers, shareQueueWrites } = raftGroup;
   // A queue that is being created may have the previous settings.
   await Promise.allSettled(shareQueueWrites.values());
   const name = toCursorName(groupId);
@@ -195,6 +197,16 @@ export async function updateShareQueues(
   const topics = Map.groupBy(queues, (ref) => toLimitsRow(replica, ref).logId);
   for (const partitions of topics.values()) {
     await copySettings(raftGroup, groupId, partitions, keys);
+  }
+  if (!keys.has(DELAYS_KEY)) return;
+  for (const queue of queues) {
+    const isCurrent = replica.queues.get(queue) === queue;
+    if (!isCurrent || !findQueueLimits(replica, queue)?.ignoresDelays) continue;
+    await releaseDelayedJobs(
+      raftGroup,
+      consumers.queues.open(queue),
+      call.signal,
+    );
   }
 }
 
@@ -244,7 +256,7 @@ function toQueueSettings(
     if (keys.has(key)) settings.set(limit, value === 0 ? "" : `${value}`);
   };
   copy(LOCKS_KEY, "partitionRunningMax", group.recordLocksMax);
-  copy("proglog.delays.enable", "ignoresDelays", group.allowsDelays ? 0 : 1);
+  copy(DELAYS_KEY, "ignoresDelays", group.allowsDelays ? 0 : 1);
   copy("proglog.rate.max", "rateMax", group.rateMax);
   // The rate of a group refers to the default window, which is one second.
   copy("proglog.rate.max", "rateWindowMs", 0);
@@ -272,7 +284,7 @@ export function listOverrides(
     queue,
   )!;
   const rows: [key: GroupKey, inEffect: unknown, set: unknown][] = [
-    ["proglog.delays.enable", ignoresDelays !== 1, group.allowsDelays],
+    [DELAYS_KEY, ignoresDelays !== 1, group.allowsDelays],
     ["proglog.order.by.key", queue.isByKey, group.isByKey],
     ["proglog.rate.max", rateMax * 1_000 / rateWindowMs, group.rateMax],
     ["proglog.retry.backoff.ms", queue.retryMs, group.retryMs],

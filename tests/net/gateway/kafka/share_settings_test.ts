@@ -131,6 +131,26 @@ testEndings("a delay holds", async (broker, { end, isCounted }) => {
   assert.ok(broker.world.time.wallMs() >= dueMs);
 });
 
+testSingle(
+  "turning delays off releases the records in the store",
+  async (broker) => {
+    const { time } = broker.world;
+    const key = "proglog.delays.enable";
+    const [x] = await setUp(broker, 1, { [key]: "true" });
+    await produce(broker, [{
+      headers: withNotBefore([], time.wallMs() + DAY_MS),
+    }]);
+    assert.deepEqual((await poll(x, 0)).ranges, ["0-0/1"]);
+    assert.equal(await x.acknowledge([[0, 0, ACCEPT]]), 0);
+    await time.until(() => getQueue(broker).store.summary.delayed === 1);
+    const changes = [{ key, value: "false", operation: ConfigOperation.SET }];
+    await broker.settled(
+      broker.service.groupAdmin.configure(call, { name: "g", changes }),
+    );
+    assert.deepEqual((await poll(x, 5_000)).ranges, ["1-1/1"]);
+  },
+);
+
 testEndings("the rate is reached but not exceeded", async (broker, { end }) => {
   const settings = { ...SHORT_LOCK, "proglog.rate.max": "50" };
   const [x] = await setUp(broker, 1_000, settings);

@@ -33,6 +33,7 @@ WORKER = f"{socket.gethostname()}-{uuid.uuid4().hex[:8]}"
 LEASE_MS = 10_000  # If this worker vanishes, its job is retried after this time.
 POLL_MS = 3_000  # An idle worker stops within this time.
 TIMEOUT_S = 10
+PARTITION_CHECK_S = 10
 TRANSIENT_STATUSES = {408, 409, 429, 499, 500, 502, 503, 504}
 
 logger = logging.getLogger("worker")
@@ -123,11 +124,17 @@ def create_tls_context(with_certificate):
         raise PermanentError(message) from error
 
 
+def open_queue(client):
+    """Creates the topic and the queue if necessary, and returns the number of partitions."""
+    return client.retry("PutQueue", {"options": QUEUE, "isTopic": True}).get("partitions")
+
+
 def work(client):
     """Opens the queue, and runs one job at a time."""
-    if client.retry("PutQueue", {"options": QUEUE, "isTopic": True}).get("partitions") != 1:
+    if open_queue(client) != 1:
         raise PermanentError("it needs version 0.8.0 or later, and a topic with one partition")
     take = {"options": QUEUE, "worker": WORKER, "waitMs": POLL_MS, "leaseMs": LEASE_MS}
+    checked_at = time.monotonic()
     while not stopping.is_set():
         response = client.retry("TakeJobs", {**take, "holding": {}}, POLL_MS / 1000)
         for job in response.get("jobs", []):
@@ -140,6 +147,10 @@ def work(client):
             settle = {**QUEUE, "worker": WORKER, "results": [{**claim, **outcome}], "holding": {}}
             if client.retry("SettleJobs", settle).get("lost"):
                 logger.warning("job %s was lost and may run again", claim["offset"])
+        if time.monotonic() - checked_at > PARTITION_CHECK_S:
+            checked_at = time.monotonic()
+            if open_queue(client) != 1:
+                logger.error("the topic has grown, and this worker serves only partition 0")
 
 
 def run(client, record, claim, lease_s):

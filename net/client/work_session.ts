@@ -632,7 +632,7 @@ export class WorkSession implements JobSource {
   #handleLeaseExpiry(): void {
     this.#isLeaseExpired = true;
     const message =
-      `The worker's lease of ${this.#leaseMs} ms has expired, so its jobs may be reassigned. The leader was unreachable, or a handler blocked the event loop`;
+      `The worker's lease of ${this.#leaseMs} ms has expired, so its jobs may be reassigned, and it aborts those that run. The leader was unreachable, or a handler blocked the event loop`;
     const reason = new ProglogError("fenced", message, {
       details: { kind: "lease_expired" },
     });

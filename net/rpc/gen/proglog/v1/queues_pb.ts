@@ -1238,7 +1238,7 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
 
   /**
    * The worker that holds it, or that may hold a ready job and has been absent since an
-   * election; empty if there is none.
+   * election or a change of settings that restarts the queue; empty if there is none.
    *
    * @generated from field: string worker = 6;
    */

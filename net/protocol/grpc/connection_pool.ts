@@ -150,13 +150,13 @@ export class ConnectionPool {
 
   /**
    * Closes the connections to an address. Callers that wait for a dial are
-   * rejected with `reason`.
+   * rejected with `reason`, and calls in flight fail with its message.
    */
   drop(address: string, reason: ProglogError): void {
     this.#dialling.get(address)?.abandon(reason);
     const connections = this.getConnections(address);
     this.#connections.delete(address);
-    for (const connection of connections) connection.close();
+    for (const connection of connections) connection.close(reason.message);
   }
 
   /** Closes all connections, and rejects waiting callers with `reason`. */

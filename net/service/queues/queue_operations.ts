@@ -324,6 +324,10 @@ async function describeQueue(
     if (raftGroup.replica.queues.get(state) === state) throw error;
     return undefined;
   });
+  // Until its letter is written, a job that has just died is in none of the counts.
+  const problem = queue?.letterError ??
+    raftGroup.replica.atomicWriter.fullError;
+  if (problem === undefined) await queue?.waitForLetters();
   return await readWhenWarm(leaderContext(raftGroup, call), () => {
     const openedLog = findListedLog(raftGroup, state, { call, logFilter });
     if (openedLog === undefined) return [];

@@ -160,9 +160,9 @@ export class DeadLetterLog {
       this.resolvedOffsets?.has(letterOffset) === true;
   }
 
-  /** Returns the number of unresolved records from an offset on. */
+  /** Returns the number of unresolved records from an offset on, including unpublished ones. */
   countUnresolvedFrom(from: number): number {
-    const end = this.log.stableOffset;
+    const end = this.#replica.atomicWrites.getEndOffset(this.id) ?? 0;
     return countUnresolved(this.#replica, { logId: this.id, from, end });
   }
 

@@ -137,6 +137,8 @@ export class DeadLetterWriter {
   async flush(): Promise<void> {
     const { dead, deadLetterCount: lastNumber } = this.#options.state;
     this.writePending();
+    // The letters of this batch may no longer be pending, and not yet be readable.
+    await this.#batch;
     while (this.#batch && (dead[0]?.letterNumber ?? Infinity) <= lastNumber) {
       await this.#batch;
     }

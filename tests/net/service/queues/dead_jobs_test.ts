@@ -433,3 +433,18 @@ for (const kind of ["native", "share"]) {
       assert.deepEqual(await count(), [6, 4]);
     }));
 }
+
+Deno.test("a listing counts a job that has just been discarded as dead", () =>
+  withClient(async (client, fixture) => {
+    for (let count = 1; count <= 5; count++) {
+      await client.queue("jobs").add(0, { id: count, delayMs: DAY_MS });
+      const worker = client.queue("jobs").work(() => undefined);
+      await fixture.sleep(2_000);
+      await worker.close();
+      await client.queues.discardJobs({ ...QUEUE, ids: [`${count}`] });
+      const [{ open, deadLetters }] = await Array.fromAsync(
+        client.queues.list(),
+      );
+      assert.deepEqual({ open, deadLetters }, { open: 0, deadLetters: count });
+    }
+  }));

@@ -3,15 +3,16 @@
  * its records. Retention does not do that, so it deletes no job that waits in a store.
  */
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
-import type { Plan } from "../../core/cluster/retention/plan.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId, Offset } from "../../core/ids.ts";
 import { getLogId } from "./logs/live_logs.ts";
 import type { LeaderQueue } from "./queues/leader_queue.ts";
 import { endStoredJobs, expireDeadJobs } from "./queues/store/store_cleanup.ts";
+import { listStoredJobsBelow } from "./queues/store/stored_offsets.ts";
 import { deleteOrphanedStores, reclaimIfFull } from "./queues/store_sweeper.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { ServedLog } from "./replica.ts";
+import type { Call } from "./types.ts";
 
 /** The records that a trim deletes. */
 export interface TrimBound {
@@ -72,44 +73,73 @@ export async function trimStores(
   }
 }
 
+/** Reports whether a trim covers a stored job. */
+function isTrimmed(
+  { startOffset, lowestOffset, beforeTimeMs = Infinity }: CommittedTrim,
+  { offset, appendTimeMs }: {
+    readonly offset: number;
+    readonly appendTimeMs: number;
+  },
+): boolean {
+  // Retention may have deleted the record of a job that is younger than the time.
+  return offset < startOffset &&
+    (offset >= lowestOffset || appendTimeMs < beforeTimeMs);
+}
+
 async function trimStore(
   { state, storeWriter, mover }: LeaderQueue,
-  { startOffset, lowestOffset, beforeTimeMs = Infinity }: CommittedTrim,
+  trim: CommittedTrim,
 ): Promise<void> {
-  // Retention may have deleted the record of a job that is younger than the time.
-  const isTrimmed = (offset: number, appendTimeMs: number): boolean =>
-    offset < startOffset &&
-    (offset >= lowestOffset || appendTimeMs < beforeTimeMs);
   await mover.waitForLoad();
   await endStoredJobs(storeWriter, {
-    selects: ({ offset, appendTimeMs }) => isTrimmed(offset, appendTimeMs),
+    selects: (job) => isTrimmed(trim, job),
     outcome: "dropped",
     // A trim that exhausts the reserve of a full disk must have freed some space by then.
     afterStep: () => mover.forget([...state.store.returned.keys()]),
   });
   await expireDeadJobs(storeWriter, {
     selects: ({ offset, copy }) =>
-      isTrimmed(offset, copy?.appendTimeMs ?? -Infinity),
+      isTrimmed(trim, {
+        offset,
+        appendTimeMs: copy?.appendTimeMs ?? -Infinity,
+      }),
     scope: "all",
   });
 }
 
-/** Adds to the plan of a trim that it covers the stored jobs of some logs. */
-export function addStoredJobs(
-  { replica: { queues } }: RaftGroup,
-  plan: Plan,
+/** Returns the remark of a plan on the stored jobs that the trims of some logs delete, if any. */
+export async function describeTrimmedJobs(
+  raftGroup: RaftGroup,
+  call: Call,
   logs: readonly (TrimBound & { readonly logId: LogId })[],
-): Plan {
-  // No job precedes offset 0 or time 0. The latter is the bound of a mere erasure.
-  const count = logs
-    .filter(({ startOffset, beforeTimeMs }) =>
-      startOffset > 0 && beforeTimeMs !== 0
-    )
-    .flatMap(({ logId }) => queues.listByLog(logId))
-    .reduce((sum, { store }) => sum + countStoredJobs(store), 0);
-  if (count === 0) return plan;
-  const remark = `this also deletes up to ${count} ${
-    count === 1 ? "job" : "jobs"
-  } in a queue's store, if added before that point`;
-  return { ...plan, remarks: [...plan.remarks, remark] };
+): Promise<string[]> {
+  const { replica } = raftGroup;
+  let [count, isBound] = [0, false];
+  for (const { logId, ...bound } of logs) {
+    // No job precedes time 0, which is the bound of a mere erasure.
+    if (bound.beforeTimeMs === 0) continue;
+    const trim = {
+      ...bound,
+      lowestOffset: replica.logs.startOffset(logId) ?? 0,
+    };
+    for (const queue of replica.queues.listByLog(logId)) {
+      const offsets = await listStoredJobsBelow(raftGroup, call, {
+        queue,
+        toOffset: trim.startOffset,
+        selects: (job) => isTrimmed(trim, job),
+      }).catch((error) => {
+        // A store that cannot be read must not prevent a trim, which may be the remedy.
+        if (!isProglogError(error) || call.signal.aborted) throw error;
+      });
+      count += offsets?.size ?? countStoredJobs(queue.store);
+      isBound ||= offsets === undefined;
+    }
+  }
+  if (count === 0) return [];
+  const jobs = count === 1
+    ? "1 open job that waits"
+    : `${count} open jobs that wait`;
+  return [
+    `this also deletes ${isBound ? "up to " : ""}${jobs} in a queue's store`,
+  ];
 }

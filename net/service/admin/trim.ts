@@ -25,7 +25,7 @@ import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import { addResultsRemark } from "../queues/erasure/result_erasure.ts";
 import type { ServedLog } from "../replica.ts";
-import { addStoredJobs, trimStores } from "../trim_jobs.ts";
+import { describeTrimmedJobs, trimStores } from "../trim_jobs.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 
@@ -75,6 +75,11 @@ async function trimOnLeader(
   );
   const startOffset = resolveTrimOffset(raftGroup, log, request);
   if (isCold(startOffset)) return startOffset;
+  const deletions = [{ logId: getLogId(log), startOffset }];
+  const jobRemarks = await describeTrimmedJobs(raftGroup, call, [{
+    ...request,
+    ...deletions[0]!,
+  }]);
   const state = raftGroup.replica.logs.get(getLogId(log));
   if (state === undefined) {
     throw new ProglogError(
@@ -88,13 +93,12 @@ async function trimOnLeader(
     change,
     startOffset,
   });
-  const deletions = [{ logId: state.id, startOffset }];
   const plan = planReport(
     addResultsRemark(
       raftGroup,
       addTransactionRemarks(
         raftGroup,
-        addStoredJobs(raftGroup, effect, deletions),
+        { ...effect, remarks: [...effect.remarks, ...jobRemarks] },
         deletions,
       ),
       state.id,

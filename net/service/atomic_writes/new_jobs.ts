@@ -62,7 +62,7 @@ export function validateNewJobs(append: TransactAppend): void {
     }
     if (dueMs && dueMs < DUE_MS_MIN) {
       fail(
-        `must have a due time in milliseconds since the epoch, not ${dueMs}`,
+        `must have a due time in milliseconds since the epoch, but ${dueMs} is before March 1973, and looks like seconds or a delay`,
       );
     }
     if (records.length === 0) fail("has no record");

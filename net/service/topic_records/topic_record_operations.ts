@@ -22,7 +22,7 @@ import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 import { partitionsWithCursors } from "../logs/log_plans.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import { planReport } from "../plan_report.ts";
-import { addStoredJobs, trimWithJobs } from "../trim_jobs.ts";
+import { describeTrimmedJobs, trimWithJobs } from "../trim_jobs.ts";
 import { ResultErasure } from "../queues/erasure/result_erasure.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
@@ -128,6 +128,12 @@ async function trimTopic(
       );
     },
   );
+  const deletions = topic.logIds.map((logId, partition) => ({
+    logId,
+    startOffset: offsets[partition]!,
+    beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
+  }));
+  const jobRemarks = await describeTrimmedJobs(raftGroup, call, deletions);
   raftGroup.guard.authorize(call.peer, name, "delete");
   if (topic.logIds.some((id) => replica.logs.get(id) === undefined)) {
     throw replacedTopicError("trim", name);
@@ -139,15 +145,10 @@ async function trimTopic(
       : `delete the records of topic ${name} before ${time}`,
     startOffsets: offsets,
   });
-  const deletions = topic.logIds.map((logId, partition) => ({
-    logId,
-    startOffset: offsets[partition]!,
-    beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
-  }));
   const plan = erasure.describe(
     addTransactionRemarks(
       raftGroup,
-      addStoredJobs(raftGroup, effect, deletions),
+      { ...effect, remarks: [...effect.remarks, ...jobRemarks] },
       deletions,
     ),
   );

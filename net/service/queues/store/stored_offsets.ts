@@ -3,20 +3,25 @@ import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../../../core/cluster/queues/store_state.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import type { Call } from "../../types.ts";
-import { JobStore } from "./job_store.ts";
-import { KEY_KINDS } from "./store_format.ts";
+import { decodeJob, JobStore } from "./job_store.ts";
+import { KEY_KINDS, type StoredJob } from "./store_format.ts";
 
 /** Maximum number of records that are read from a store in order to be exact. */
 const SCANNED_RECORDS_MAX = 500_000;
+
+/** A selection of the jobs in a store. */
+interface Selection {
+  readonly queue: QueueState;
+  readonly toOffset: number;
+  /** Selects among the jobs before `toOffset`. By default, all are selected. */
+  readonly selects?: (job: StoredJob) => boolean;
+}
 
 /** Returns the offsets of the open stored jobs before `toOffset`, unless the store is too large. */
 export async function listStoredJobsBelow(
   { replica, scheduler, timeSlicer }: RaftGroup,
   { signal }: Call,
-  { queue, toOffset }: {
-    readonly queue: QueueState;
-    readonly toOffset: number;
-  },
+  { queue, toOffset, selects }: Selection,
 ): Promise<Set<number> | undefined> {
   const offsets = new Set<number>();
   if (countStoredJobs(queue.store) === 0 || toOffset === 0) return offsets;
@@ -24,13 +29,16 @@ export async function listStoredJobsBelow(
   const end = await store.waitForEnd(scheduler);
   if ((store.log?.countRecords(0) ?? 0) > SCANNED_RECORDS_MAX) return undefined;
   const records = store.scan({ from: 0, end }, { signal, timeSlicer });
-  for await (const { key, value } of records) {
+  for await (const record of records) {
+    const { key, value } = record;
     if (!key.startsWith(KEY_KINDS.job)) continue;
     const offset = Number(key.slice(KEY_KINDS.job.length));
     const hasEnded = value === undefined ||
       queue.store.returned.get(offset)?.isOpen === false;
-    if (hasEnded) offsets.delete(offset);
-    else if (offset < toOffset) offsets.add(offset);
+    const isSelected = !hasEnded && offset < toOffset &&
+      (selects?.(decodeJob(record)!) ?? true);
+    if (isSelected) offsets.add(offset);
+    else offsets.delete(offset);
   }
   return offsets;
 }

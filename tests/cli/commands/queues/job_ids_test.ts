@@ -264,7 +264,7 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     await until(
       "the delayed job is parked",
       async () =>
-        /also deletes up to 1 /.test(
+        /also deletes 1 open job /.test(
           (await run("topics trim one --before latest --dry-run")).out,
         ),
     );

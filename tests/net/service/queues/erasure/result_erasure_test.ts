@@ -207,3 +207,30 @@ Deno.test("redactEntry() replaces the reason of a death, and keeps its other fie
   assert.deepEqual([...redacted.stored], [...head, ...toValue("(erased)")]);
   assert.equal(redactEntry(redacted), undefined);
 });
+
+Deno.test("the plan of a trim counts the stored jobs that were added before its time", () =>
+  withClient(async (client, fixture) => {
+    const queue = client.queue("jobs");
+    const worker = queue.work(() => undefined);
+    const times = [];
+    for (const id of ["a", "b", "c"]) {
+      times.push(new Date(fixture.cluster.leader.group.clock.wallMs()));
+      await fixture.sleep(100);
+      await queue.add(0, { id, delayMs: 1e9 });
+      await fixture.sleep(2_000);
+    }
+    await worker.close();
+    const { replica } = fixture.cluster.leader.group;
+    // Like retention, this deletes only the records.
+    await replica.logById(replica.logs.findId("jobs")).trim(3);
+    for (const [count, before] of times.entries()) {
+      const { remarks } = await client.topic("jobs").trim({
+        before,
+        mode: "dry_run",
+      });
+      assert.equal(
+        Number(/also deletes (\d+) open/.exec(remarks.join())?.[1] ?? 0),
+        count,
+      );
+    }
+  }));

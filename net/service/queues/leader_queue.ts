@@ -485,7 +485,7 @@ export class LeaderQueue {
       this.#dispatcher.release(job.offset);
     }
     const written = this.#outcomeWriter.write(outcomes);
-    this.#pump.run();
+    this.#pump.runAfterPoll();
     return { lost, written };
   }
 

@@ -25,7 +25,7 @@ import {
 } from "../../../../core/limits.ts";
 import { findLostRange } from "../../../../core/pack/lost_records.ts";
 import type { OffsetRange } from "../../../../core/pack/run.ts";
-import { sleep } from "../../../../core/timing/time.ts";
+import { afterPoll, sleep } from "../../../../core/timing/time.ts";
 import { waitForRead } from "../../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../../replica.ts";
 import type { RecordBatch } from "../../types.ts";
@@ -101,6 +101,8 @@ export class JobPump implements ThrottledPartition {
   /** Whether the last turn found no reason to suspend assignments. */
   #mayAssign = false;
   #isWaitingForRecords = false;
+  /** Cancels the turn that `runAfterPoll` has scheduled, if there is one. */
+  #cancelRunAfterPoll: (() => void) | undefined;
   /** Whether the last scan stopped at a damaged or missing record. */
   #hasUnreadableRecord = false;
   /** The cold read after which the next turn runs, if there is one. */
@@ -138,6 +140,7 @@ export class JobPump implements ThrottledPartition {
     });
     options.signal.addEventListener("abort", () => {
       this.#cancelTimer();
+      this.#cancelRunAfterPoll?.();
       this.#throttle?.remove(this);
       this.#mayAssign = false;
     });
@@ -367,6 +370,19 @@ export class JobPump implements ThrottledPartition {
     throttle.update(this, {
       isWaiting: isActive && this.#freeCount > 0 && next !== undefined &&
         !takeover.isAwaitingBound(next.offset),
+    });
+  }
+
+  /**
+   * Like `run`, but after the requests that have already arrived, so that the results of
+   * many lead to one delivery. Unlike `wake`, it adds no delay of a timer.
+   */
+  runAfterPoll(): void {
+    const { scheduler, signal } = this.#options;
+    if (signal.aborted) return;
+    this.#cancelRunAfterPoll ??= afterPoll(scheduler, () => {
+      this.#cancelRunAfterPoll = undefined;
+      this.runOrFail();
     });
   }
 

@@ -205,13 +205,17 @@ export class JobScanner {
       skipTo(batch.endOffset, onLost);
       return next;
     }
-    const { buffer, recordsStart } = batch;
+    const { buffer, recordsStart, laterTimes = [] } = batch;
     const cursor = new RecordCursor(buffer, {
       from: recordsStart,
       end: buffer.length,
     });
     skipTo(batch.baseOffset, onGap);
-    for (let index = 0; cursor.next(); index++) {
+    let { appendTimeMs } = batch;
+    for (let index = 0, timeIndex = 0; cursor.next(); index++) {
+      if (laterTimes[timeIndex]?.first === index) {
+        appendTimeMs = laterTimes[timeIndex++]!.appendTimeMs;
+      }
       const offset = recordOffset(batch, index);
       skipTo(offset, onGap);
       if (offset >= endOffset) break;
@@ -221,7 +225,7 @@ export class JobScanner {
       if (
         key !== undefined && offset >= waitsFrom && !state.failed.has(offset)
       ) {
-        const record = { offset, appendTimeMs: batch.appendTimeMs };
+        const record = { offset, appendTimeMs };
         if (this.#followsTimer(record)) {
           this.#waitingRecord = record;
           return offset;
@@ -275,7 +279,7 @@ export class JobScanner {
     from: number,
     countMax: number,
   ): RecordBatch | OffsetRange | undefined | Cold {
-    const { log } = this.#options;
+    const { log, state } = this.#options;
     try {
       const request = {
         offset: toOffset(from),
@@ -284,6 +288,7 @@ export class JobScanner {
         ),
         bytesMax: STEP_BYTES_MAX,
         headroomBytes: 0,
+        appendTimes: state.isByKey ? "all" : "first",
         gaps: log.mayHaveGaps ? "span" : "stop",
       } as const;
       const batch = log.read(request);

@@ -272,3 +272,19 @@ for (const event of ["an election", "a backlog of due jobs"]) {
     BY_KEY,
   );
 }
+
+testQueue(
+  "a stored job that is due precedes a later job that is read together with an older one",
+  async (f) => {
+    const first = await f.join("a");
+    await park(f, 1, { key: "k", delayMs: DAY_MS });
+    await first.leave("done");
+    f.lead();
+    await f.add(1, { key: "other" });
+    f.time.stepWallClock(DAY_MS);
+    await f.add(1, { key: "k" });
+    const offsets = await drain(f, await f.join("b", { capacity: 3 }));
+    assert.deepEqual(offsets.filter((offset) => offset !== 1), [0, 2]);
+  },
+  BY_KEY,
+);

@@ -164,8 +164,10 @@ export class LeaderQueue {
       execute: (command) => this.#execute(command),
       onChanged: () => this.#pump.run(),
     });
+    this.#takeover = this.#createTakeover();
     this.superseded = new SupersededJobs({
       ...base,
+      takeover: this.#takeover,
       write: (outcomes) => this.#outcomeWriter.write(outcomes),
       decide: (results) => this.applyOperatorResults(results),
     });
@@ -181,7 +183,6 @@ export class LeaderQueue {
       ...base,
       onCommitted: (write) => this.#storeChanged(write),
     });
-    this.#takeover = this.#createTakeover();
     this.mover = new JobMover({
       ...{ ...base, share, writer: this.storeWriter },
       waitForEarlierWrites: waitForEarlierWrites &&

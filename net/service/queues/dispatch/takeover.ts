@@ -95,6 +95,15 @@ export class Takeover {
     return name?.startsWith(PROXY_PREFIX) ? "an unknown member" : name;
   }
 
+  /**
+   * Reports whether an absent worker may be running a job. That includes one that waits for
+   * its key, because this leader may order the key differently than the earlier one did.
+   */
+  mayBeRunning({ state, isInherited }: JobStatus): boolean {
+    const waitsForKey = state === "blocked" || state === "arriving";
+    return state === "held" || (waitsForKey && isInherited && !this.isOver);
+  }
+
   /** Reports whether an earlier leader may have started a job that this one now assigns. */
   takeStarted(
     { offset, origin }: Pick<JobStatus, "offset" | "origin">,

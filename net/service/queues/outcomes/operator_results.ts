@@ -121,8 +121,8 @@ export class OperatorResults {
   /** Reports whether a worker of this or an earlier leader may be running an active job. */
   #mayBeRunning(offset: number): boolean {
     const { dispatcher, takeover } = this.#options;
-    const state = dispatcher.get(offset)?.state;
-    if (state !== undefined) return state === "running" || state === "held";
+    const job = dispatcher.get(offset);
+    if (job) return job.state === "running" || takeover.mayBeRunning(job);
     return !takeover.isOver && offset < takeover.inheritedEnd;
   }
 

@@ -17,6 +17,7 @@ import {
   type QueueState,
 } from "../../../../core/cluster/queues/queues.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
+import type { Takeover } from "../dispatch/takeover.ts";
 import type { JobResult } from "../worker_link.ts";
 import type { JobOutcome } from "./outcome_writer.ts";
 
@@ -33,6 +34,7 @@ export const REPLACED_REASON = "replaced by a newer job with its ID";
 export interface SupersededJobsOptions {
   readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
+  readonly takeover: Takeover;
   /** Commits outcomes. */
   readonly write: (outcomes: readonly JobOutcome[]) => Promise<void>;
   /** Applies an operator's decisions. It takes active jobs from the dispatcher at once. */
@@ -104,18 +106,18 @@ export class SupersededJobs {
   /** Cancels the superseded jobs that no worker holds, and forgets those that have ended. */
   cancelWaitingJobs(): void {
     if (this.#offsets.size === 0) return;
-    const { state, dispatcher, decide, onFailure } = this.#options;
+    const { state, dispatcher, takeover, decide, onFailure } = this.#options;
     const cancellations: JobResult[] = [];
     for (const offset of this.#offsets) {
       if (!isJobActive(state, offset)) {
         this.#offsets.delete(offset);
         continue;
       }
-      const jobState = dispatcher.get(offset)?.state;
+      const job = dispatcher.get(offset);
       // A job that has not been scanned yet may be running under an earlier leader's lease.
-      const mayBeRunning = jobState === undefined || jobState === "held" ||
-        jobState === "running";
-      if (mayBeRunning || isPassing(jobState)) continue;
+      const mayBeRunning = job === undefined || job.state === "running" ||
+        takeover.mayBeRunning(job);
+      if (mayBeRunning || isPassing(job.state)) continue;
       cancellations.push(toCancellation(offset));
     }
     if (cancellations.length > 0) decide(cancellations).catch(onFailure);

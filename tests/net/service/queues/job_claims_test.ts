@@ -152,3 +152,43 @@ testQueue(
     assert.deepEqual(claims.settled, [0]);
   },
 );
+
+for (const when of ["before", "after"]) {
+  testQueue(
+    `a running job that is replaced ${when} an election stays ahead of an earlier job of its key`,
+    async (f) => {
+      await f.add(1, { key: "k", delayMs: 200 });
+      await f.add(1, { key: "k" });
+      const { jobs: holding } = await f.join("a");
+      assert.deepEqual(holding.map(({ offset }) => offset), [1]);
+      const replace = () => f.time.settled(f.queue.superseded.replace([1]));
+      if (when === "before") await replace();
+      await f.time.run(300);
+      f.lead();
+      const other = await f.join("b");
+      if (when === "after") await replace();
+      await f.time.run(100);
+      const { claims } = await f.join("a", { holding });
+      assert.deepEqual([claims.lost, other.jobs], [[], []]);
+      assert.deepEqual(await f.settle("a", holding, "done"), []);
+    },
+    { isByKey: true },
+  );
+}
+
+testQueue(
+  "a replaced job behind an earlier one is canceled when its worker does not return",
+  async (f) => {
+    await f.add(1, { key: "k", delayMs: 200 });
+    await f.add(1, { key: "k" });
+    await f.join("a");
+    await f.time.settled(f.queue.superseded.replace([1]));
+    await f.time.run(300);
+    f.lead();
+    const other = await f.join("b", { capacity: 2 });
+    await f.time.run(2 * LEASE_MS);
+    assert.equal(f.state.finished.has(1), true);
+    assert.deepEqual(other.jobs.map(({ offset }) => offset), [0]);
+  },
+  { isByKey: true },
+);

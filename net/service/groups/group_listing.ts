@@ -162,14 +162,25 @@ function takeSnapshot(
 ): GroupSnapshot | undefined {
   const description = raftGroup.coordinator.describe(name);
   if (description === undefined) return undefined;
-  const stored = raftGroup.replica.consumerGroups.get(name);
+  const { consumerGroups, cursors, queues } = raftGroup.replica;
+  const logIds = listGroupLogs(raftGroup, name);
+  let activeMs = consumerGroups.get(name)?.activeMs ?? 0;
+  // A share group makes its progress in its queues.
+  const cursorName = toCursorName(name);
+  for (const logId of logIds) {
+    const queue = queues.get({ logId, name: cursorName });
+    activeMs = Math.max(
+      activeMs,
+      (queue && cursors.get(queue)?.committedMs) ?? 0,
+    );
+  }
   return {
     ...description,
     name,
     owner: findOwner(raftGroup, name) ?? "",
-    activeMs: stored?.activeMs ?? 0,
+    activeMs,
     assignments: listAssignments(description),
-    logIds: listGroupLogs(raftGroup, name),
+    logIds,
   };
 }
 

@@ -151,6 +151,22 @@ testSingle(
   },
 );
 
+testSingle(
+  "a share group was last active when it last made progress",
+  async (broker) => {
+    const { time } = broker.world;
+    const [x] = await setUp(broker, 1);
+    await poll(x, 0);
+    await time.run(5_000);
+    const beforeMs = Math.floor(time.wallMs());
+    assert.equal(await x.acknowledge([[0, 0, ACCEPT]]), 0);
+    const { activeMs } = await broker.settled(
+      broker.service.groupAdmin.describe(call, { name: "g" }),
+    );
+    assert.ok(activeMs >= beforeMs, `${activeMs} < ${beforeMs}`);
+  },
+);
+
 testEndings("the rate is reached but not exceeded", async (broker, { end }) => {
   const settings = { ...SHORT_LOCK, "proglog.rate.max": "50" };
   const [x] = await setUp(broker, 1_000, settings);

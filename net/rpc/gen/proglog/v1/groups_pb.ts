@@ -68,7 +68,8 @@ export type GroupInfo = Message<"proglog.v1.GroupInfo"> & {
   memberCount: number;
 
   /**
-   * Time of the last commit or change of members, milliseconds since 1970.
+   * Time of the last commit or change of members, milliseconds since 1970. For a share
+   * group, the time of its creation or of the last advance in one of its partitions.
    *
    * @generated from field: uint64 active_ms = 7;
    */

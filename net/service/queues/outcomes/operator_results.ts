@@ -8,7 +8,10 @@
  * 2. A replacement takes no job from a worker. That is decided in the turn in which the
  *    decision is applied, because the job may have started while it waited.
  */
-import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
+import type {
+  JobDispatcher,
+  JobStatus,
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
 import { isPassing } from "../../../../core/cluster/queues/job_states.ts";
 import {
   isJobActive,
@@ -39,6 +42,7 @@ export interface OperatorResultsOptions {
   readonly takeover: {
     readonly isOver: boolean;
     readonly inheritedEnd: number;
+    mayBeRunning(job: JobStatus): boolean;
   };
   readonly clock: Clock;
   /** Aborted when the queue has ended. */

@@ -9,7 +9,10 @@
  *    a later leader knows it. No failure overwrites that mark, because the failure
  *    is committed as a cancellation.
  */
-import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
+import type {
+  JobDispatcher,
+  JobStatus,
+} from "../../../../core/cluster/queues/job_dispatcher.ts";
 import { isPassing } from "../../../../core/cluster/queues/job_states.ts";
 import type { Outcome } from "../../../../core/cluster/queues/queue_commands.ts";
 import {
@@ -17,7 +20,6 @@ import {
   type QueueState,
 } from "../../../../core/cluster/queues/queues.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
-import type { Takeover } from "../dispatch/takeover.ts";
 import type { JobResult } from "../worker_link.ts";
 import type { JobOutcome } from "./outcome_writer.ts";
 
@@ -34,7 +36,8 @@ export const REPLACED_REASON = "replaced by a newer job with its ID";
 export interface SupersededJobsOptions {
   readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
-  readonly takeover: Takeover;
+  /** Tells which jobs the workers of an earlier leader may be running. */
+  readonly takeover: { mayBeRunning(job: JobStatus): boolean };
   /** Commits outcomes. */
   readonly write: (outcomes: readonly JobOutcome[]) => Promise<void>;
   /** Applies an operator's decisions. It takes active jobs from the dispatcher at once. */

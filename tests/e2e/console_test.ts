@@ -24,6 +24,10 @@ import {
   checkUnknownLag,
   exportAndResend,
 } from "./support/console_topic_steps.ts";
+import {
+  checkClusterView,
+  checkMenuIsStable,
+} from "./support/console_cluster_steps.ts";
 import { until } from "./support/process.ts";
 
 /**
@@ -114,47 +118,6 @@ testWith(
     }, { count: 1, args: () => args });
   },
 );
-
-async function checkClusterView(
-  { page, cluster }: ConsoleSession,
-): Promise<void> {
-  await page.getByText("All 3 nodes are up; tolerates 1 more failure")
-    .waitFor();
-  for (const name of cluster.names) {
-    await page.getByRole("row", { name: new RegExp(`^${name}`) }).waitFor();
-    const pass = new RegExp(`^segment scrub ${name} .* ago$`);
-    await page.getByRole("row", { name: pass }).waitFor();
-  }
-  await page.getByRole("row", { name: /^queues 0 \d+,000 0%/ }).waitFor();
-  await page.getByRole("img", { name: /^Commit latency.*: median/ })
-    .waitFor();
-  await page.getByText(/^expire in 36\d days$/).waitFor();
-  await page.getByText("There are no cursors yet").waitFor();
-  await page.getByRole("cell", { name: "default" }).waitFor();
-  await checkAccessibility(page, "cluster");
-}
-
-async function checkMenuIsStable(
-  { page, cluster }: ConsoleSession,
-): Promise<void> {
-  const [name] = cluster.names;
-  const locateItem = (text: string) =>
-    page.getByRole("button", { name: text, disabled: false });
-  const measureRemove = () =>
-    locateItem("Remove…").evaluate((item) => item.offsetTop);
-  const statusCalls = "**/proglog.v1.Admin/GetStatus";
-  await page.route(statusCalls, (route) => route.abort());
-  await page.getByRole("row", { name: new RegExp(`^${name}.* silent`) })
-    .waitFor();
-  await page.getByRole("button", { name: `Actions for ${name}` }).click();
-  const item = await locateItem("Remove…").elementHandle();
-  const top = await measureRemove();
-  await page.unroute(statusCalls);
-  await locateItem("Drain…").waitFor();
-  assert.equal(await item.textContent(), "Remove…");
-  assert.equal(await measureRemove(), top);
-  await page.keyboard.press("Escape");
-}
 
 async function planRemoval({ page, cluster }: ConsoleSession): Promise<void> {
   const leader = await cluster.leader();

@@ -1,4 +1,4 @@
-/** Tests what a worker and an operator are told about jobs that have ended, on a simulated cluster. */
+/** Tests late results, dead letters and deletion plans on a simulated cluster. */
 import assert from "node:assert/strict";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { SHORT_NAME_BYTES_MAX } from "../../../core/names.ts";

@@ -2,8 +2,8 @@
  * Keeps the workers of a queue in the replicated state, so that the next leader waits for
  * those that may hold jobs (takeover.ts).
  *
- * Invariant: a worker receives a job only while it is registered with its whole lease, and
- * no change of that is in flight.
+ * Invariant: a worker receives a job only while it is registered with its full lease, and
+ * no change to its registration is in flight.
  */
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { QUEUE_LEASE_MIN_MS } from "../../../../core/limits.ts";
@@ -33,7 +33,7 @@ export class WorkerRegistry {
     this.#options = options;
   }
 
-  /** Reports whether a worker is registered with a lease, and stays so. */
+  /** Reports whether a worker is registered with this lease, and no change is in flight. */
   has(name: string, leaseMs: number): boolean {
     return this.#options.state.workers.get(name) === leaseMs &&
       !this.#pendingCounts.has(name);

@@ -8,7 +8,7 @@ import { decodeJob } from "./job_store.ts";
 import { KEY_KINDS } from "./store_format.ts";
 import { MOVED_JOBS_MAX } from "./store_write.ts";
 
-/** Makes the stored jobs due that wait for the time in their header. It can be repeated. */
+/** Releases every stored job that waits for the time in its header. It is idempotent. */
 export async function releaseDelayedJobs(
   { clock, scheduler, timeSlicer }: RaftGroup,
   queue: LeaderQueue,

@@ -1,4 +1,4 @@
-/** Finds the offsets of the open jobs in a store. It has no index by offset, so they take a scan. */
+/** Finds the offsets of the open jobs in a store. That needs a scan, because it is not sorted by offset. */
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../../../core/cluster/queues/store_state.ts";
 import type { RaftGroup } from "../../raft_group.ts";

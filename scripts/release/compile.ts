@@ -103,10 +103,11 @@ const MODULE_WRAPPER_KEY =
  * each named closure at run time and thereby adds about 250 bytes to it.
  */
 export async function bundle(output: string): Promise<void> {
-  const [chunks, worker, loader] = await Promise.all([
+  // The first run on a machine installs esbuild, which can fail beside another run.
+  const loader = await bundleModule(LOADER_PATH);
+  const [chunks, worker] = await Promise.all([
     runBundler(MAIN_PATH, ["--code-splitting"]),
     bundleModule(WORKER_PATH),
-    bundleModule(LOADER_PATH),
   ]);
   const workers = new Map([[WORKER_SPECIFIER, worker]]);
   const archive = buildArchive({ chunks, entry: "main.js", workers, loader });

@@ -604,11 +604,12 @@ export class JobDispatcher {
     if (job === undefined) return;
     this.#setState(job, "settling");
     this.#jobs.delete(offset);
-    const successor = job.list?.first === job ? job.next : undefined;
+    const first = job.list?.first === job ? job.next : job.list?.first;
+    const isUnblocked = first === job.next && first?.state === "blocked";
     this.#jobsByKey.remove(job);
-    if (successor?.state === "blocked") this.#markDue(successor);
-    // Only the first job of a key can be parked.
-    if (successor?.state === "retrying") this.#noteLongWait(successor);
+    if (isUnblocked) this.#markDue(first);
+    // Only the first job of a key can be parked, and a follower may have prevented that.
+    if (first?.state === "retrying") this.#noteLongWait(first);
     if (this.#findSuspension(job)?.blocker === offset) this.resumeKey(job.key!);
   }
 

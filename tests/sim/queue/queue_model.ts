@@ -19,6 +19,8 @@ class ModelJob {
   lossCount = 0;
   /** Whether the queue has confirmed a failure or a postponement. */
   hasRetry = false;
+  /** Whether the queue has confirmed a failure, after which the job blocks its key. */
+  hasFailed = false;
   /** Whether a client has requested a due time that the queue has not confirmed. */
   isDueTimeUnknown = false;
   /** Whether the operator has asked to make it due. */
@@ -135,6 +137,7 @@ export class QueueModel {
         `job ${offset} overtakes ${first.offset}, which was due before it`,
       );
     }
+    this.#checkKeyIsFree(job);
     if (job.isReleased) return;
     if (job.firstDueMs === 0 && job.key === undefined && job.dueMs === 0) {
       this.#readEnd = Math.max(this.#readEnd, offset);
@@ -150,6 +153,19 @@ export class QueueModel {
       assert.fail(
         `job ${offset} overtakes ${passed.offset}, which precedes it`,
       );
+    }
+  }
+
+  /** Checks that a job does not start between the attempts of another job of its key. */
+  #checkKeyIsFree(job) {
+    if (job.key === undefined || job.isUnordered || job.hasRetry) return;
+    if (job.failureCount > 0 || job.isDueTimeUnknown) return;
+    const failed = this.jobs.find((other) =>
+      other.key === job.key && other.hasFailed && !other.isUnordered &&
+      !other.mayHaveEnded
+    );
+    if (failed) {
+      assert.fail(`job ${job.offset} passes the failed job ${failed.offset}`);
     }
   }
 
@@ -207,6 +223,7 @@ export class QueueModel {
     if (["retry", "postponed", "released"].includes(outcome)) {
       job.isDueTimeUnknown = job.isReleased;
       job.hasRetry = true;
+      job.hasFailed ||= outcome === "retry";
       job.dueMs = dueMs;
       return;
     }

@@ -25,9 +25,11 @@ Deno.test("the seeds that have found faults pass", async () => {
   const seeds = {
     "a new job whose key has a stored job that is due": 109,
     "a replaced job while the store is being loaded": 667,
+    "a failed job behind a delayed one of its key, after an election": 1015,
     "a write that commits during a later plan": 1402,
     "a key that is parked after a claim": 5111,
     "a replacement that commits after its queue has ended": 5295,
+    "a long wait that a canceled follower had kept in memory": 830067,
   };
   for (const [name, seed] of Object.entries(seeds)) {
     assert.ok((await runQueueSeed(seed)).replacements > 0, name);

@@ -3,8 +3,10 @@
  * in small steps. While the queue cannot use its store, delayed jobs that do not fit
  * into memory are deferred, and read again when they are due.
  *
- * With order by key, the scan waits at a job until the stored jobs that were due at its
- * append have returned, because one of them may have the same key.
+ * With order by key, the scan first reads the jobs that have failed under earlier leaders,
+ * because they precede the other jobs of their keys, whatever their offsets. It then waits
+ * at a job until the stored jobs that were due at its append have returned, because one of
+ * them may have the same key.
  */
 import type {
   JobDispatcher,
@@ -29,8 +31,8 @@ import type { JobShare } from "./job_memory.ts";
 /** The limits on the bytes and records that one step reads. */
 const STEP_BYTES_MAX = 256 * 1024;
 const STEP_RECORDS_MAX = 1_024;
-/** A sweep reads fewer records, because finished jobs may separate the deferred ones. */
-const SWEEP_RECORDS_MAX = 256;
+/** A step reads fewer records if it seeks deferred or failed jobs, which others may separate. */
+const SPARSE_RECORDS_MAX = 256;
 /** Steps start small, because most queues need only their first due job. */
 const STEP_RECORDS_INITIAL = 64;
 /**
@@ -75,13 +77,20 @@ export class JobScanner {
   #recordsPerStep = STEP_RECORDS_INITIAL;
   /** The record before which the last step has stopped for a stored job, if it has. */
   #waitingRecord: AppendedRecord | undefined;
+  /** The failed jobs that must be read before all others, highest offset first. */
+  readonly #failedOffsets: number[];
 
   constructor(options: JobScannerOptions) {
+    const { log, state: { isByKey, failed, finished } } = options;
     this.#options = options;
+    this.#failedOffsets = (isByKey ? [...failed.keys()] : [])
+      .filter((offset) => offset < log.stableOffset && !finished.has(offset))
+      .sort((a, b) => b - a);
   }
 
-  /** The first offset that is still to be read. */
+  /** The first offset that is still to be read. It is 0 while failed jobs are being read. */
   get nextOffset(): number {
+    if (this.#failedOffsets.length > 0) return 0;
     return this.#findOpenOffset(this.#nextOffset);
   }
 
@@ -102,6 +111,9 @@ export class JobScanner {
    */
   step(nowMs: number, countMax: number, startedEnd = 0): ScanResult {
     if (this.isAtEnd) return "at_end";
+    if (this.#failedOffsets.length > 0) {
+      return this.#readFailedJobs(nowMs, countMax);
+    }
     const { dispatcher, deferred, onAdvance } = this.#options;
     const range = { fromOffset: this.nextOffset, endOffset: Infinity };
     const next = this.#scan(
@@ -131,7 +143,7 @@ export class JobScanner {
     if (range === undefined) return undefined;
     const next = this.#scan(
       range,
-      Math.min(countMax, SWEEP_RECORDS_MAX),
+      Math.min(countMax, SPARSE_RECORDS_MAX),
       (job) => {
         if (!share.fitsDelayedJob("soon")) deferred.stopLookahead(nowMs);
         // Adding the job as delayed keeps it behind those that were due earlier.
@@ -140,7 +152,7 @@ export class JobScanner {
     );
     if (typeof next !== "number") return next;
     deferred.advance(next, nowMs);
-    dispatcher.activateDueJobs(nowMs, SWEEP_RECORDS_MAX);
+    dispatcher.activateDueJobs(nowMs, SPARSE_RECORDS_MAX);
     return "read";
   }
 
@@ -157,6 +169,24 @@ export class JobScanner {
     const next = this.#scan(range, 1, (job) => dispatcher.add(job, nowMs));
     if (typeof next !== "number") return next;
     deferred.invalidate(range, nowMs);
+    return "read";
+  }
+
+  /** Reads up to `countMax` records from the next failed job on, and adds the failed jobs. */
+  #readFailedJobs(nowMs: number, countMax: number): ScanResult {
+    const offsets = this.#failedOffsets;
+    const range = { fromOffset: offsets.at(-1)!, endOffset: offsets[0]! + 1 };
+    const next = this.#scan(
+      range,
+      Math.min(countMax, SPARSE_RECORDS_MAX),
+      (job) => {
+        // A job that an operator has only made due has a row in `failed`, too.
+        const hasStarted = job.attempts > 0 || job.dueMs > nowMs;
+        if (job.isRetry && hasStarted) this.#options.dispatcher.add(job, nowMs);
+      },
+    );
+    if (typeof next !== "number") return next;
+    while ((offsets.at(-1) ?? Infinity) < next) offsets.pop();
     return "read";
   }
 

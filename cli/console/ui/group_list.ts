@@ -105,3 +105,13 @@ export function describeState({ state }: Group): string {
     state === "Reconciling";
   return isRebalancing ? "rebalancing" : state.toLowerCase();
 }
+
+/** Returns a sentence for each topic whose queue overrides settings of a share group. */
+export function describeOverrides({ topics }: Group): string[] {
+  return topics.flatMap(({ topic, overrides = {} }) => {
+    const settings = Object.entries(overrides).map((it) => it.join("=")).sort();
+    if (settings.length === 0) return [];
+    const list = settings.join(", ");
+    return `The queue of ${topic} overrides the group's settings with ${list}.`;
+  });
+}

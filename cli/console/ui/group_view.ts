@@ -9,7 +9,12 @@ import {
   formatShortCount,
   pluralize,
 } from "./format.ts";
-import { describeState, type TrackedGroup, useGroup } from "./group_list.ts";
+import {
+  describeOverrides,
+  describeState,
+  type TrackedGroup,
+  useGroup,
+} from "./group_list.ts";
 import {
   compareByUrgency,
   findTrend,
@@ -91,6 +96,9 @@ function renderDetails(
     <${Chart} title=${title} times=${samples.map(({ atMs }) => atMs / 1_000)}
       lines=${[line]} formatValue=${formatShortCount} />
     ${renderUncommittedNotice(uncommittedCount)}
+    ${describeOverrides(group).map((text) =>
+      html`<p class="notice">${text}</p>`
+    )}
     ${group.topics.length > 0 && renderTopics(group)}
     ${group.members.length > 0 && renderMembers(group)}
     ${group.topics.length > 0 && renderPartitions(group)}

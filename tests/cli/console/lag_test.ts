@@ -6,6 +6,7 @@ import {
   mergeCursors,
 } from "../../../cli/console/ui/cursor_list.ts";
 import {
+  describeOverrides,
   describeState,
   trackGroups,
 } from "../../../cli/console/ui/group_list.ts";
@@ -167,4 +168,12 @@ Deno.test("describeState() reports a rebalance of either group protocol", () => 
     assert.equal(describeState({ state }), "rebalancing");
   }
   assert.equal(describeState({ state: "Stable" }), "stable");
+});
+
+Deno.test("describeOverrides() names only the topics whose queues override a setting", () => {
+  const overrides = { "proglog.rate.max": "5", "proglog.order.by.key": "true" };
+  const topics = [{ topic: "a", overrides: {} }, { topic: "b", overrides }];
+  assert.deepEqual(describeOverrides({ topics }), [
+    "The queue of b overrides the group's settings with proglog.order.by.key=true, proglog.rate.max=5.",
+  ]);
 });

@@ -1,6 +1,7 @@
 /** Tests the merging of the queues of a topic. */
 import assert from "node:assert/strict";
 import {
+  findProblems,
   formatJobCount,
   mergeQueues,
 } from "../../../cli/console/ui/queue_list.ts";
@@ -49,4 +50,14 @@ Deno.test("formatJobCount() marks a count of delayed jobs that may be partial", 
     "0",
   );
   assert.equal(formatJobCount({ ...queue, delayed: 3 }, "delayed"), "3");
+});
+
+Deno.test("findProblems() reports a stalled queue instead of the age of its jobs", () => {
+  const queue = { open: "3", workers: 1, oldestMs: "86400000", isAtLimit: false };
+  const stallReason = "The disk is full";
+  const [problem, ...others] = findProblems({ ...queue, stallReason });
+  assert.equal(problem.kind, "stalled");
+  assert.match(problem.remedy, /^The disk is full\. Free disk space/);
+  assert.deepEqual(others, []);
+  assert.equal(findProblems(queue)[0].kind, "old_job");
 });

@@ -87,6 +87,15 @@ Deno.test("a share group is a work queue", async (t) => {
     );
   });
 
+  await t.step("groups describe lists what the queue overrides", async () => {
+    await start("changed");
+    await run("queues set changed --queue kafka/changed --max-attempts 9");
+    assert.match(
+      (await run("groups describe changed")).out,
+      /OVERRIDDEN BY ITS QUEUE.*\nchanged +share.delivery.count.limit +9\n/,
+    );
+  });
+
   await t.step("an operator sees it and retries its dead record", async () => {
     const { member, jobs } = await start("mail");
     await jobs.addBulk([{ data: 1 }, { data: 2 }]);

@@ -63,7 +63,9 @@ const KEYS_BY_REASON: Readonly<Record<string, readonly string[]>> = {
   "the agents' limit on the size of a record applies": [
     "max.decompressed.message.bytes",
   ],
-  "dead letters go to TOPIC.dead": ["errors.deadletterqueue.group.enable"],
+  "the dead records of a share group stay in their partition": [
+    "errors.deadletterqueue.group.enable",
+  ],
 };
 
 const REASONS: ReadonlyMap<string, string> = new Map(

@@ -84,9 +84,9 @@ export async function openShareQueue(
   if (replica.queues.get(ref) !== undefined && !isShareQueue(replica, ref)) {
     const logIds = replica.topics.findByLog(logId)?.topic.logIds ?? [logId];
     await writeOnce(raftGroup, "adoption", toLimitsRow(replica, ref), () => {
-      const queues = logIds
+      const partitions = logIds
         .flatMap((logId) => replica.queues.get({ ...ref, logId }) ?? []);
-      return copySettings(raftGroup, groupId, queues, []);
+      return copySettings(raftGroup, call, { groupId, partitions });
     });
   }
   const state = replica.queues.get(ref);
@@ -182,9 +182,9 @@ export async function updateShareQueues(
   raftGroup: RaftGroup,
   call: Call,
   groupId: string,
-  keys: ReadonlySet<string>,
+  changedKeys: ReadonlySet<string>,
 ): Promise<void> {
-  const { replica, guard, consumers, shareQueueWrites } = raftGroup;
+  const { replica, guard, shareQueueWrites } = raftGroup;
   // A queue that is being created may have the previous settings.
   await Promise.allSettled(shareQueueWrites.values());
   const name = toCursorName(groupId);
@@ -196,17 +196,7 @@ export async function updateShareQueues(
     .filter((queue) => queue.name === name && (exists || mayManage(queue)));
   const topics = Map.groupBy(queues, (ref) => toLimitsRow(replica, ref).logId);
   for (const partitions of topics.values()) {
-    await copySettings(raftGroup, groupId, partitions, keys);
-  }
-  if (!keys.has(DELAYS_KEY)) return;
-  for (const queue of queues) {
-    const isCurrent = replica.queues.get(queue) === queue;
-    if (!isCurrent || !findQueueLimits(replica, queue)?.ignoresDelays) continue;
-    await releaseDelayedJobs(
-      raftGroup,
-      consumers.queues.open(queue),
-      call.signal,
-    );
+    await copySettings(raftGroup, call, { groupId, partitions, changedKeys });
   }
 }
 
@@ -216,9 +206,12 @@ export async function updateShareQueues(
  */
 async function copySettings(
   raftGroup: RaftGroup,
-  groupId: string,
-  partitions: readonly QueueState[],
-  changedKeys: Iterable<string>,
+  { signal }: Call,
+  { groupId, partitions, changedKeys = [] }: {
+    readonly groupId: string;
+    readonly partitions: readonly QueueState[];
+    readonly changedKeys?: Iterable<string>;
+  },
 ): Promise<void> {
   const { replica, consumers } = raftGroup;
   const row = toLimitsRow(replica, partitions[0]!);
@@ -242,8 +235,14 @@ async function copySettings(
   consumers.queues.limitsChanged(row, previous);
   // The jobs that were already scanned would keep their due times.
   const { ignoresDelays } = findQueueLimits(replica, row) ?? {};
-  if (ignoresDelays === previous.ignoresDelays) return;
-  for (const queue of partitions) consumers.queues.restart(queue);
+  if (ignoresDelays !== previous.ignoresDelays) {
+    for (const queue of partitions) consumers.queues.restart(queue);
+  }
+  if (!ignoresDelays || !keys.has(DELAYS_KEY)) return;
+  for (const queue of partitions) {
+    if (replica.queues.get(queue) !== queue) continue;
+    await releaseDelayedJobs(raftGroup, consumers.queues.open(queue), signal);
+  }
 }
 
 /** Returns the options and the stored limits of a queue that follow from some keys. */

@@ -53,7 +53,12 @@ Deno.test("formatJobCount() marks a count of delayed jobs that may be partial", 
 });
 
 Deno.test("findProblems() reports a stalled queue instead of the age of its jobs", () => {
-  const queue = { open: "3", workers: 1, oldestMs: "86400000", isAtLimit: false };
+  const queue = {
+    open: "3",
+    workers: 1,
+    oldestMs: "86400000",
+    isAtLimit: false,
+  };
   const stallReason = "The disk is full";
   const [problem, ...others] = findProblems({ ...queue, stallReason });
   assert.equal(problem.kind, "stalled");

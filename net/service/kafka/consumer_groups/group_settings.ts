@@ -61,7 +61,7 @@ export const GROUP_KEYS: ReadonlyMap<string, ConfigKey> = new Map(
 
 /** The keys of Kafka that groups do not accept, with the reason. */
 const UNSUPPORTED_KEYS = [
-  [/^errors\.deadletterqueue\./, "dead letters always go to TOPIC.dead"],
+  [/^errors\.deadletterqueue\./, "dead records stay in their partition"],
   [/^streams\./, "the streams group protocol is not supported"],
   [/^(consumer|share)\.assign(ment|or)\./, "assignments are computed at once"],
 ] as const;

@@ -152,6 +152,23 @@ testSingle(
 );
 
 testSingle(
+  "a group without delays releases the stored records of a queue that it adopts",
+  async (broker) => {
+    const { time } = broker.world;
+    const [x] = await setUp(broker, 0, { "proglog.delays.enable": "false" });
+    await produce(broker, [{
+      headers: withNotBefore([], time.wallMs() + DAY_MS),
+    }]);
+    await broker.settled(broker.service.queues.takeJobs(call, {
+      options: { ...QUEUE, offset: 0 },
+      ...{ worker: "native", count: 1, waitMs: 0, leaseMs: 0, holding: [] },
+    }));
+    await time.until(() => getQueue(broker).store.summary.delayed === 1);
+    assert.deepEqual((await poll(x, 5_000)).ranges, ["0-0/1"]);
+  },
+);
+
+testSingle(
   "a share group was last active when it last made progress",
   async (broker) => {
     const { time } = broker.world;

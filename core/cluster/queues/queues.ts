@@ -709,3 +709,14 @@ function tooManyWorkersResult({ name }: CursorRef): CommandResult {
   const details = { kind: TABLE_LIMIT_KIND } as const;
   return { ok: false, reason: "too_large", message, details };
 }
+
+/**
+ * Reports whether a job with a row in `failed` is known to be between two attempts. A job
+ * that an operator has only made due has such a row, too.
+ */
+export function hasStarted(
+  { attempts, dueMs }: Pick<FailedJob, "attempts" | "dueMs">,
+  nowMs: number,
+): boolean {
+  return attempts > 0 || dueMs > nowMs;
+}

@@ -7,10 +7,17 @@ import assert from "node:assert/strict";
 /** The number of failed attempts after which a job is dead. */
 export const ATTEMPTS_MAX = 3;
 
+/** Returns the value of a job's record. Each retry of a dead job corrects it. */
+export function formatValue({ offset, generation }) {
+  return `${offset}/${generation}`;
+}
+
 /** The state of one job, as the clients have observed it. */
 class ModelJob {
   /** The ending that the queue has confirmed: "done", "dead", "canceled" or "unknown". */
   ending;
+  /** The monotonic time of that confirmation. */
+  endedMs = Infinity;
   /** The endings that a client has requested, with or without a confirmation. */
   requestedEndings = [];
   /** The number of failures that handlers have reported. */
@@ -35,6 +42,8 @@ class ModelJob {
   mustHaveEnded = false;
   /** The number of times that the operator has retried it after its death. */
   generation = 0;
+  /** Whether its last retry has no confirmation yet. */
+  isReopening = false;
   /** The jobs of its key that were due when it was added or retried, and so precede it. */
   predecessors = [];
 
@@ -50,6 +59,17 @@ class ModelJob {
 
   get mayHaveEnded() {
     return this.requestedEndings.length > 0 || this.mayBeDead;
+  }
+
+  /** Whether it is between two attempts, so that the other jobs of its key must wait. */
+  get blocksKey() {
+    return this.hasFailed && !this.isUnordered && !this.mayHaveEnded;
+  }
+
+  /** Whether it must wait for a job that blocks its key, because it has no place of its own. */
+  get awaitsItsTurn() {
+    return this.key !== undefined && !this.isUnordered && !this.hasRetry &&
+      !this.isDueTimeUnknown;
   }
 }
 
@@ -83,6 +103,14 @@ export class QueueModel {
   takeOver() {
     this.#readEnd = 0;
     for (const job of this.jobs) job.predecessors = [];
+  }
+
+  /** Records that some jobs no longer precede those that were added after they were due. */
+  forgetPlaces(offsets) {
+    for (const job of this.jobs) {
+      job.predecessors = job.predecessors
+        .filter(({ offset }) => !offsets.includes(offset));
+    }
   }
 
   /** Returns the jobs of a key that have a place in its order, and cannot have ended. */
@@ -119,6 +147,7 @@ export class QueueModel {
       key,
       predecessors,
       isReleased: true,
+      isReopening: true,
       generation: generation + 1,
     };
     this.jobs[offset] = Object.assign(job, state);
@@ -158,12 +187,9 @@ export class QueueModel {
 
   /** Checks that a job does not start between the attempts of another job of its key. */
   #checkKeyIsFree(job) {
-    if (job.key === undefined || job.isUnordered || job.hasRetry) return;
-    if (job.failureCount > 0 || job.isDueTimeUnknown) return;
-    const failed = this.jobs.find((other) =>
-      other.key === job.key && other.hasFailed && !other.isUnordered &&
-      !other.mayHaveEnded
-    );
+    if (!job.awaitsItsTurn) return;
+    const failed = this.jobs
+      .find((other) => other.blocksKey && other.key === job.key);
     if (failed) {
       assert.fail(`job ${job.offset} passes the failed job ${failed.offset}`);
     }
@@ -235,6 +261,7 @@ export class QueueModel {
     const isAmended = outcome === "dead" &&
       job.requestedEndings.includes("replaced");
     job.ending = isAmended ? "unknown" : outcome;
+    job.endedMs = this.#clock.monotonicMs();
   }
 
   /** Records that the queue has refused a decision of the operator, because the job has ended. */
@@ -244,6 +271,7 @@ export class QueueModel {
     if (index !== -1) job.requestedEndings.splice(index, 1);
     assert.ok(job.mayHaveEnded, `job ${offset} is open, but cannot be changed`);
     job.ending ??= "unknown";
+    job.endedMs = Math.min(job.endedMs, this.#clock.monotonicMs());
   }
 
   /** Returns the jobs of an idle queue whose state depends on a request that was not confirmed. */

@@ -3,8 +3,8 @@
  * postponed for up to weeks, and the wall clock skips those waits. Workers crash, hang, and
  * report results late or twice. An operator pauses the queue, turns on order by key, changes
  * or replaces any job, and corrects dead ones. Retention deletes the records that the cursor
- * has passed, and sim_leader.ts injects its faults. The queue, its replicated state and the
- * logs are production code.
+ * has passed, sim_leader.ts injects its faults, and sim_reader.ts checks its answers. The
+ * queue, its replicated state and the logs are production code.
  *
  * A run has three phases: faults, a calm in which the queue becomes idle with its waiting
  * jobs in the store, and a liveness phase in which all jobs must end.
@@ -29,8 +29,9 @@ import { retryLetters } from "../../../net/service/queues/dead_letters/dead_job_
 import { listLiveKeys, readAllRecords } from "../../support/log_contents.ts";
 import { makeLogService } from "../../support/log_service.ts";
 import { SeededRandom } from "../world/random.ts";
-import { ATTEMPTS_MAX, QueueModel } from "./queue_model.ts";
+import { ATTEMPTS_MAX, formatValue, QueueModel } from "./queue_model.ts";
 import { SimLeader } from "./sim_leader.ts";
+import { SimReader } from "./sim_reader.ts";
 import { SimWorker } from "./sim_worker.ts";
 
 const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
@@ -55,22 +56,18 @@ const EVENTS_MAX = Number(Deno.env.get("QUEUE_SIM_EVENTS") ?? 40);
 
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
 
-/** Returns the value of a job's record. Each retry of a dead job corrects it. */
-function formatValue({ offset, generation }) {
-  return `${offset}/${generation}`;
-}
-
 /**
  * Runs the simulator with one seed and returns its coverage. Throws if an
- * invariant is violated.
+ * invariant is violated. The reader changes the timing of a seed.
  */
-export async function runQueueSeed(seed) {
+export async function runQueueSeed(seed, { hasReader = true } = {}) {
   const { log, time } = await makeLogService();
   const sim = new QueueSim(log, time, new SeededRandom(seed));
   try {
     await sim.run({
       isPinned: seed % PINNED_SEED_PERIOD === 0,
       isRacing: RACING_SEED_DIGITS.includes(seed % 10),
+      hasReader,
     });
     return sim.coverage;
   } catch (cause) {
@@ -104,6 +101,8 @@ export class QueueSim {
     storedJobs: 0,
     blockedJobs: 0,
     runsAfterRetention: 0,
+    lookups: 0,
+    listings: 0,
   };
   /** The last lines of the trace. */
   readonly events = [];
@@ -154,7 +153,7 @@ export class QueueSim {
   }
 
   /** Runs all phases and checks the result. With `isPinned`, the faults precede the store. */
-  async run({ isPinned, isRacing }) {
+  async run({ isPinned, isRacing, hasReader }) {
     await this.#addJobs(100);
     const bytes = encodeQueueCommand({
       ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "", retryMs: 50 },
@@ -162,11 +161,18 @@ export class QueueSim {
     });
     await this.#execute({ section: QUEUES, bytes });
     const { featureGate } = this.#log;
+    // Below this level, nothing distinguishes a canceled job from one that is done.
+    if (hasReader) {
+      await this.time.settled(featureGate.require(FEATURES.ledgers));
+    }
     if (isPinned) await this.time.settled(featureGate.pin(LEVEL_WITHOUT_STORE));
     for (let n = 0; n < WORKERS; n++) this.#addWorker();
+    const reader = new SimReader(this, this.#model);
+    if (hasReader) reader.run().catch((error) => this.#violation ??= error);
     await this.#injectFaults({ isRacing });
     if (isPinned) await this.time.settled(featureGate.unpin());
     await this.#checkIdleQueue();
+    reader.stop();
     await this.#finishJobs();
     this.#checkLetters();
     this.#checkNothingRemains();
@@ -354,6 +360,7 @@ export class QueueSim {
       retryLetters(this.leader.queues.host, this.queue, { letters }).then(
         () => {
           this.addTrace(`${offsets} are corrected`);
+          for (const offset of offsets) jobs[offset].isReopening = false;
           this.#requestCount -= 1;
           this.#isRetrying = false;
         },
@@ -407,6 +414,10 @@ export class QueueSim {
     const isCanceled = decision === "canceled";
     const outcome = isCanceled ? "done" : decision;
     for (const offset of offsets) model.request(offset, decision);
+    // Without a store, a release can postpone a deferred job that has just become due.
+    if (decision === "released" && !this.queue.storeWriter.isEnabled) {
+      model.forgetPlaces(offsets);
+    }
     this.addTrace(`the operator requests that ${offsets} be ${decision}`);
     this.#requestCount += 1;
     this.queue.applyOperatorResults(

@@ -21,6 +21,18 @@ Deno.test("a queue runs every job on time and in the order of its key, despite w
   }
 });
 
+Deno.test("the seeds whose readers have found faults pass", async () => {
+  const seeds = {
+    "a due job that follows a stored one": 30,
+    "a failed job that the leader has not read": 46,
+    "a failed job that has returned, before the queue is loaded": 90,
+    "a guard that has ended and has no record": 107,
+  };
+  for (const [name, seed] of Object.entries(seeds)) {
+    assert.ok((await runQueueSeed(seed)).lookups > 0, name);
+  }
+});
+
 Deno.test("the seeds that have found faults pass", async () => {
   const seeds = {
     "a new job whose key has a stored job that is due": 109,
@@ -30,8 +42,10 @@ Deno.test("the seeds that have found faults pass", async () => {
     "a key that is parked after a claim": 5111,
     "a replacement that commits after its queue has ended": 5295,
     "a long wait that a canceled follower had kept in memory": 830067,
+    "a release of a stored job that is already due": 910166,
   };
   for (const [name, seed] of Object.entries(seeds)) {
-    assert.ok((await runQueueSeed(seed)).replacements > 0, name);
+    const { replacements } = await runQueueSeed(seed, { hasReader: false });
+    assert.ok(replacements > 0, name);
   }
 });

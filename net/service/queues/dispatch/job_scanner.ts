@@ -12,7 +12,10 @@ import type {
   JobDispatcher,
   UnfinishedJob,
 } from "../../../../core/cluster/queues/job_dispatcher.ts";
-import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import {
+  hasStarted,
+  type QueueState,
+} from "../../../../core/cluster/queues/queues.ts";
 import type { Timer } from "../../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
@@ -174,15 +177,14 @@ export class JobScanner {
 
   /** Reads up to `countMax` records from the next failed job on, and adds the failed jobs. */
   #readFailedJobs(nowMs: number, countMax: number): ScanResult {
+    const { dispatcher } = this.#options;
     const offsets = this.#failedOffsets;
     const range = { fromOffset: offsets.at(-1)!, endOffset: offsets[0]! + 1 };
     const next = this.#scan(
       range,
       Math.min(countMax, SPARSE_RECORDS_MAX),
       (job) => {
-        // A job that an operator has only made due has a row in `failed`, too.
-        const hasStarted = job.attempts > 0 || job.dueMs > nowMs;
-        if (job.isRetry && hasStarted) this.#options.dispatcher.add(job, nowMs);
+        if (job.isRetry && hasStarted(job, nowMs)) dispatcher.add(job, nowMs);
       },
     );
     if (typeof next !== "number") return next;

@@ -272,6 +272,7 @@ export class JobListing {
     }
     const job = decodeJob(record)!;
     const { offset } = job;
+    if (job.record.length === 0) return undefined;
     if (!inspector.queue.store.returned.has(offset)) {
       return await inspector.describeStoredJob(job);
     }

@@ -3,15 +3,24 @@
  * that only for the jobs that it has admitted. After an election or without workers, it
  * may not have read a job yet, and the answer comes from the store and the log.
  */
+import type { JobState } from "../../../../core/cluster/queues/job_states.ts";
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
-import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
+import {
+  hasStarted,
+  isJobActive,
+} from "../../../../core/cluster/queues/queues.ts";
 import {
   countStoredJobs,
   isEarlier,
 } from "../../../../core/cluster/queues/store_state.ts";
 import type { Clock } from "../../../../core/env.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
-import { type ScanContext, scanRecords } from "../../record_scan.ts";
+import { readWhenWarm } from "../../cold_reads.ts";
+import {
+  readRecord,
+  type ScanContext,
+  scanRecords,
+} from "../../record_scan.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { decodeJob, type JobStore } from "../store/job_store.ts";
 import {
@@ -46,6 +55,8 @@ export class KeyBlockers {
   readonly #firstOffsets = new Map<string, number>();
   /** The first job of each key in the store, once the request has searched it. */
   #firstStored: Map<string, StoredPlace> | undefined;
+  /** The result of `#searchFailed`, once the request has needed it. */
+  #failedOffsets: Map<string, number> | undefined;
   #nextOffset = 0;
   #searchedCount = 0;
   #searchedBytes = 0;
@@ -65,9 +76,12 @@ export class KeyBlockers {
     const { store, context, findQueue } = this.#options;
     const key = store.queue.isByKey && record?.key && toOrderKey(record.key);
     const state = findQueue()?.describe(offset)?.state;
-    const isPlaced = state !== undefined && state !== "arriving" &&
-      state !== "moving";
-    if (!key || isPlaced) return state === "blocked";
+    if (!key || isPlaced(state)) return state === "blocked";
+    // The checks follow the way of a job, so that they find one that moves meanwhile.
+    const failed = (this.#failedOffsets ??= await this.#searchFailed()).get(
+      key,
+    );
+    if (failed !== undefined) return failed !== offset;
     const first = findQueue()?.findFirstOfKey(key);
     if (first !== undefined) return first.offset !== offset;
     if (store.queue.store.summary.chainCount > 0) {
@@ -88,6 +102,29 @@ export class KeyBlockers {
     await this.#search(key, offset);
     this.#remember(key, offset);
     return this.#firstOffsets.get(key)! < offset;
+  }
+
+  /** Returns the active failed jobs that the dispatcher has not placed, within the limits. */
+  async #searchFailed(): Promise<Map<string, number>> {
+    const { store, context, clock, findQueue } = this.#options;
+    const unplaced = store.queue.failed.entries().filter(([offset, failure]) =>
+      hasStarted(failure, clock.wallMs()) &&
+      !isPlaced(findQueue()?.describe(offset)?.state)
+    );
+    const offsets = new Map<string, number>();
+    let sizeBytes = 0;
+    for (const [offset] of unplaced.take(SEARCH_RECORDS_MAX).toArray()) {
+      if (sizeBytes >= SEARCH_BYTES_MAX) break;
+      await context.timeSlicer.yieldIfDue();
+      const found = await readWhenWarm(
+        context,
+        () => readRecord(store, offset),
+      );
+      sizeBytes += found?.sizeBytes ?? 0;
+      const key = found?.record.key && toOrderKey(found.record.key);
+      if (key) offsets.set(key, offset);
+    }
+    return offsets;
   }
 
   /** Returns the first due job of each key in the store, or nothing beyond the limits. */
@@ -150,6 +187,12 @@ export class KeyBlockers {
     this.#firstOffsets.set(key, Math.min(first, offset));
     if (offset === this.#nextOffset) this.#nextOffset += 1;
   }
+}
+
+/** Reports whether the state of a job in the dispatcher implies a place among the jobs of its key. */
+function isPlaced(state: JobState | undefined): boolean {
+  return state !== undefined && state !== "delayed" && state !== "arriving" &&
+    state !== "moving";
 }
 
 /** The states of stored jobs, in the order in which the jobs of one key run. */

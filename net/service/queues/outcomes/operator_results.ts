@@ -191,8 +191,10 @@ export class OperatorResults {
     ]);
     write.ledgerEntries.push(...resultWriter.listEntries(outcome!, job));
     if (outcome!.kind === "retry") {
-      // A blocked job keeps its place in the chain of its key.
       const { attempts, reason, dueMs } = outcome!;
+      // A later timer would put a job that is already due behind others.
+      if (job.dueMs <= dueMs) return;
+      // A blocked job keeps its place in the chain of its key.
       return write.update(job, { ...job, attempts, reason, dueMs });
     }
     write.takeBack(job);

@@ -220,6 +220,7 @@ export class JobStore {
     }
     const job = this.readReturned(request.offset);
     if (isCold(job)) return job;
+    if (job.record.length === 0) return undefined;
     return {
       baseOffset: job.offset,
       count: 1,

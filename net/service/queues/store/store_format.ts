@@ -53,7 +53,7 @@ export const STORED_JOB = struct({
   /** The result of `toOrderKey` for its record. */
   key: optional(text),
   appendTimeMs: varint,
-  /** The encoded record. */
+  /** The encoded record. It is empty if the job has ended, and only guards a chain. */
   record: remainingBytes,
 });
 

@@ -26,8 +26,8 @@ class ModelJob {
   lossCount = 0;
   /** Whether the queue has confirmed a failure or a postponement. */
   hasRetry = false;
-  /** Whether the queue has confirmed a failure, after which the job blocks its key. */
-  hasFailed = false;
+  /** The results of the failed attempts that the queue has confirmed. */
+  confirmedFailures = [];
   /** Whether a client has requested a due time that the queue has not confirmed. */
   isDueTimeUnknown = false;
   /** Whether the operator has asked to make it due. */
@@ -49,6 +49,10 @@ class ModelJob {
 
   constructor({ offset, recordKey, dueMs }) {
     Object.assign(this, { offset, recordKey, firstDueMs: dueMs, dueMs });
+  }
+
+  get hasFailed() {
+    return this.confirmedFailures.length > 0;
   }
 
   get mayBeDead() {
@@ -249,7 +253,6 @@ export class QueueModel {
     if (["retry", "postponed", "released"].includes(outcome)) {
       job.isDueTimeUnknown = job.isReleased;
       job.hasRetry = true;
-      job.hasFailed ||= outcome === "retry";
       job.dueMs = dueMs;
       return;
     }
@@ -262,6 +265,12 @@ export class QueueModel {
       job.requestedEndings.includes("replaced");
     job.ending = isAmended ? "unknown" : outcome;
     job.endedMs = this.#clock.monotonicMs();
+  }
+
+  /** Records that the queue has counted a failure. A worker may send a result twice. */
+  confirmFailure(result) {
+    const job = this.jobs[result.offset];
+    job.confirmedFailures = [...new Set([...job.confirmedFailures, result])];
   }
 
   /** Records that the queue has refused a decision of the operator, because the job has ended. */

@@ -509,7 +509,8 @@ export class QueueSim {
     // A run from before a retry must have no effect.
     const isCurrent = generation === this.#model.jobs[offset].generation;
     if (isCurrent) this.#model.request(offset, result.outcome);
-    return result;
+    const { level } = this.#log.sections.features;
+    return { ...result, outlivesJob: level > LEVEL_WITHOUT_STORE };
   }
 
   #drawResult() {
@@ -523,8 +524,10 @@ export class QueueSim {
   }
 
   /** Records that the queue has committed a result that a worker sent at `sentMs`. */
-  confirm({ offset, generation, outcome, retryAfterMs = 0 }, sentMs) {
+  confirm(result, sentMs) {
+    const { offset, generation, outcome, retryAfterMs = 0 } = result;
     if (generation !== this.#model.jobs[offset].generation) return;
+    if (outcome === "retry") this.#model.confirmFailure(result);
     this.addTrace(`${offset} is confirmed as ${outcome}`);
     this.#check(() =>
       this.#model.confirm(offset, outcome, sentMs + retryAfterMs)

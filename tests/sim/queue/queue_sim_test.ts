@@ -21,12 +21,15 @@ Deno.test("a queue runs every job on time and in the order of its key, despite w
   }
 });
 
-Deno.test("the seeds whose readers have found faults pass", async () => {
+Deno.test("the seeds that have found faults beside a reader pass", async () => {
   const seeds = {
     "a due job that follows a stored one": 30,
     "a failed job that the leader has not read": 46,
     "a failed job that has returned, before the queue is loaded": 90,
     "a guard that has ended and has no record": 107,
+    "a claimed job that fails, and has returned after its guard": 920006,
+    "a follower that is postponed, and then joins its chain again": 930059,
+    "a postponed job that its chain has released": 931035,
   };
   for (const [name, seed] of Object.entries(seeds)) {
     assert.ok((await runQueueSeed(seed)).lookups > 0, name);

@@ -206,6 +206,13 @@ class Round {
       const value = decoder.decode(answer.record.value);
       check(value === formatValue(job), `has the value ${value}`);
     }
+    // Below feature level 15, a success deletes the failures that have no stack.
+    const attemptsMin = before.confirmedFailures
+      .filter(({ outlivesJob }) => outlivesJob || state !== "done").length;
+    check(
+      answer.attempts >= attemptsMin,
+      `has only ${answer.attempts} attempts`,
+    );
     if (state === "done") check(isRequested("done"), "has not succeeded");
     else if (state === "dead") check(job.mayBeDead, "has attempts left");
     else if (state === "canceled") {
@@ -217,7 +224,6 @@ class Round {
     const { job } = before;
     check(before.ending === undefined && state !== "resolved", "has ended");
     check(record !== undefined, "has no record");
-    check(!before.hasFailed || attempts > 0, "has no attempts");
     if (job.generation === 0) {
       const attemptsMax = job.failureCount + job.lossCount;
       check(attempts <= attemptsMax, `has ${attempts} attempts`);
@@ -250,6 +256,7 @@ class Round {
 
 /** Reports whether another job of a job's key was between two attempts during a request. */
 function mustBeBlocked({ job, failedJobs }) {
-  return job.awaitsItsTurn &&
+  // A job that is replaced during a takeover stays first while it may be running.
+  return job.awaitsItsTurn && !job.requestedEndings.includes("replaced") &&
     failedJobs.some((other) => other.blocksKey && other.key === job.key);
 }

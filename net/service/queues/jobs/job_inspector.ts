@@ -228,8 +228,9 @@ export class JobInspector {
         const scanned = this.isWithheld(offset)
           ? { offset }
           : await this.read(offset);
+        const storedDueMs = await this.#readStoredDueTime(offset);
         if (this.isActive(offset)) {
-          return scanned && await this.describeActiveJob(scanned);
+          return scanned && await this.describeActiveJob(scanned, storedDueMs);
         }
       }
       const stored = await this.store.findWaiting(offset, this.#call.signal);
@@ -237,6 +238,18 @@ export class JobInspector {
       if (stored !== undefined) return await this.describeStoredJob(stored);
       if (!this.isActive(offset)) return undefined;
     }
+  }
+
+  /** Returns the due time with which a job has returned from the store, if it has. */
+  async #readStoredDueTime(offset: number): Promise<number | undefined> {
+    const entry = await readWhenWarm(
+      this.context,
+      () =>
+        this.queue.store.returned.has(offset)
+          ? this.store.readReturned(offset)
+          : undefined,
+    );
+    return entry?.dueMs;
   }
 
   /** Returns the job at an offset of the queue's log. Throws `not_found`. */
@@ -660,20 +673,16 @@ export class JobInspector {
     { offset, record, appendTimeMs = 0 }: Partial<ScannedRecord> & {
       offset: number;
     },
+    storedDueMs?: number,
   ): Promise<InspectedJob> {
     const queue = this.#raftGroup.consumers.queues.get(this.queue);
     const live = queue?.describe(offset);
     const failure = this.queue.failed.get(offset);
-    // A job returns from the store only when it is due, which an operator can force.
-    const notBeforeMs = this.getNotBeforeMs(record);
-    const isForced = this.queue.store.returned.has(offset) &&
-      notBeforeMs > this.#raftGroup.clock.wallMs();
-    const headerMs = isForced ? 0 : notBeforeMs;
     const job = {
       offset,
       attempts: 0,
       reason: "",
-      dueMs: headerMs,
+      dueMs: storedDueMs ?? this.getNotBeforeMs(record),
       ...failure,
     };
     const isRunning = live?.state === "running" || live?.state === "settling";

@@ -78,9 +78,8 @@ export class KeyBlockers {
     const state = findQueue()?.describe(offset)?.state;
     if (!key || isPlaced(state)) return state === "blocked";
     // The checks follow the way of a job, so that they find one that moves meanwhile.
-    const failed = (this.#failedOffsets ??= await this.#searchFailed()).get(
-      key,
-    );
+    this.#failedOffsets ??= await this.#searchFailed();
+    const failed = this.#failedOffsets.get(key);
     if (failed !== undefined) return failed !== offset;
     const first = findQueue()?.findFirstOfKey(key);
     if (first !== undefined) return first.offset !== offset;

@@ -11,7 +11,10 @@ import type {
   JobStatus,
   StoreView,
 } from "../../../../core/cluster/queues/job_dispatcher.ts";
-import { isJobActive } from "../../../../core/cluster/queues/queues.ts";
+import {
+  hasStarted,
+  isJobActive,
+} from "../../../../core/cluster/queues/queues.ts";
 import {
   findEarliest,
   type Timer,
@@ -438,8 +441,7 @@ export class JobMover implements StoreView {
     await writer.run(async ({ timeSlicer }) => {
       const isInherited = this.#hasInheritedJobs;
       const unplaced: PlacedJob[] = [];
-      for (const [offset, { isOpen }] of this.#state.returned) {
-        if (!isOpen) continue;
+      for (const offset of this.#listReturnedJobs()) {
         await timeSlicer.yieldIfDue();
         const job = await readWhenWarm(
           { signal },
@@ -454,6 +456,21 @@ export class JobMover implements StoreView {
       this.#unplacedJobs = unplaced.sort((a, b) => b.offset - a.offset);
     });
     this.#isLoaded = true;
+  }
+
+  /** Returns the open jobs that have returned. Failed ones are first, as among the jobs of their keys. */
+  #listReturnedJobs(): number[] {
+    const { clock, writer: { store: { queue } } } = this.#options;
+    const { started = [], other = [] } = Object.groupBy(
+      queue.store.returned.keys().filter((it) => isJobActive(queue, it)),
+      (offset) => {
+        const failure = queue.failed.get(offset);
+        return failure && hasStarted(failure, clock.wallMs())
+          ? "started"
+          : "other";
+      },
+    );
+    return [...started, ...other];
   }
 
   /** Adds a returned job to the dispatcher, unless it has ended. */

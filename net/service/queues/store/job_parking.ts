@@ -177,22 +177,19 @@ export class JobParking {
     const isTimed = waitsForTime(first);
     if (isChanging || (!isTimed && followers.length === 0)) return [];
     // After a claim, a follower that would join the end of the chain can precede its jobs.
-    const wouldReorder = chains.has(first.key!) &&
-      followers.some(({ origin }) => origin !== "chain");
+    const wouldReorder = chains.has(first.key!) && followers.some(needsEntry);
     if (wouldReorder || this.#hasOtherGuard(draft, first)) {
       dispatcher.keepInMemory(first.offset);
       return [];
     }
     if (isTimed) this.#store(draft, first, { ...content, state: "retrying" });
     else this.#copy(draft, first, content);
-    const newIndex = followers.findIndex(({ origin }) => origin !== "chain");
+    const newIndex = followers.findIndex(needsEntry);
     const known = followers.splice(0, newIndex === -1 ? Infinity : newIndex);
-    // Their entries are unchanged since they returned.
     for (const job of known) {
       dispatcher.beginMove(job.offset);
       write.parked.push(job.offset);
-      const attempts = job.storedAttempts;
-      write.countWaiting({ ...job, state: "blocked", attempts });
+      write.countWaiting({ ...job, state: "blocked" });
     }
     chains.prepend(first.key!, first.offset, known);
     this.isCreatingChain = true;
@@ -268,6 +265,15 @@ export class JobParking {
     }
     return contents;
   }
+}
+
+/**
+ * Reports whether a follower needs a new entry. One that its chain has released has one,
+ * unless it has failed or been postponed since, as a job that a worker claims can.
+ */
+function needsEntry(job: JobStatus): boolean {
+  return job.origin !== "chain" || job.attempts !== job.storedAttempts ||
+    waitsForTime(job);
 }
 
 function waitsForTime({ state }: JobStatus): boolean {

@@ -10,7 +10,9 @@
  *
  * The target may have its own records from `copiedEnd` on. A record of the source that it
  * lacks there is _uncopied_, and only a later record of the source explains it. Unless a copy
- * may have appended it, compaction explains no record there that only the target has.
+ * may have appended it, compaction explains no record there that only the target has. If a
+ * killed copy may have, the later record of the source must not have an earlier timestamp,
+ * because it would replace a newer value of a producer.
  */
 import { ProglogError } from "../../../../core/errors.ts";
 import { RecordScan, type Sides } from "./record_scan.ts";
@@ -38,6 +40,10 @@ type Orphan = {
   offset: number;
   isTombstone: boolean;
   isUncopied: boolean;
+  /** The earliest timestamp of a record of the source that can supersede it. */
+  successorMinMs: number;
+  /** Whether the source has a later record of its key with an earlier timestamp. */
+  hasOlderSuccessor: boolean;
 };
 /** The orphans that are not explained yet, by the hash of their key. */
 type Orphans = Map<number, Orphan>;
@@ -83,7 +89,7 @@ async function compareWindow(
   let reason: string | undefined;
   while (reason === undefined) {
     const first = source.offset <= target.offset ? source : target;
-    const { side, offset, record: { hasKey, isTombstone } } = first;
+    const { side, offset, record: { hasKey } } = first;
     totals.nextOffset = Math.min(offset, end);
     if (offset >= end || orphans.size >= ORPHANS_MAX) break;
     totals.latestMs = Math.max(totals.latestMs, first.timeMs);
@@ -94,10 +100,9 @@ async function compareWindow(
       totals.removedCount++;
     } else if (isOrphan && isCompacted && hasKey && !isForeign) {
       totals.removedCount++;
-      const isUncopied = side === "source" && offset >= sides.copiedEnd;
       const key = first.hashKey();
-      if (canSupersede(side, orphans.get(key))) {
-        orphans.set(key, { side, offset, isTombstone, isUncopied });
+      if (supersede(first, orphans.get(key))) {
+        orphans.set(key, toOrphan(first, sides.copiedEnd));
       }
     } else {
       if (orphans.size > 0) orphans.delete(first.hashKey());
@@ -127,6 +132,22 @@ async function compareWindow(
   if (reason !== undefined) throw differ(sides, totals.nextOffset, reason);
 }
 
+/** Returns the current record of a scan as an orphan. */
+function toOrphan(
+  { side, offset, timeMs, record }: RecordScan,
+  copiedEnd: number,
+): Orphan {
+  const isBeyondCopy = offset >= copiedEnd;
+  return {
+    side,
+    offset,
+    isTombstone: record.isTombstone,
+    isUncopied: isBeyondCopy && side === "source",
+    successorMinMs: isBeyondCopy && side === "target" ? timeMs : -Infinity,
+    hasOlderSuccessor: false,
+  };
+}
+
 /** Removes the orphans that a record at or after `from` supersedes (rule 2). */
 async function dropSuperseded(
   sides: Sides,
@@ -140,19 +161,29 @@ async function dropSuperseded(
       if (!scan.step()) await scan.load();
       if (scan.offset === Infinity) break;
       const key = scan.hashKey();
-      if (canSupersede(side, orphans.get(key))) orphans.delete(key);
+      if (supersede(scan, orphans.get(key))) orphans.delete(key);
     }
   }
 }
 
-/** Reports whether a later record of one side can explain an orphan of its key. */
-function canSupersede(side: Side, orphan: Orphan | undefined): boolean {
-  return side === "source" || !orphan?.isUncopied;
+/**
+ * Reports whether the current record of a scan explains an earlier orphan of its key. It
+ * marks the orphan if the record is too old for that.
+ */
+function supersede(
+  { side, timeMs }: RecordScan,
+  orphan: Orphan | undefined,
+): boolean {
+  if (orphan === undefined) return true;
+  if (side === "target") return !orphan.isUncopied;
+  orphan.hasOlderSuccessor = timeMs < orphan.successorMinMs;
+  return !orphan.hasOlderSuccessor;
 }
 
 /**
- * Throws if an orphan is a difference: an uncopied record, a value that compaction has
- * not removed since, or a tombstone that breaks rule 3. It reads both sides up to `end`.
+ * Throws if an orphan is a difference: an uncopied record, one with an older successor, a
+ * value that compaction has not removed since, or a tombstone that breaks rule 3. It reads
+ * both sides up to `end`.
  */
 async function checkOrphans(
   sides: Sides,
@@ -160,10 +191,11 @@ async function checkOrphans(
   end: number,
 ): Promise<void> {
   if (orphans.size === 0) return;
-  const uncopiedOffset = orphans.values().filter((it) => it.isUncopied)
-    .reduce((min, { offset }) => Math.min(min, offset), Infinity);
-  if (uncopiedOffset < Infinity) {
-    throw differ(sides, uncopiedOffset, "only the source has a record");
+  const [own] = orphans.values()
+    .filter((it) => it.isUncopied || it.hasOlderSuccessor).toArray()
+    .sort((a, b) => a.offset - b.offset);
+  if (own !== undefined) {
+    throw differ(sides, own.offset, `only the ${own.side} has a record`);
   }
   const from = sides.ends.startOffset;
   const { nextOffset: targetEnd } = sides.info.partitions[sides.partition]!;

@@ -13,6 +13,8 @@ const REQUEST_BYTES_MAX = 2 * 1024 * 1024;
 export interface BatchImport {
   readonly log: string;
   readonly expectLogId: number;
+  /** Whether the import is a `conflict` unless the log's retention is paused. */
+  readonly expectPause?: boolean;
   readonly fromOffset: number;
   readonly nextOffset: number;
   readonly batches: readonly Uint8Array[];
@@ -24,9 +26,10 @@ export interface BatchImport {
  */
 export async function importBatches(
   send: (request: Uint8Array) => Promise<Uint8Array>,
-  { log, expectLogId, fromOffset, nextOffset, batches }: BatchImport,
+  range: BatchImport,
   requestBytesMax = REQUEST_BYTES_MAX,
 ): Promise<void> {
+  const { log, expectLogId, fromOffset, nextOffset, batches } = range;
   let from = fromOffset;
   let first = 0;
   let sizeBytes = 0;
@@ -37,6 +40,7 @@ export async function importBatches(
     const kafkaImport = {
       batches: concatBytes(batches.slice(first, index)),
       nextOffset: Math.min(nextBaseOffset, nextOffset),
+      expectPause: range.expectPause ?? false,
     };
     while (from < kafkaImport.nextOffset) {
       const fields = { log, expectLogId, expectNextOffset: from, kafkaImport };
@@ -47,13 +51,9 @@ export async function importBatches(
       } catch (error) {
         const canSplit = index - first > 1;
         if (!canSplit || !isProglogError(error, "too_large")) throw error;
-        const rest = {
-          fromOffset: from,
-          nextOffset,
-          batches: batches.slice(first),
-        };
+        const rest = { fromOffset: from, batches: batches.slice(first) };
         const halfBytes = kafkaImport.batches.length / 2;
-        return importBatches(send, { log, expectLogId, ...rest }, halfBytes);
+        return importBatches(send, { ...range, ...rest }, halfBytes);
       }
     }
     first = index;

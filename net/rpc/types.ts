@@ -57,7 +57,9 @@ export interface ProduceRequest {
    */
   readonly offsetDeltas?: readonly number[] | undefined;
   /** The concatenated Kafka batches to import, and the log's end after them. */
-  readonly kafkaImport?: Readonly<{ batches: Uint8Array; nextOffset: number }>;
+  readonly kafkaImport?: Readonly<
+    { batches: Uint8Array; nextOffset: number; expectPause?: boolean }
+  >;
   /** The gRPC message that the request came from, which a follower forwards as it is. */
   readonly encoded?: Uint8Array;
 }

@@ -3,11 +3,14 @@
  * consecutive offsets expects the end of the previous one, so a failure leaves a prefix.
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import type { Logs } from "../../../core/cluster/logs/logs.ts";
+import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
 import {
   isProglogError,
   outcomeOf,
   ProglogError,
 } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { APPEND_RUNS_MAX, PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import { EMPTY_RECORD } from "../../../core/pack/abort_marker.ts";
 import type { Trace } from "../../../core/trace.ts";
@@ -43,7 +46,8 @@ export async function importBatches(
   dispatcher: Dispatcher,
   request: Import,
 ): Promise<ProduceResponse> {
-  const { call, target, trace, records, expectNextOffset: from } = request;
+  const { call, target, trace, records, kafkaImport } = request;
+  const from = request.expectNextOffset;
   const { guard, replica } = dispatcher.node.raftGroup;
   const logId = getLogId(target);
   // An import can make records expire, so it needs the permission of a trim.
@@ -57,6 +61,7 @@ export async function importBatches(
   try {
     for await (const runs of decodeRuns(dispatcher, request, from)) {
       if (call.isClosed) throw cancelledError();
+      if (kafkaImport!.expectPause) checkPause(replica.logs, logId);
       const append = { logId, records, isSparseCopy: true };
       const error = admitAppend(replica, append);
       if (error !== undefined) throw error;
@@ -73,6 +78,13 @@ export async function importBatches(
     if (end === from || !isNotDone) throw error;
   }
   return { offset: end, count: 0 };
+}
+
+/** Throws `conflict` unless the retention of a log is paused. */
+function checkPause(logs: Pick<Logs, "settings">, logId: LogId): void {
+  if (isRetentionPaused(logs, logId)) return;
+  const message = "Cannot import: the retention of the log is not paused";
+  throw new ProglogError("conflict", message);
 }
 
 /** Yields the proposals of an import in groups of bounded size. */

@@ -8,8 +8,8 @@
  *   moved       The target has all of the source, and other records after them.
  *
  * 1. Only the state "copying" changes records, so nothing follows a foreign record.
- * 2. An append starts at `nextOffset`, and is conditional on the log's ID and end. It
- *    is therefore safe to repeat, and to run beside another copy.
+ * 2. An append starts at `nextOffset`, and is conditional on the log's ID, its end and the
+ *    pause of its retention. It is therefore safe to repeat, and to run beside another copy.
  * 3. The offsets that the source has deleted before they were copied become a gap, but
  *    only through `skipDeleted`, after its caller has checked the target's readers.
  */
@@ -255,7 +255,12 @@ export class PartitionCopy {
     assert(fromOffset === this.nextOffset, "an append is not at the position");
     const { name: log, id: expectLogId } = this.log;
     try {
-      await target.importBatches({ ...range, log, expectLogId });
+      await target.importBatches({
+        ...range,
+        log,
+        expectLogId,
+        expectPause: true,
+      });
       this.nextOffset = nextOffset;
       this.error = undefined;
     } catch (error) {

@@ -1,0 +1,69 @@
+/** Tests a copy that follows a killed run, or that runs beside another. */
+import assert from "node:assert/strict";
+import { record, storedBatch } from "../../../../support/kafka_source.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
+
+/** Returns a batch with one value of the key "k". */
+function keyed(offset: number, timeMs = record(offset).timeMs) {
+  return storedBatch([{ ...record(offset, "k", `v${offset}`), timeMs }]);
+}
+
+Deno.test("ClusterCopy and another run", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client, source, start, advance, run, ends, pauseOf } = createFixture(
+    cluster,
+  );
+  /** Copies a compacted topic with a run that never ends, and returns the run and the source. */
+  const startCompacted = async (name: string) => {
+    const [partition] = source.add(name, [keyed(0)]);
+    source.configs.set(name, { "cleanup.policy": "compact" });
+    const copy = await start(name);
+    await advance(copy);
+    await copy.forEachTopic((topic) => topic.markSwitched());
+    return { copy, partition };
+  };
+
+  await t.step(
+    "does not overwrite the target with an older value",
+    async () => {
+      const writes = { value: { value: "own" }, deletion: { tombstone: true } };
+      for (const [name, fields] of Object.entries(writes)) {
+        const { partition } = await startCompacted(name);
+        await client.produce([{ key: "k", ...fields }], { log: name });
+        partition.batches.push(keyed(5));
+        assert.match(
+          await run(name),
+          /^blocked\n.*offset 1: only the target has a record/,
+        );
+        assert.equal(await ends(name), "0-2");
+      }
+    },
+  );
+
+  await t.step(
+    "resumes after records that the source has compacted",
+    async () => {
+      const { copy, partition } = await startCompacted("resumed");
+      partition.batches.push(keyed(1));
+      await advance(copy);
+      partition.batches.splice(1, 1, keyed(5));
+      assert.match(await run("resumed"), /^can_switch/);
+      assert.equal(await ends("resumed"), "0-6");
+    },
+  );
+
+  await t.step("appends nothing after a release of the retention", async () => {
+    const [partition] = source.add("released", batches(0, 2));
+    const copy = await start("released");
+    await advance(copy);
+    await run("released", "release");
+    assert.equal(await pauseOf("released"), undefined);
+    partition.batches.push(...batches(2, 4));
+    await copy.transfer(() => true);
+    assert.equal(await ends("released"), "0-2");
+    await advance(copy);
+    assert.equal(await ends("released"), "0-4");
+    assert.equal(await pauseOf("released"), "unchecked");
+  });
+});

@@ -47,6 +47,16 @@ export const JOB_STORE_MUTANTS: readonly Mutant[] = [
       replace: "true",
     },
   ),
+  mutant("read_failed_jobs_in_the_order_of_offsets", SIMULATOR, {
+    file: `${QUEUES}/dispatch/job_scanner.ts`,
+    find: "(isByKey ? [...failed.keys()] : [])",
+    replace: "[]",
+  }),
+  mutant("reuse_the_entry_of_a_postponed_follower", CHAINS_TEST, {
+    file: `${QUEUES}/store/job_parking.ts`,
+    find: "job.storedAttempts ||\n    waitsForTime(job);",
+    replace: "job.storedAttempts;",
+  }),
   mutant("forget_a_guard_without_advancing_its_chain", CLEANUP_TEST, {
     file: CLEANUP,
     find: "if (isGuard && !await",

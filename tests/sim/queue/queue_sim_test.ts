@@ -28,7 +28,6 @@ Deno.test("the seeds that have found faults beside a reader pass", async () => {
     "a failed job that has returned, before the queue is loaded": 90,
     "a guard that has ended and has no record": 107,
     "a claimed job that fails, and has returned after its guard": 920006,
-    "a follower that is postponed, and then joins its chain again": 930059,
     "a postponed job that its chain has released": 931035,
   };
   for (const [name, seed] of Object.entries(seeds)) {

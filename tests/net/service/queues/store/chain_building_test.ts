@@ -194,3 +194,36 @@ testQueue(
     assert.equal(countJobs({ ...f, state: f.state, nowMs: 0 }).failed, 3);
   },
 );
+
+for (const outcome of ["retry", "postponed"]) {
+  testQueue(
+    `claimed jobs of one key keep the outcome ${outcome} when they are parked again`,
+    async (f) => {
+      const first = await f.join("a", { capacity: 3 });
+      await f.add(3, { key: "k" });
+      await f.time.until(() => first.jobs.length === 3);
+      const [stored, ...holding] = first.jobs;
+      await f.settle("a", [stored], "retry", { retryAfterMs: DAY_MS });
+      await f.time.until(() => countWaiting(f) === 1);
+      await setKeyOrder(f, true);
+      const other = await f.join("b");
+      await f.time.until(() => countWaiting(f) === 3);
+      await other.leave("done");
+      const again = await f.join("a", { capacity: 3, holding });
+      const cancellation = { offset: 0, outcome: "done", isCanceled: true };
+      await f.time.settled(f.queue.applyOperatorResults([cancellation]));
+      await f.time.run(MOVE_MS);
+      // The last claim is first in the key. Its follower waits longer.
+      await f.settle("a", [holding[0]], outcome, { retryAfterMs: 2 * DAY_MS });
+      await f.settle("a", [holding[1]], outcome, { retryAfterMs: DAY_MS });
+      await f.time.until(() => countWaiting(f) === 2);
+      await skip(f, DAY_MS);
+      assert.deepEqual(await drain(f, again), [2]);
+      await skip(f, DAY_MS);
+      const attempts = again.jobs.map(({ attempt }) => attempt);
+      assert.deepEqual(attempts, [outcome === "retry" ? 2 : 1]);
+      assert.deepEqual(await drain(f, again), [1]);
+      assertStoreIsEmpty(f);
+    },
+  );
+}

@@ -248,7 +248,12 @@ function translateListeners(variables: Variables, hostName: string): Settings {
   const { origin } = variables.get(key)!;
   const bound = parseListeners(variables, key);
   const advertised = parseListeners(variables, "ADVERTISED_LISTENERS");
-  if (bound.size === 0) variables.reject(key, "has no listener for clients");
+  if (bound.size === 0) {
+    variables.reject(
+      key,
+      "has no listener for clients. If this service is only a controller, remove it, because the broker needs none",
+    );
+  }
   for (const name of advertised.keys()) {
     if (bound.has(name)) continue;
     variables.reject(

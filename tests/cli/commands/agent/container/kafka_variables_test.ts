@@ -204,9 +204,10 @@ Deno.test("translateKafkaVariables() rejects the last variable of each case, wit
       `${PLAIN} ZOOKEEPER_CONNECT=a:2181 BROKER_ID=2`,
       `${PLAIN} BROKER_ID=1 OFFSETS_TOPIC_REPLICATION_FACTOR=3`,
     ],
-    "has no listener for clients": [
-      "PROCESS_ROLES=controller LISTENERS=CONTROLLER://:9093",
-    ],
+    "has no listener for clients. If this service is only a controller, remove it":
+      [
+        "PROCESS_ROLES=controller LISTENERS=CONTROLLER://:9093",
+      ],
     "lacks the advertised B": [`ADVERTISED_LISTENERS=B://a:1 ${PLAIN}`],
     "has no protocol for A": [
       "LISTENERS=A://:1 LISTENER_SECURITY_PROTOCOL_MAP=B:PLAINTEXT",

@@ -74,7 +74,7 @@ testAgent(
       [RESET, "by_duration:-PT1H", /latest, earliest or by_duration/],
       [RESET, "by_duration:PT", /latest, earliest or by_duration/],
       ["createdBy", "x", /Unknown group configuration/],
-      ["errors.deadletterqueue.topic.name", "dlq", /TOPIC\.dead/],
+      ["errors.deadletterqueue.topic.name", "dlq", /stay in their partition/],
       ["streams.num.standby.replicas", "1", /streams group protocol/],
     ];
     for (const [name, value, reason] of rows) {

@@ -114,7 +114,7 @@ async function compareWindow(
         totals.targetCount++;
         totals.targetChecksum = (totals.targetChecksum + target.hash()) >>> 0;
       }
-      if (isOrphan) reason = `only the ${side} has a record`;
+      if (isOrphan) reason = formatOrphan(side);
       else if (totals.sourceChecksum !== totals.targetChecksum) {
         reason = "the records are not equal";
       }
@@ -129,7 +129,10 @@ async function compareWindow(
     totals.expiredOffset = Math.max(totals.expiredOffset, offset);
   }
   Object.assign(row, totals);
-  if (reason !== undefined) throw differ(sides, totals.nextOffset, reason);
+  if (reason === undefined) return;
+  const { nextOffset: offset } = totals;
+  const isGap = reason === formatOrphan("source") && offset < sides.copiedEnd;
+  throw differ(sides, offset, reason, isGap ? "gap" : "unknown");
 }
 
 /** Returns the current record of a scan as an orphan. */
@@ -195,7 +198,7 @@ async function checkOrphans(
     .filter((it) => it.isUncopied || it.hasOlderSuccessor).toArray()
     .sort((a, b) => a.offset - b.offset);
   if (own !== undefined) {
-    throw differ(sides, own.offset, `only the ${own.side} has a record`);
+    throw differ(sides, own.offset, formatOrphan(own.side));
   }
   const from = sides.ends.startOffset;
   const { nextOffset: targetEnd } = sides.info.partitions[sides.partition]!;
@@ -218,7 +221,7 @@ async function checkOrphans(
     }
   }
   if (first === undefined) return;
-  const reason = `only the ${first.side} has a record that is not superseded`;
+  const reason = `${formatOrphan(first.side)} that is not superseded`;
   const cause =
     "Compaction may have removed its tombstone on the other side, after delete.retention.ms";
   throw differ(sides, first.offset, `${reason}. ${cause}`, "compaction");
@@ -231,11 +234,15 @@ function getExpiredMs(configs: Readonly<Record<string, string>>): number {
   return ageMs >= 0 ? Date.now() - ageMs + CLOCK_SKEW_MS : -Infinity;
 }
 
+function formatOrphan(side: Side): string {
+  return `only the ${side} has a record`;
+}
+
 function differ(
   { topic, partition }: Sides,
   offset: number,
   reason: string,
-  cause: "compaction" | "unknown" = "unknown",
+  cause: "compaction" | "gap" | "unknown" = "unknown",
 ): ProglogError {
   const message =
     `${topic}/${partition} differs at offset ${offset}: ${reason}`;

@@ -41,6 +41,7 @@ import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
 import { StateOwners } from "./state_owners.ts";
 import {
   formatNewerState,
+  formatOlderState,
   KEEP_STREAMS,
   STREAMS_DIVERGED,
 } from "./topic_messages.ts";
@@ -208,6 +209,9 @@ async function copyPlanned(
     if (await otherTopics.isIrreplaceable(group).catch(ignoreDenial)) {
       result.irreplaceable.add(group.name);
     }
+    const older = await otherTopics.listOlderState(group).catch(ignoreDenial);
+    const message = formatOlderState(older ?? []);
+    addProblem(result, { name: group.name, message, isBlocking: true });
   }
   const groups = planned.filter((group) => group.planned.length > 0);
   const outcomes = await importGroups(clusters, groups, { isDryRun });

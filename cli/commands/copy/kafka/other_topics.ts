@@ -5,6 +5,7 @@
  */
 import { isProglogError } from "../../../../core/errors.ts";
 import type { GroupInfo, LogInfo } from "../../../../net/client/mod.ts";
+import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type {
   ClusterMetadata,
@@ -122,6 +123,30 @@ export class OtherTopics {
     return written.filter((topic) =>
       all.get(topic)!.every(({ appendedMs = 0 }) => appendedMs < copiedMs)
     );
+  }
+
+  /**
+   * Returns the changelogs that were copied after an application had passed the source's
+   * offsets on the target. That is so if only its internal topics were deleted and copied again.
+   */
+  async listOlderState(
+    { name, offsets }: Pick<SourceGroup, "name" | "offsets">,
+  ): Promise<string[]> {
+    const all = await this.#listLogs();
+    let passedMs = Infinity;
+    for (const { topic, partition, offset } of offsets) {
+      const log = all.get(topic)?.[partition];
+      if (log === undefined || this.#owners.isStateOf(name, topic)) continue;
+      const cursors = this.#clusters.target.cursors.list({ log: log.name });
+      for await (const { cursor, nextOffset, committedMs } of cursors) {
+        if (cursor !== toCursorName(name) || nextOffset <= offset) continue;
+        passedMs = Math.min(passedMs, committedMs ?? Infinity);
+      }
+    }
+    return [...all].filter(([topic, [log]]) =>
+      topic.endsWith("-changelog") && this.#owners.isStateOf(name, topic) &&
+      readLabels(log!).sourceId !== "" && (log!.createdMs ?? 0) > passedMs
+    ).map(([topic]) => topic);
   }
 
   /** Reports whether a copied topic has records beyond those of the source. */

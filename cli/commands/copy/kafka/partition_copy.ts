@@ -192,7 +192,9 @@ export class PartitionCopy {
     if (error.code !== "conflict" || error.details["cause"] === "compaction") {
       return this.fail(error);
     }
-    const cause = "the target was written to, or the source was truncated";
+    const cause = error.details["cause"] === "gap"
+      ? "the source has restored records that it had deleted, as after a crash, or a cluster was trimmed or truncated"
+      : "the target was written to, or the source was truncated";
     this.#diverge(
       `${cause}. ${error.message}`,
       Number(error.details["offset"]),

@@ -73,7 +73,7 @@ export function judge(
   const hasDeleted = copy.partitions.some(({ deleted }) =>
     deleted.endOffset > deleted.fromOffset
   );
-  const exception = hasDeleted ? ", except those that it has deleted" : "";
+  const exception = hasDeleted ? ", except those before its own start" : "";
   const text =
     `Producers can switch: the target has all records of ${scope}${exception}`;
   return { event: "can_switch", text, pendingTopics };
@@ -231,7 +231,11 @@ function describeRetention({ topics }: ClusterCopy): string {
     .filter(({ partitions }) => partitions.some((it) => it.labels.pause === ""))
     .map(({ name }) => name);
   if (running.length > 0) {
-    return `; meanwhile, retention runs on the target in ${
+    const isPartial = copied.some(({ name, partitions }) =>
+      running.includes(name) && partitions.some((it) => it.labels.pause !== "")
+    );
+    const extent = isPartial ? "some partitions of " : "";
+    return `; meanwhile, retention runs on the target in ${extent}${
       formatTopics(running)
     }`;
   }
@@ -283,8 +287,15 @@ function formatProblem(equals: readonly Problem[]): string {
   const { kind, name, message, isBlocking } = equals[0]!;
   const names = formatNames(equals.map(({ name }) => name), equals.length);
   const subject = `${kind === "setting" ? "topic" : kind} ${names}`.trim();
-  const text = message.replace(/\bTOPIC\b/g, equals[1] ? "TOPIC" : name);
+  const text = equals[1] ? message : insertTopic(message, name);
   return `${isBlocking ? "Problem" : "Note"}: ${subject}: ${text}`;
+}
+
+/** Replaces the word TOPIC in a message. As an argument, a name must not pass for an option. */
+function insertTopic(message: string, name: string): string {
+  const argument = name.startsWith("-") ? `-- ${name}` : name;
+  return message.replace(/(?<=`proglog topics \w+ )TOPIC\b/g, argument)
+    .replace(/\bTOPIC\b/g, name);
 }
 
 function formatKnownSize(bytes: number | null): string {

@@ -37,11 +37,11 @@ export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
-  "Its retention stays paused, because it would delete records at once or sooner than the source, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+  "stays paused, because it would delete records at once or sooner than the source, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
 const READER_AT_RISK =
-  "Its retention runs, and a group is so far behind that unread records or tombstones could expire. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
+  "A group is so far behind that unread records or tombstones could expire, in a partition whose retention runs. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const DELETES_SOONER =
-  "Its retention runs, and deletes records that the source keeps";
+  "Where its retention runs, it deletes records that the source keeps";
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
 
@@ -79,6 +79,15 @@ export function formatNewerState(
   if (topics.length === 0) return undefined;
   const names = formatNames(topics, topics.length);
   return `It is a Kafka Streams application that has written state to ${names} on the target, but its offsets there are those of the source, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
+}
+
+/** Returns the problem of an application whose state in some topics is older than its offsets. */
+export function formatOlderState(
+  topics: readonly string[],
+): string | undefined {
+  if (topics.length === 0) return undefined;
+  const names = formatNames(topics, topics.length);
+  return `It is a Kafka Streams application that has processed input on the target, but its state in ${names} was copied afterward, and so lacks that input. To correct that, ${RESET_STREAMS}`;
 }
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */
@@ -134,7 +143,7 @@ export function listNotices(
       `It grows from ${topic.grownFromCount} to ${partitions.length} partitions, as on the source, which changes the partitions of keys for producers on the target`,
     );
   }
-  if (staysPaused) notices.push(STAYS_PAUSED);
+  if (staysPaused) notices.push(describePause(partitions));
   if (topic.hasUnprotectedReader) notices.push(READER_AT_RISK);
   if (phase !== "switched") return notices;
   const keepsRecords = partitions.some(({ log, ends }) =>
@@ -149,4 +158,16 @@ export function listNotices(
     );
   }
   return notices;
+}
+
+/** Returns the notice of a topic whose retention stays paused, in all or some partitions. */
+function describePause(partitions: readonly PartitionCopy[]): string {
+  const paused = partitions.filter(({ labels }) => labels.pause !== "")
+    .map(({ partition }) => `${partition}`);
+  if (paused.length === partitions.length) {
+    return `Its retention ${STAYS_PAUSED}`;
+  }
+  const noun = paused.length === 1 ? "partition" : "partitions";
+  const names = formatNames(paused, paused.length);
+  return `Its retention runs, except in ${noun} ${names}. There it ${STAYS_PAUSED}`;
 }

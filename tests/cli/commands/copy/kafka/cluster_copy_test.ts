@@ -257,7 +257,7 @@ Deno.test("ClusterCopy", async (t) => {
       offsets.set("purged/0", 5);
       const copy = await start("purged");
       assert.equal(await advance(copy), "can_switch");
-      assert.match(judge(copy).text, /except those that it has deleted$/);
+      assert.match(judge(copy).text, /except those before its own start$/);
     },
   );
 
@@ -401,7 +401,7 @@ Deno.test("ClusterCopy", async (t) => {
       await copy.forEachTopic((topic) => topic.finish("release"));
       assert.match(
         copy.listFindings().problems[0].message,
-        /Its retention runs/,
+        /A group is so far behind/,
       );
       source.groups.delete("sized");
     },
@@ -470,7 +470,7 @@ Deno.test("ClusterCopy", async (t) => {
       copy.options.follow = false;
       assert.match(
         await advance(copy),
-        /retention runs, and deletes records that the source keeps/,
+        /retention runs, it deletes records that the source keeps/,
       );
     },
   );

@@ -1,5 +1,6 @@
-/** Tests a copy that follows a killed run, or that runs beside another. */
+/** Tests a copy that follows another run, which may be killed, or that runs beside one. */
 import assert from "node:assert/strict";
+import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
@@ -66,4 +67,52 @@ Deno.test("ClusterCopy and another run", async (t) => {
     assert.equal(await ends("released"), "0-4");
     assert.equal(await pauseOf("released"), "unchecked");
   });
+
+  await t.step(
+    "names the partitions whose retention stays paused",
+    async () => {
+      const partitions = source.add("grown", batches(0, 2));
+      source.configs.set("grown", { "retention.ms": "9000000000000" });
+      await run("grown", "release");
+      await client.produce(["own"], { log: "grown" });
+      source.configs.delete("grown");
+      partitions.push(...source.add("added", batches(0, 2)));
+      await run("grown", "release");
+      assert.deepEqual([await pauseOf("grown"), await pauseOf("grown/1")], [
+        undefined,
+        "confirmed",
+      ]);
+      assert.match(
+        await run("grown"),
+        /grown: Its retention runs, except in partition 1\. There it stays paused/,
+      );
+    },
+  );
+
+  await t.step("names a source that has restored deleted records", async () => {
+    const [partition] = source.add("restored", batches(0, 2));
+    await run("restored");
+    partition.batches.push(...batches(2, 6));
+    partition.startOffset = 4;
+    await run("restored");
+    partition.startOffset = 0;
+    await run("restored");
+    assert.match(
+      await run("restored"),
+      /^blocked\n.*restored records that it had deleted.*only the source has/,
+    );
+  });
+
+  await t.step(
+    "prints a remedy for a name that starts with a dash",
+    async () => {
+      source.add("-dash", batches(0, 2));
+      await client.topics.create("-dash", { partitionCount: 2 });
+      const copy = await start("-dash");
+      await advance(copy);
+      const lines = [];
+      new Reporter(copy, (_, text) => lines.push(...text)).printVerdict();
+      assert.match(lines.join("\n"), /`proglog topics delete -- -dash`/);
+    },
+  );
 });

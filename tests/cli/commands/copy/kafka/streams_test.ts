@@ -295,6 +295,37 @@ Deno.test("a copy of Streams applications", async (t) => {
     );
   }
 
+  await t.step(
+    "blocks an application whose state is older than its offsets",
+    async () => {
+      source.add("half-input", batches(0, 6));
+      source.add("half-s-changelog", batches(0, 2));
+      source.groups.set("half", new Map([["half-input/0", 2]]));
+      await run("half-*", "release");
+      const member = new GroupClient(kafka, "half");
+      const claim = await member.join("half-input");
+      await member.commit("half-input", 6, claim);
+      await member.leave(claim);
+      assert.match(
+        await run("half-*"),
+        /^can_switch/,
+        "input without an effect",
+      );
+      await write("half-s-changelog");
+      await client.topics.delete("half-s-changelog");
+      for (const selection of ["half-*", "half-s-changelog", "half-input"]) {
+        assert.match(
+          await run(selection),
+          /^blocked\n.*its state in half-s-changelog was copied afterward/s,
+          selection,
+        );
+      }
+      await client.groups.reset("half", { topics: ["half-input"], offset: 2 });
+      assert.match(await run("half-*"), /^can_switch/);
+      source.groups.delete("half");
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

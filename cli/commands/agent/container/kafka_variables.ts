@@ -281,6 +281,12 @@ function translateListeners(variables: Variables, hostName: string): Settings {
 function parseListeners(variables: Variables, key: string): Listeners {
   const listeners: Listeners = new Map();
   for (const text of variables.use(key)) {
+    if (text.includes("_{")) {
+      variables.reject(
+        key,
+        "has a placeholder such as _{HOSTNAME_COMMAND}, but the image runs no such command. Replace it with its value",
+      );
+    }
     const [, name = "", host = "", port = ""] =
       /^([\w-]+):\/\/(\[.+\]|[\w.-]*):(\d+)$/.exec(text) ??
         variables.reject(key, "must be a list of NAME://HOST:PORT");

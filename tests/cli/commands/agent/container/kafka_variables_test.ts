@@ -208,6 +208,9 @@ Deno.test("translateKafkaVariables() rejects the last variable of each case, wit
       [
         "PROCESS_ROLES=controller LISTENERS=CONTROLLER://:9093",
       ],
+    "has a placeholder": [
+      `${PLAIN} ADVERTISED_LISTENERS=PLAINTEXT://_{HOSTNAME_COMMAND}:9092`,
+    ],
     "lacks the advertised B": [`ADVERTISED_LISTENERS=B://a:1 ${PLAIN}`],
     "has no protocol for A": [
       "LISTENERS=A://:1 LISTENER_SECURITY_PROTOCOL_MAP=B:PLAINTEXT",

@@ -44,6 +44,7 @@ export async function pauseLeader(
   untilProgress: ProgressWait,
 ): Promise<void> {
   const leader = await nodes.leader();
+  const { term } = (await nodes.logStatus(leader))!.raft;
   nodes.agent(leader).kill("SIGSTOP");
   try {
     await nodes.leader(nodes.others(leader));
@@ -51,7 +52,7 @@ export async function pauseLeader(
     nodes.agent(leader).kill("SIGCONT");
   }
   await untilProgress(`the pause of ${leader}`);
-  await nodes.untilFollows(leader, nodes.others(leader));
+  await untilLaterLeader(nodes, leader, term);
 }
 
 /** Cuts the leader off from its peers, but not from clients, until they have resumed. */
@@ -61,11 +62,24 @@ export async function cutOffLeader(
   untilProgress: ProgressWait,
 ): Promise<void> {
   const leader = await nodes.leader();
+  const { term } = (await nodes.logStatus(leader))!.raft;
   for (const other of nodes.others(leader)) network.cut(leader, other);
   await nodes.leader(nodes.others(leader));
   await untilProgress(`the isolation of ${leader}`);
   network.heal();
-  await nodes.untilFollows(leader, nodes.others(leader));
+  await untilLaterLeader(nodes, leader, term);
+}
+
+/** Waits until a node knows the leader of a later term. Another election may have made it the leader again. */
+function untilLaterLeader(
+  nodes: Cluster,
+  name: string,
+  term: number,
+): Promise<void> {
+  return until(`${name} knows a leader after term ${term}`, async () => {
+    const raft = (await nodes.logStatus(name))?.raft;
+    return raft?.term > term && Boolean(raft.leader_name);
+  });
 }
 
 /**

@@ -11,6 +11,7 @@
  *    copied, so that no offset that is valid there becomes invalid here.
  * 3. A compacted partition is verified again from its start if a tombstone may have
  *    expired before it was copied.
+ * 4. Retention resumes only after all groups are copied, because one of them may be far behind.
  */
 import type { ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
@@ -261,6 +262,8 @@ export class ClusterCopy {
       !this.#partitionsWithGroups.has(partition)
     );
     if (lacksGroups) await this.#copyGroups();
+    const retention = this.#hasAllGroups ? "release" : "keep";
+    await this.forEachTopic((topic) => topic.recordMove(retention));
   }
 
   /** Runs a step for each open topic. A failure concerns only that topic. */
@@ -331,6 +334,13 @@ export class ClusterCopy {
     }
   }
 
+  /** Whether the last copy of the groups has given each of them its position on the target. */
+  get #hasAllGroups(): boolean {
+    const { outages, problems } = this.groups;
+    return outages.length === 0 &&
+      !problems.some(({ isBlocking }) => isBlocking);
+  }
+
   #isSelected(name: string): boolean {
     return this.#selected.test(name) && !this.#excluded.test(name);
   }
@@ -350,10 +360,7 @@ export class ClusterCopy {
       for (const partition of checked) {
         this.#partitionsWithGroups.add(partition);
       }
-      const { outages, problems } = this.groups;
-      const isComplete = outages.length === 0 &&
-        !problems.some(({ isBlocking }) => isBlocking);
-      if (isComplete && !isDryRun) {
+      if (this.#hasAllGroups && !isDryRun) {
         await this.forEachTopic((topic) => topic.trim(starts));
       }
     };

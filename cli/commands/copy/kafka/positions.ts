@@ -32,6 +32,9 @@ export interface SourcePositions {
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 8;
+/** A run that ends would resume retention while the groups have no positions. */
+const COPY_AND_RESET =
+  "Copy again with `--follow`, which keeps retention paused. When it has caught up, and before you end it";
 const NEW_CURSORS =
   ". Its cursors and queues are created again by their consumers, which must start at the earliest offset";
 
@@ -143,12 +146,12 @@ export function formatPositions(readers: readonly Position[]): string {
     }`;
   if (groups.length === 0) return advice;
   if (groups.length > COMMANDS_MAX) {
-    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. After the copy, restore the offsets with \`proglog groups reset\`, but not beyond ${
+    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. ${COPY_AND_RESET}, restore the offsets with \`proglog groups reset\`, but not beyond ${
       formatLimits(groups)
     }`;
   }
   const commands = groups.map(formatReset).join(" and ");
-  return `${advice}. After the copy, no group may be beyond the offsets that are known to be equal, so run ${commands}`;
+  return `${advice}. No group may be beyond the offsets that are known to be equal. ${COPY_AND_RESET}, run ${commands}`;
 }
 
 /** Formats the limit of each partition, as in "5 in partitions 0, 2; 7 in partition 1". */

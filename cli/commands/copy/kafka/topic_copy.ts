@@ -315,9 +315,13 @@ export class TopicCopy {
       ({ isOvertaken }) => isOvertaken,
       (partition) => partition.skipDeleted(target),
     );
+  }
+
+  /** Stores the positions of a topic that has moved. With "release", its retention resumes. */
+  async recordMove(retention: "release" | "keep"): Promise<void> {
     if (this.phase !== "moved") return;
     this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
-    await this.#storePositions("release", { isLast: false });
+    await this.#storePositions(retention, { isLast: false });
   }
 
   /** Deletes the records before the start that each partition has in `starts`, if it may. */

@@ -1,6 +1,12 @@
 /** Tests a copy that follows another run, which may be killed, or that runs beside one. */
 import assert from "node:assert/strict";
 import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
+import { DAY_MS } from "../../../../../core/timing/time.ts";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import {
+  KAFKA_LOOPBACK,
+  KafkaClient,
+} from "../../../../support/kafka_client.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
@@ -11,7 +17,9 @@ function keyed(offset: number, timeMs = record(offset).timeMs) {
 }
 
 Deno.test("ClusterCopy and another run", async (t) => {
-  await using cluster = await TestCluster.start();
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
   const { client, source, start, advance, run, ends, pauseOf } = createFixture(
     cluster,
   );
@@ -115,4 +123,33 @@ Deno.test("ClusterCopy and another run", async (t) => {
       assert.match(lines.join("\n"), /`proglog topics delete -- -dash`/);
     },
   );
+
+  for (const isEarly of [false, true]) {
+    const name = isEarly ? "early" : "late";
+    await t.step(
+      `keeps the pause of a moved topic for a group that is ${name}`,
+      async () => {
+        const timeMs = Date.now() - 6.5 * DAY_MS;
+        const records = [0, 1, 2].map((offset) => ({
+          ...record(offset),
+          timeMs,
+        }));
+        source.add(name, [storedBatch(records)]);
+        source.configs.set(name, { "retention.ms": `${7 * DAY_MS}` });
+        await advance(await start(name));
+        source.groups.set(name, new Map([[`${name}/0`, 1]]));
+        await client.produce(["own"], { log: name });
+        if (isEarly) {
+          await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+          const member = new GroupClient(kafka, name);
+          const claim = await member.join(name);
+          await member.commit(name, 4, claim);
+          await member.leave(claim);
+        }
+        assert.match(await run(name), isEarly ? /^blocked/ : /^can_switch/);
+        source.groups.delete(name);
+        assert.equal(await pauseOf(name), isEarly ? "unchecked" : "confirmed");
+      },
+    );
+  }
 });

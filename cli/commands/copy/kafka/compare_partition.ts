@@ -10,9 +10,9 @@
  *
  * The target may have its own records from `copiedEnd` on. A record of the source that it
  * lacks there is _uncopied_, and only a later record of the source explains it. Unless a copy
- * may have appended it, compaction explains no record there that only the target has. If a
- * killed copy may have, the later record of the source must not have an earlier timestamp,
- * because it would replace a newer value of a producer.
+ * may have appended it, compaction explains no record there that only the target has. After a
+ * killed run, a later record of the source explains it only if its timestamp is not earlier.
+ * Otherwise the copy could replace a producer's value with an older one.
  */
 import { ProglogError } from "../../../../core/errors.ts";
 import { RecordScan, type Sides } from "./record_scan.ts";

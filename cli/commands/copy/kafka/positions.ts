@@ -32,7 +32,10 @@ export interface SourcePositions {
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 8;
-/** A run that ends would resume retention while the groups have no positions. */
+/**
+ * The advice that precedes the resets. Without `--follow`, the copy would resume retention
+ * before the groups have their positions.
+ */
 const COPY_AND_RESET =
   "Copy again with `--follow`, which keeps retention paused. When it has caught up, and before you end it";
 const NEW_CURSORS =

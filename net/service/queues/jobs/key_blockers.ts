@@ -77,7 +77,8 @@ export class KeyBlockers {
     const key = store.queue.isByKey && record?.key && toOrderKey(record.key);
     const state = findQueue()?.describe(offset)?.state;
     if (!key || isPlaced(state)) return state === "blocked";
-    // The checks follow the way of a job, so that they find one that moves meanwhile.
+    // A failed job moves from the log to the dispatcher, and then to the store. Checking in
+    // that order finds it even if it moves during the request.
     this.#failedOffsets ??= await this.#searchFailed();
     const failed = this.#failedOffsets.get(key);
     if (failed !== undefined) return failed !== offset;
@@ -103,7 +104,7 @@ export class KeyBlockers {
     return this.#firstOffsets.get(key)! < offset;
   }
 
-  /** Returns the active failed jobs that the dispatcher has not placed, within the limits. */
+  /** Returns the offsets of the failed jobs that the dispatcher has not placed, by key. It may omit some. */
   async #searchFailed(): Promise<Map<string, number>> {
     const { store, context, clock, findQueue } = this.#options;
     const unplaced = store.queue.failed.entries().filter(([offset, failure]) =>

@@ -458,7 +458,7 @@ export class JobMover implements StoreView {
     this.#isLoaded = true;
   }
 
-  /** Returns the open jobs that have returned. Failed ones are first, as among the jobs of their keys. */
+  /** Returns the open jobs that have returned. Failed ones come first, because they block their keys. */
   #listReturnedJobs(): number[] {
     const { clock, writer: { store: { queue } } } = this.#options;
     const { started = [], other = [] } = Object.groupBy(

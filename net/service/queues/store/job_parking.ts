@@ -268,8 +268,8 @@ export class JobParking {
 }
 
 /**
- * Reports whether a follower needs a new entry. One that its chain has released has one,
- * unless it has failed or been postponed since, as a job that a worker claims can.
+ * Reports whether a follower needs a new entry in the store. A job that returned from a
+ * chain can keep its entry, unless a worker has since claimed it and failed or postponed it.
  */
 function needsEntry(job: JobStatus): boolean {
   return job.origin !== "chain" || job.attempts !== job.storedAttempts ||

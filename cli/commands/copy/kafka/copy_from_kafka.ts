@@ -143,6 +143,11 @@ class CopyRun {
   async conclude(): Promise<void> {
     const copy = this.#copy;
     await this.retryToEnd(async () => {
+      // Another copy may have appended the records that this one has not.
+      const isUnchecked = copy.partitions.some((it) =>
+        it.state === "unchecked"
+      );
+      if (isUnchecked) await copy.refresh("do");
       await copy.verify(this.#reporter.showVerified);
       await copy.copyExtras();
       await copy.findStaleGroups();

@@ -13,7 +13,7 @@ export const IN_TRANSACTION =
   "An open transaction on the source has an offset of it. Copy again when that has ended";
 /** The notice of a Streams application whose state still changes. */
 export const STILL_RUNNING =
-  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, and wait for their sessions to expire";
+  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs and its internal topics";
 /** The problem of a used group whose missing offsets an agent before 0.9.0 refuses. */
 export const OLD_AGENT =
   "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";

@@ -12,7 +12,8 @@
  * 2. The result is complete only if the target has an offset wherever the source has one,
  *    and the records from each offset on that has not moved.
  *    No consumer may have passed the source's offset from a start of its own choice.
- * 3. It is complete for the state topics of a Streams application only if that has stopped.
+ * 3. It is complete for the state topics of a Streams application only if that has stopped,
+ *    and for its inputs only if the target has no older copy of its other topics.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
@@ -226,18 +227,30 @@ async function copyPlanned(
     await checkOwnState(pass, group, outcome);
   }
   for (const group of planned) {
-    const { name, state, stateTopics } = group;
-    if (state !== "" && !EMPTY_STATES.includes(state)) {
-      // Invariant 3.
-      for (const topic of stateTopics) result.waitingTopics.add(topic);
-      if (stateTopics.length > 0) {
-        addProblem(result, { name, message: STILL_RUNNING });
-      }
-    } else if (!movedApplications.has(name)) {
-      const message = await otherTopics.check(group).catch(ignoreDenial);
-      addProblem(result, { name, message, isBlocking: true });
-    }
+    const { name, state } = group;
+    const isRunning = state !== "" && !EMPTY_STATES.includes(state);
+    if (isRunning && !group.hasState) continue;
+    const staleness = movedApplications.has(name)
+      ? undefined
+      : await otherTopics.check(group).catch(ignoreDenial);
+    if (isRunning) awaitStop(result, group, { isStale: !!staleness });
+    else addProblem(result, { name, message: staleness, isBlocking: true });
   }
+}
+
+/**
+ * Holds back the topics of a Streams application that runs on the source (invariant 3).
+ * `isStale` says that an earlier run has copied other topics of it, which are now out of date.
+ */
+function awaitStop(
+  result: CopiedGroups,
+  { name, stateTopics, planned }: PlannedGroup,
+  { isStale }: { readonly isStale: boolean },
+): void {
+  const inputs = isStale ? planned.map(({ topic }) => topic) : [];
+  const topics = [...stateTopics, ...inputs];
+  for (const topic of topics) result.waitingTopics.add(topic);
+  if (topics.length > 0) addProblem(result, { name, message: STILL_RUNNING });
 }
 
 /** Reports what the consumers of a group would meet at their first start on the target. */

@@ -19,8 +19,8 @@ import type { StateOwners } from "./state_owners.ts";
 import { listLogs } from "./topic_copy.ts";
 import type { Clusters } from "./types.ts";
 
-/** A group that has stopped on the source. */
-export interface StoppedGroup extends Pick<SourceGroup, "name" | "offsets"> {
+/** A group of the source. */
+export interface CheckedGroup extends Pick<SourceGroup, "name" | "offsets"> {
   /** The topics that it reads or owns, and that are not selected. */
   readonly otherTopics: readonly string[];
   /** Whether it is a Streams application with state. */
@@ -45,7 +45,7 @@ export class OtherTopics {
   }
 
   /** Returns the problem of a group that cannot move until some topics are copied again. */
-  async check(group: StoppedGroup): Promise<string | undefined> {
+  async check(group: CheckedGroup): Promise<string | undefined> {
     const stale = await this.#listStale(group);
     if (stale.length === 0) return undefined;
     const names = formatNames(stale, stale.length);
@@ -176,7 +176,7 @@ export class OtherTopics {
     return this.#logs ??= listLogs(this.#clusters.target);
   }
 
-  async #listStale(group: StoppedGroup): Promise<string[]> {
+  async #listStale(group: CheckedGroup): Promise<string[]> {
     if (group.otherTopics.length === 0) return [];
     const all = await this.#listLogs();
     const prefix = `${this.#metadata.clusterId}/`;
@@ -211,7 +211,7 @@ export class OtherTopics {
 
 /** Reports whether a group lacks an offset in a topic or, if it has state, has an older one. */
 function lacksOffsets(
-  { offsets, hasState }: StoppedGroup,
+  { offsets, hasState }: CheckedGroup,
   { topic, positions }: {
     readonly topic: string;
     readonly positions: GroupInfo["topics"];

@@ -79,6 +79,10 @@ Deno.test("a copy of Streams applications", async (t) => {
       source.groupState = "Empty";
       assert.match(whileRunning, /^caught_up\ntally: .*still has members/);
       state.batches.push(...batches(2, 4));
+      source.groupState = "Stable";
+      const withOldState = await run("input");
+      source.groupState = "Empty";
+      assert.match(withOldState, /^caught_up\n.*tally: .*still has members/s);
       assert.match(
         await run("input"),
         /^blocked\n.*tally: .*or state in tally-s-changelog/s,

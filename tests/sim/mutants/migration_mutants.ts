@@ -4,6 +4,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 const GENERATED_TEST = "tests/cli/commands/copy/kafka/migration_test.ts";
 const COPY_TEST = "tests/cli/commands/copy/kafka/cluster_copy_test.ts";
 const GROUPS_TEST = "tests/cli/commands/copy/kafka/groups_test.ts";
+const RETENTION_TEST = "tests/cli/commands/copy/kafka/retention_test.ts";
 const PARTITION = "cli/commands/copy/kafka/partition_copy.ts";
 const TOPIC = "cli/commands/copy/kafka/topic_copy.ts";
 
@@ -23,10 +24,10 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     find: 'return isSwitched ? "switched" : "mirroring";',
     replace: 'return "mirroring";',
   }),
-  mutant("release_retention_that_deletes_at_once", COPY_TEST, {
-    file: TOPIC,
-    find: "(hasConsent ? cursorCount : records) > 0",
-    replace: "(hasConsent ? cursorCount : records) < 0",
+  mutant("release_retention_that_deletes_soon", RETENTION_TEST, {
+    file: "cli/commands/copy/kafka/retention.ts",
+    find: "return plan.records === 0;",
+    replace: "return plan.records >= 0;",
   }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
     file: TOPIC,

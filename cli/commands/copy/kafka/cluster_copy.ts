@@ -11,7 +11,7 @@
  *    copied, so that no offset that is valid there becomes invalid here.
  * 3. A compacted partition is verified again from its start if a tombstone may have
  *    expired before it was copied.
- * 4. Retention resumes only after all groups are copied, because one of them may be far behind.
+ * 4. Retention resumes only after all groups are copied, because one of them may be late.
  */
 import type { ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";

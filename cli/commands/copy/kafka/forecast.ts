@@ -8,6 +8,7 @@ import { quoteForShell } from "../../../text/command_line.ts";
 import { formatRecordCount } from "../../../text/units.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
+import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
 import type { Problem } from "./types.ts";
@@ -139,6 +140,15 @@ async function countTrimmed(
   return Math.max(0, end - lowestOffset);
 }
 
+/** Returns the number of records that the end of a partition's pause deletes now. */
+async function countReleased(
+  { target }: TopicCopy,
+  { log, labels }: PartitionCopy,
+): Promise<number> {
+  if (labels.pause === "") return 0;
+  return (await target.logs.alter(log.name, RELEASE, "dry_run")).plan.records;
+}
+
 /** Estimates the number of records that retention deletes when its pause ends. */
 async function countExpired(
   { clusters: { source, signal }, metadata, scope }: ClusterCopy,
@@ -146,7 +156,7 @@ async function countExpired(
   partition: PartitionCopy,
 ): Promise<number> {
   const { startOffset, stableOffset } = partition.ends;
-  const { records: storedCount } = await topic.planRelease(partition);
+  const storedCount = await countReleased(topic, partition);
   const isComplete = partition.nextOffset >= stableOffset;
   const changesSettings = topic.follows("settings") &&
     topic.settingChanges.length > 0;

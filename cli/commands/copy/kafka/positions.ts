@@ -32,12 +32,8 @@ export interface SourcePositions {
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 8;
-/**
- * The advice that precedes the resets. Without `--follow`, the copy would resume retention
- * before the groups have their positions.
- */
-const COPY_AND_RESET =
-  "Copy again with `--follow`, which keeps retention paused. When it has caught up, and before you end it";
+/** The advice that precedes the resets. With consent, retention could overtake a group before its reset. */
+const COPY_AGAIN = "Copy again without `--include deletions`, and then";
 const NEW_CURSORS =
   ". Its cursors and queues are created again by their consumers, which must start at the earliest offset";
 
@@ -149,12 +145,12 @@ export function formatPositions(readers: readonly Position[]): string {
     }`;
   if (groups.length === 0) return advice;
   if (groups.length > COMMANDS_MAX) {
-    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. ${COPY_AND_RESET}, restore the offsets with \`proglog groups reset\`, but not beyond ${
+    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. ${COPY_AGAIN} restore the offsets with \`proglog groups reset\`, but not beyond ${
       formatLimits(groups)
     }`;
   }
   const commands = groups.map(formatReset).join(" and ");
-  return `${advice}. No group may be beyond the offsets that are known to be equal. ${COPY_AND_RESET}, run ${commands}`;
+  return `${advice}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} run ${commands}`;
 }
 
 /** Formats the limit of each partition, as in "5 in partitions 0, 2; 7 in partition 1". */

@@ -8,9 +8,8 @@
  *
  * 1. A log gets its labels before it gets a record, so an unlabeled log is adopted only if
  *    it is empty. The phase "switched" is stored before its verdict is printed.
- * 2. Retention is paused before records or settings are copied. The pause ends only if no
- *    reader is close to losing records and, without consent, if nothing is deleted at once
- *    or sooner than on the source.
+ * 2. Retention is paused before records or settings are copied. retention.ts decides
+ *    whether the pause can end.
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
  *    consent, it does not make such a reader skip offsets either, and a copied group that
  *    has yet to start on the target keeps its records too.
@@ -23,11 +22,7 @@ import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
-import type {
-  LogInfo,
-  Plan,
-  ProglogClient,
-} from "../../../../net/client/mod.ts";
+import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
@@ -41,6 +36,7 @@ import {
   type Position,
 } from "./positions.ts";
 import { listReaders, listUncommittedGroups } from "./readers.ts";
+import { canResumeRetention, hasLateReader } from "./retention.ts";
 import type { StateOwners } from "./state_owners.ts";
 import {
   type Applications,
@@ -52,9 +48,6 @@ import {
 } from "./topic_messages.ts";
 import {
   compactsSooner,
-  expiresEarly,
-  getSafeLagBytes,
-  getSafeLagMs,
   getTombstoneMs,
   listChanges,
   retainsLess,
@@ -242,7 +235,7 @@ export class TopicCopy {
       if (
         sourceId === "" || pause !== "" || this.#hadLateReader.has(partition)
       ) continue;
-      this.#hadLateReader.set(partition, await this.#hasLateReader(partition));
+      this.#hadLateReader.set(partition, await hasLateReader(this, partition));
     }
   }
 
@@ -416,20 +409,11 @@ export class TopicCopy {
     );
   }
 
-  /** Returns what the end of a partition's pause deletes now. */
-  async planRelease(
-    { log, labels }: PartitionCopy,
-  ): Promise<Pick<Plan, "records" | "cursorCount">> {
-    if (labels.pause === "") return { records: 0, cursorCount: 0 };
-    const change = { labels: { [pauses.PAUSE_LABEL]: "" } };
-    return (await this.target.logs.alter(log.name, change, "dry_run")).plan;
-  }
-
   /** Returns the pause that a partition has after the switch (invariant 2). */
   async #decidePause(partition: PartitionCopy): Promise<string> {
     const { pause } = partition.labels;
     const hasConsent = this.includes("deletions");
-    if (pause === "" && await this.#hasLateReader(partition)) {
+    if (pause === "" && await hasLateReader(this, partition)) {
       if (this.#hadLateReader.get(partition) === false) return pauses.CONFIRMED;
       // The operator may have ended the pause despite this reader, so the copy only warns.
       this.hasUnprotectedReader = true;
@@ -437,33 +421,8 @@ export class TopicCopy {
     if (pause === "" || (pause !== pauses.UNCHECKED && !hasConsent)) {
       return pause;
     }
-    const { records, cursorCount } = await this.planRelease(partition);
-    const wouldDeleteSooner =
-      retainsLess(this.targetConfigs, this.settings.configs) ||
-      expiresEarly(this.targetConfigs, partition.verdict?.latestMs ?? 0);
-    const isAtRisk = (hasConsent ? cursorCount : records) > 0 ||
-      (!hasConsent && wouldDeleteSooner) ||
-      await this.#hasLateReader(partition);
-    return isAtRisk ? pauses.CONFIRMED : "";
-  }
-
-  /** Reports whether a reader has little time to catch up before records are deleted. */
-  async #hasLateReader(partition: PartitionCopy): Promise<boolean> {
-    const { target, name, targetConfigs } = this;
-    const lagMsMax = getSafeLagMs(targetConfigs);
-    const lagBytesMax = getSafeLagBytes(targetConfigs);
-    if (lagMsMax === Infinity && lagBytesMax === Infinity) return false;
-    const cursors = target.cursors.list({ log: partition.log.name });
-    const isLate = (await Array.fromAsync(cursors)).some((it) =>
-      it.lagRecords > 0 && (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
-    );
-    if (isLate) return true;
-    return (await listUncommittedGroups(target, partition)).some(
-      ({ topics }) => {
-        const lag = topics.find(({ topic }) => topic === name)?.uncommittedLag;
-        return lag !== undefined && lag.records > 0 && lag.ageMs >= lagMsMax;
-      },
-    );
+    const canResume = await canResumeRetention(this, partition, { hasConsent });
+    return canResume ? "" : pauses.CONFIRMED;
   }
 
   /** Stops a partition if the target would lose by its gap (invariant 3). */

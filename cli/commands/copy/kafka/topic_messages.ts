@@ -37,7 +37,7 @@ export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
-  "stays paused, because it would delete records at once or sooner than the source, or because a group is so far behind that unread records or tombstones could expire. Kafka keeps whole segments, and counts retention.bytes after compression. When its readers have caught up, run `proglog topics release TOPIC`";
+  "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
 const READER_AT_RISK =
   "A group is so far behind that unread records or tombstones could expire, in a partition whose retention runs. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const DELETES_SOONER =

@@ -1,0 +1,87 @@
+/**
+ * Decides whether the retention of a copied partition can resume. A reader is _late_ if it
+ * has little time to catch up, as `getSafeLagMs` and `getSafeLagBytes` define it.
+ *
+ * Without consent, the decision does not depend on the readers that exist. A group can be
+ * created, copied or rewound at any time, so not even a reader at the start may be late.
+ */
+import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
+import type { LogChanges, ProglogClient } from "../../../../net/client/mod.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+import { listUncommittedGroups } from "./readers.ts";
+import {
+  expiresEarly,
+  getSafeLagBytes,
+  getSafeLagMs,
+  retainsLess,
+  type TopicSettings,
+} from "./topic_settings.ts";
+
+/** A topic of the target, with the settings of both clusters. */
+export interface RetainedTopic {
+  readonly target: ProglogClient;
+  readonly targetConfigs: Readonly<Record<string, string>>;
+  /** The settings of the source. */
+  readonly settings: TopicSettings;
+}
+
+/** The change that ends the pause of a log. */
+export const RELEASE: LogChanges = { labels: { [PAUSE_LABEL]: "" } };
+
+/** Reports whether a pause can end. `hasConsent` allows the deletion of records that are read. */
+export async function canResumeRetention(
+  topic: RetainedTopic,
+  partition: PartitionCopy,
+  { hasConsent }: { readonly hasConsent: boolean },
+): Promise<boolean> {
+  const { target, targetConfigs, settings } = topic;
+  const { log, verdict } = partition;
+  if (hasConsent) {
+    const { plan } = await target.logs.alter(log.name, RELEASE, "dry_run");
+    return plan.cursorCount === 0 && !await hasLateReader(topic, partition);
+  }
+  const deletesSooner = retainsLess(targetConfigs, settings.configs) ||
+    expiresEarly(targetConfigs, verdict?.latestMs ?? 0);
+  if (deletesSooner) return false;
+  // The records that these limits would delete are those that make a reader late.
+  const lagMsMax = getSafeLagMs(targetConfigs);
+  const lagBytesMax = getSafeLagBytes(targetConfigs);
+  const change = {
+    ...RELEASE,
+    ...isLimited(lagMsMax) && { retentionMs: toLimit(lagMsMax) },
+    ...isLimited(lagBytesMax) && { retentionBytes: toLimit(lagBytesMax) },
+  };
+  const { plan } = await target.logs.alter(log.name, change, "dry_run");
+  return plan.records === 0;
+}
+
+/** Reports whether a partition has a late reader. */
+export async function hasLateReader(
+  { target, targetConfigs }: RetainedTopic,
+  partition: PartitionCopy,
+): Promise<boolean> {
+  const lagMsMax = getSafeLagMs(targetConfigs);
+  const lagBytesMax = getSafeLagBytes(targetConfigs);
+  if (lagMsMax === Infinity && lagBytesMax === Infinity) return false;
+  const cursors = target.cursors.list({ log: partition.log.name });
+  const isLate = (await Array.fromAsync(cursors)).some((it) =>
+    it.lagRecords > 0 && (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
+  );
+  if (isLate) return true;
+  const groups = await listUncommittedGroups(target, partition);
+  return groups.some(({ topics }) => {
+    const lag = topics.find(({ topic }) => topic === partition.topic)
+      ?.uncommittedLag;
+    return lag !== undefined && lag.records > 0 && lag.ageMs >= lagMsMax;
+  });
+}
+
+/** Converts a lag to a retention limit, in which 0 would mean that there is no limit. */
+function toLimit(lag: number): number {
+  return Math.max(1, Math.floor(lag));
+}
+
+/** Reports whether a log can reach a lag. Kafka's users write the largest integer for "never". */
+function isLimited(lag: number): boolean {
+  return lag <= Number.MAX_SAFE_INTEGER;
+}

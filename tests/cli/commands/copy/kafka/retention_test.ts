@@ -1,0 +1,197 @@
+/** Tests when a copy ends the pause of the target's retention. */
+import assert from "node:assert/strict";
+import { PAUSE_LABEL } from "../../../../../core/cluster/logs/retention_pause.ts";
+import { DAY_MS } from "../../../../../core/timing/time.ts";
+import { record, storedBatch } from "../../../../support/kafka_source.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
+
+/** Returns one batch for each age, which is in days. */
+function aged(...ages: number[]) {
+  return ages.map((days, offset) =>
+    storedBatch([{ ...record(offset), timeMs: Date.now() - days * DAY_MS }])
+  );
+}
+
+Deno.test("the pause of a copy from Kafka", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client, source, start, advance, run, ends, pauseOf } = createFixture(
+    cluster,
+  );
+
+  await t.step("stays for a reader that may come later", async () => {
+    const week = { "retention.ms": `${7 * DAY_MS}` };
+    const compact = { "cleanup.policy": "compact" };
+    const large = () => batches(0, 7, "v".repeat(1_000));
+    const cases = {
+      "any-old": [aged(4, 0), week, "confirmed"],
+      "any-young": [aged(3, 0), week, undefined],
+      "any-long": [aged(3), { "retention.ms": `${2 ** 52}` }, undefined],
+      "any-never": [
+        aged(3),
+        { "retention.ms": `${2n ** 63n - 1n}` },
+        undefined,
+      ],
+      "any-brief": [aged(0.001), { "retention.ms": "3600000" }, "confirmed"],
+      "any-empty": [[], { "retention.ms": "3600000" }, undefined],
+      "any-large": [large(), { "retention.bytes": "10000" }, "confirmed"],
+      "any-small": [large(), { "retention.bytes": "20000" }, undefined],
+      "any-old-state": [aged(0.75, 0), compact, "confirmed"],
+      "any-young-state": [aged(0.25, 0), compact, undefined],
+    };
+    for (const [name, [content, configs]] of Object.entries(cases)) {
+      source.add(name, content);
+      source.configs.set(name, configs);
+    }
+    await run("any-*", "release");
+    for (const [name, [, , pause]] of Object.entries(cases)) {
+      assert.equal(await pauseOf(name), pause, name);
+    }
+    await run("any-*", "release", ["deletions"]);
+    for (const name of Object.keys(cases)) {
+      assert.equal(await pauseOf(name), undefined, name);
+    }
+  });
+
+  await t.step(
+    "keeps the pause while a group may soon lose records",
+    async () => {
+      for (const [name, offset] of [["soon-late", 0], ["soon-done", 1]]) {
+        source.add(name, [storedBatch([{ ...record(0), timeMs: Date.now() }])]);
+        source.configs.set(name, { "retention.ms": "3600000" });
+        source.groups.set(name, new Map([[`${name}/0`, offset]]));
+      }
+      await run("soon-*", "release", ["deletions"]);
+      assert.equal(await pauseOf("soon-late"), "confirmed");
+      assert.equal(await pauseOf("soon-done"), undefined);
+    },
+  );
+
+  await t.step(
+    "keeps unread records even with consent to deletions",
+    async () => {
+      for (
+        const [name, offset] of [["consent-late", 3], ["consent-done", 20]]
+      ) {
+        source.add(name, batches(0, 20));
+        source.configs.set(name, { "retention.ms": "1000" });
+        source.groups.set(name, new Map([[`${name}/0`, offset]]));
+      }
+      await run("consent-*", "release", ["deletions"]);
+      assert.equal(await pauseOf("consent-late"), "confirmed");
+      assert.equal(await pauseOf("consent-done"), undefined);
+    },
+  );
+
+  await t.step(
+    "protects or reports a reader that a size limit may overtake",
+    async () => {
+      const value = "v".repeat(1_000);
+      source.add("sized", batches(0, 7, value));
+      source.configs.set("sized", { "retention.bytes": "10000" });
+      source.groups.set("sized", new Map([["sized/0", 0]]));
+      await run("sized", "release");
+      assert.equal(await pauseOf("sized"), "confirmed");
+      await client.logs.alter("sized", { labels: { [PAUSE_LABEL]: "" } });
+      const copy = await start("sized");
+      copy.options.follow = false;
+      await advance(copy);
+      await copy.forEachTopic((topic) => topic.finish("release"));
+      assert.match(
+        copy.listFindings().problems[0].message,
+        /A group is so far behind/,
+      );
+      source.groups.delete("sized");
+    },
+  );
+
+  await t.step(
+    "pauses retention again for a group that was rewound",
+    async () => {
+      source.add("rewound", batches(0, 7, "v".repeat(1_000)));
+      source.configs.set("rewound", { "retention.bytes": "10000" });
+      source.groups.set("rewound", new Map([["rewound/0", 7]]));
+      await run("rewound", "release", ["deletions"]);
+      assert.equal(await pauseOf("rewound"), undefined);
+      source.groups.get("rewound").set("rewound/0", 0);
+      const copy = await start("rewound");
+      copy.options.follow = false;
+      await advance(copy);
+      await copy.forEachTopic((topic) => topic.finish("release"));
+      assert.equal(await pauseOf("rewound"), "confirmed");
+      source.groups.delete("rewound");
+    },
+  );
+
+  await t.step(
+    "keeps the pause if the source now keeps records longer",
+    async () => {
+      const [partition] = source.add("longer", batches(0, 2));
+      source.configs.set("longer", { "retention.bytes": "1000000" });
+      await run("longer", "release");
+      source.configs.set("longer", { "retention.bytes": "-1" });
+      partition.batches.push(...batches(2, 4));
+      await run("longer", "release");
+      assert.equal(await pauseOf("longer"), "confirmed");
+      await client.logs.alter("longer", { labels: { [PAUSE_LABEL]: "" } });
+      const copy = await start("longer");
+      copy.options.follow = false;
+      assert.match(
+        await advance(copy),
+        /retention runs, it deletes records that the source keeps/,
+      );
+    },
+  );
+
+  await t.step(
+    "keeps the pause for records with a future timestamp",
+    async () => {
+      const timeMs = Date.now() + 1_800_000;
+      source.add("future", [storedBatch([{ ...record(0, "k", "v"), timeMs }])]);
+      source.configs.set("future", { "retention.ms": "600000" });
+      await run("future", "release");
+      assert.equal(await pauseOf("future"), "confirmed");
+    },
+  );
+
+  await t.step("keeps the pause where a group has no offset", async () => {
+    const create = () => [storedBatch([{ ...record(0), timeMs: Date.now() }])];
+    source.add("half", create(), create());
+    source.configs.set("half", { "retention.ms": "3600000" });
+    source.groups.set("half", new Map([["half/0", 1]]));
+    await run("half", "release", ["deletions"]);
+    assert.equal(await pauseOf("half"), undefined);
+    assert.equal(await pauseOf("half/1"), "confirmed");
+  });
+
+  await t.step(
+    "keeps the pause while tombstones may expire unread",
+    async () => {
+      source.add("tombs", [
+        storedBatch([{ ...record(0), timeMs: Date.now() }]),
+      ]);
+      const configs = {
+        "cleanup.policy": "compact",
+        "delete.retention.ms": "5000",
+      };
+      source.configs.set("tombs", configs);
+      source.groups.set("tombs", new Map([["tombs/0", 0]]));
+      await run("tombs", "release", ["deletions"]);
+      assert.equal(await pauseOf("tombs"), "confirmed");
+    },
+  );
+
+  await t.step("releases retention unless a size limit deletes", async () => {
+    const limits = { "r-large": "1000000", "r-small": "10" };
+    for (const [name, limit] of Object.entries(limits)) {
+      source.add(name, batches(0, 20));
+      source.configs.set(name, { "retention.bytes": limit });
+    }
+    const readPauses = () => Promise.all(Object.keys(limits).map(pauseOf));
+    assert.equal(await run("r-*"), "can_switch");
+    assert.deepEqual(await readPauses(), ["unchecked", "unchecked"]);
+    await run("r-*", "release");
+    assert.deepEqual(await readPauses(), [undefined, "confirmed"]);
+    assert.equal(await ends("r-small"), "0-20");
+  });
+});

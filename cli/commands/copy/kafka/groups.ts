@@ -210,9 +210,6 @@ async function copyPlanned(
     if (await otherTopics.isIrreplaceable(group).catch(ignoreDenial)) {
       result.irreplaceable.add(group.name);
     }
-    const older = await otherTopics.listOlderState(group).catch(ignoreDenial);
-    const message = formatOlderState(older ?? []);
-    addProblem(result, { name: group.name, message, isBlocking: true });
   }
   const groups = planned.filter((group) => group.planned.length > 0);
   const outcomes = await importGroups(clusters, groups, { isDryRun });
@@ -222,12 +219,13 @@ async function copyPlanned(
     addGroup(result, { group, outcome, history });
     if (outcome.moved.size === 0) await checkUnmoved(pass, group);
     else await checkMoved(pass, group);
-    if (!group.hasState) continue;
-    if (outcome.moved.size > 0) movedApplications.add(group.name);
-    await checkOwnState(pass, group, outcome);
+    if (group.hasState && outcome.moved.size > 0) {
+      movedApplications.add(group.name);
+    }
   }
   for (const group of planned) {
     const { name, state } = group;
+    if (group.hasState) await checkOwnState(pass, group);
     const isRunning = state !== "" && !EMPTY_STATES.includes(state);
     if (isRunning && !group.hasState) continue;
     const staleness = movedApplications.has(name)
@@ -278,20 +276,21 @@ async function checkMoved(
   addProblem(result, { name, message: describeUnplaced(missing) });
 }
 
-/** Reports an application that has its own state on the target, but offsets of the source. */
+/** Reports an application whose state and offsets on the target are from different times. */
 async function checkOwnState(
   { otherTopics, result }: Pass,
-  { name, planned }: PlannedGroup,
-  { moved }: Outcome,
+  group: PlannedGroup,
 ): Promise<void> {
-  const copied = planned.filter((item) => !moved.has(item));
-  const topics =
-    await otherTopics.listNewerState(name, copied).catch(ignoreDenial) ?? [];
-  addProblem(result, {
-    name,
-    message: formatNewerState(topics),
-    isBlocking: true,
-  });
+  const older = await otherTopics.listOlderState(group).catch(ignoreDenial);
+  const newer = await otherTopics.listNewerState(group).catch(ignoreDenial);
+  for (
+    const message of [
+      formatOlderState(older ?? []),
+      formatNewerState(newer ?? []),
+    ]
+  ) {
+    addProblem(result, { name: group.name, message, isBlocking: true });
+  }
 }
 
 /** Returns the owners of state topics, given the pages of `readGroups`. */

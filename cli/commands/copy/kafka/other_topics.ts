@@ -4,17 +4,18 @@
  * state from one point in time, or it would lose input or process it twice.
  */
 import { isProglogError } from "../../../../core/errors.ts";
-import type { GroupInfo, LogInfo } from "../../../../net/client/mod.ts";
+import type {
+  CursorInfo,
+  GroupInfo,
+  LogInfo,
+} from "../../../../net/client/mod.ts";
 import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type {
-  ClusterMetadata,
-  TopicPartition,
-} from "../../../../net/kafka_client/types.ts";
+import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
-import { findOffset, readPositions } from "./readers.ts";
-import type { SourceGroup } from "./source_groups.ts";
+import { findOffset, isImported, readPositions } from "./readers.ts";
+import type { SourceGroup, SourceOffset } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
 import { listLogs } from "./topic_copy.ts";
 import type { Clusters } from "./types.ts";
@@ -25,6 +26,13 @@ export interface CheckedGroup extends Pick<SourceGroup, "name" | "offsets"> {
   readonly otherTopics: readonly string[];
   /** Whether it is a Streams application with state. */
   readonly hasState: boolean;
+}
+
+/** An offset of the source, with its log and its cursor on the target. */
+interface TargetOffset {
+  readonly offset: number;
+  readonly log: LogInfo;
+  readonly cursor: CursorInfo | undefined;
 }
 
 /** The topics that the target already has, for the duration of one copy of the groups. */
@@ -92,15 +100,13 @@ export class OtherTopics {
   }
 
   /**
-   * Returns the changelogs that an application has written on the target, if its `copied`
+   * Returns the changelogs that an application has written on the target, if some of its
    * offsets have since come from the source again. That is so after the deletion of its
    * group, which then has never had members, or of an input.
    */
   async listNewerState(
-    group: string,
-    copied: readonly TopicPartition[],
+    { name: group, offsets }: Pick<SourceGroup, "name" | "offsets">,
   ): Promise<string[]> {
-    if (copied.length === 0) return [];
     const all = await this.#listLogs();
     const written: string[] = [];
     for (const [topic, logs] of all) {
@@ -111,13 +117,15 @@ export class OtherTopics {
       }
     }
     if (written.length === 0) return [];
+    const copied = (await this.#listCursors(group, offsets))
+      .filter(({ cursor }) => cursor === undefined || isImported(cursor));
+    if (copied.length === 0) return [];
     const [info] = await Array.fromAsync(
       this.#clusters.target.groups.list({ names: [group] }),
     );
     if (!info?.protocolType) return written;
     const copiedMs = copied.reduce(
-      (max, { topic, partition }) =>
-        Math.max(max, all.get(topic)?.[partition]?.createdMs ?? Infinity),
+      (max, { log }) => Math.max(max, log.createdMs ?? Infinity),
       0,
     );
     return written.filter((topic) =>
@@ -133,20 +141,41 @@ export class OtherTopics {
     { name, offsets }: Pick<SourceGroup, "name" | "offsets">,
   ): Promise<string[]> {
     const all = await this.#listLogs();
+    const inputs = offsets.filter(({ topic }) =>
+      !this.#owners.isStateOf(name, topic)
+    );
     let passedMs = Infinity;
-    for (const { topic, partition, offset } of offsets) {
-      const log = all.get(topic)?.[partition];
-      if (log === undefined || this.#owners.isStateOf(name, topic)) continue;
-      const cursors = this.#clusters.target.cursors.list({ log: log.name });
-      for await (const { cursor, nextOffset, committedMs } of cursors) {
-        if (cursor !== toCursorName(name) || nextOffset <= offset) continue;
-        passedMs = Math.min(passedMs, committedMs ?? Infinity);
-      }
+    for (const { offset, cursor } of await this.#listCursors(name, inputs)) {
+      if (cursor === undefined || cursor.nextOffset <= offset) continue;
+      passedMs = Math.min(passedMs, cursor.committedMs ?? Infinity);
     }
     return [...all].filter(([topic, [log]]) =>
       topic.endsWith("-changelog") && this.#owners.isStateOf(name, topic) &&
       readLabels(log!).sourceId !== "" && (log!.createdMs ?? 0) > passedMs
     ).map(([topic]) => topic);
+  }
+
+  /** Returns the log and the cursor of each offset whose partition the target has. */
+  async #listCursors(
+    group: string,
+    offsets: readonly SourceOffset[],
+  ): Promise<TargetOffset[]> {
+    const all = await this.#listLogs();
+    const name = toCursorName(group);
+    const found: TargetOffset[] = [];
+    for (const { topic, partition, offset } of offsets) {
+      const log = all.get(topic)?.[partition];
+      if (log === undefined || offset < 0) continue;
+      const cursors = await Array.fromAsync(
+        this.#clusters.target.cursors.list({ log: log.name }),
+      );
+      found.push({
+        offset,
+        log,
+        cursor: cursors.find((it) => it.cursor === name),
+      });
+    }
+    return found;
   }
 
   /** Reports whether a copied topic has records beyond those of the source. */

@@ -69,7 +69,10 @@ export async function listImportedGroups(
   return names.filter((name) => imported.has(toCursorName(name)));
 }
 
-function isImported({ cursor, committedMs, epoch }: CursorInfo): boolean {
+/** Reports whether a cursor is the offset of a group that only the copy has written. */
+export function isImported(
+  { cursor, committedMs, epoch }: CursorInfo,
+): boolean {
   return parseCursorName(cursor) !== undefined && committedMs === undefined &&
     epoch === 0;
 }

@@ -282,10 +282,12 @@ Deno.test("a copy of Streams applications", async (t) => {
         await member.commit(topics[0], 6, claim);
         await member.leave(claim);
         await remove(name);
-        assert.match(
-          await run(topics[0]),
-          /^blocked\n.*has written state to .*-s-changelog/s,
-        );
+        for (const selection of [topics[0], `${name}-s-changelog`]) {
+          assert.match(
+            await run(selection),
+            /^blocked\n.*has written state to .*-s-changelog/s,
+          );
+        }
         await client.groups.reset(name, { topics, partitions: [1], offset: 0 });
         assert.match(
           await run(`${name}-*`),

@@ -13,6 +13,22 @@ export function batches(from: number, end: number, value = "v") {
   );
 }
 
+/** Runs a round of a copy, and returns its conclusion followed by its problems. */
+export async function advanceCopy(copy): Promise<string> {
+  await copy.refresh("do");
+  await copy.transfer(() =>
+    copy.partitions.every(({ state, offset, ends }) =>
+      state !== "copying" || offset >= ends.stableOffset
+    )
+  );
+  await copy.verify(() => undefined);
+  await copy.copyExtras();
+  await copy.refresh("do");
+  const { problems } = copy.listFindings();
+  const lines = problems.map(({ name, message }) => `${name}: ${message}`);
+  return [judge(copy).event, ...lines].join("\n");
+}
+
 /** Returns an empty source, and the functions that copy it to a cluster. */
 export function createFixture(cluster) {
   const { client } = cluster;
@@ -28,25 +44,10 @@ export function createFixture(cluster) {
     const metadata = await source.fetchMetadata();
     return new ClusterCopy({ source, target, signal }, metadata, options);
   };
-  /** Runs a round of a copy, and returns its conclusion followed by its problems. */
-  const advance = async (copy): Promise<string> => {
-    await copy.refresh("do");
-    await copy.transfer(() =>
-      copy.partitions.every(({ state, offset, ends }) =>
-        state !== "copying" || offset >= ends.stableOffset
-      )
-    );
-    await copy.verify(() => undefined);
-    await copy.copyExtras();
-    await copy.refresh("do");
-    const { problems } = copy.listFindings();
-    const lines = problems.map(({ name, message }) => `${name}: ${message}`);
-    return [judge(copy).event, ...lines].join("\n");
-  };
-  /** Like `advance`, for a new run that then ends. */
+  /** Like `advanceCopy`, for a new run that then ends. */
   const run = async (selection: string, retention = "keep", include = []) => {
     const copy = await start(selection, { include });
-    const result = await advance(copy);
+    const result = await advanceCopy(copy);
     await copy.forEachTopic((topic) => topic.finish(retention));
     return result;
   };
@@ -59,5 +60,14 @@ export function createFixture(cluster) {
     (await client.logs.describe(log)).labels[PAUSE_LABEL];
   const write = (log: string) => client.produce(["foreign"], { log });
 
-  return { client, source, start, advance, run, ends, pauseOf, write };
+  return {
+    client,
+    source,
+    start,
+    advance: advanceCopy,
+    run,
+    ends,
+    pauseOf,
+    write,
+  };
 }

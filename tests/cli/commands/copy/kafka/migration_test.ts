@@ -2,39 +2,15 @@
  * Generates the actions of an operator who moves from Kafka, in any order, and checks them
  * as the applications would: after exit code 0 no group skips a record, and no run lets a
  * record or a setting of the target vanish without consent.
- *
- * `MIGRATION_SEEDS` sets the number of seeds, which start at `TEST_SEED`.
  */
 import assert from "node:assert/strict";
-import { ClusterCopy } from "../../../../../cli/commands/copy/kafka/cluster_copy.ts";
-import { runCopy } from "../../../../../cli/commands/copy/kafka/copy_from_kafka.ts";
-import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
-import { forEachConcurrently } from "../../../../../core/timing/concurrency.ts";
 import { DAY_MS } from "../../../../../core/timing/time.ts";
-import { SeededRandom } from "../../../../sim/world/random.ts";
-import {
-  KAFKA_LOOPBACK,
-  KafkaClient,
-} from "../../../../support/kafka_client.ts";
-import { scale } from "../../../../support/scale.ts";
-import { SEED } from "../../../../support/seed.ts";
-import { TestCluster } from "../../../support/cluster.ts";
+import { runOnce, startFollowing } from "./migration_runs.ts";
+import { checkSeeds, pickAction } from "./migration_seeds.ts";
 import { Partition, SHORT_RETENTION } from "./migration_world.ts";
 import { ModelSource } from "./model_source.ts";
 
-const SEED_COUNT = Number(
-  Deno.env.get("MIGRATION_SEEDS") ?? scale({ small: 12, full: 500 }),
-);
-const ACTION_COUNT = 30;
 const LONG_RETENTIONS = ["-1", `${30 * DAY_MS}`];
-
-/** Returns a result that never arrives, whether the caller awaits it or iterates over it. */
-function hang() {
-  const never = new Promise(() => {});
-  return Object.assign(never, {
-    [Symbol.asyncIterator]: () => ({ next: () => never }),
-  });
-}
 
 /** A migration of two topics and two groups. */
 class Migration {
@@ -51,6 +27,8 @@ class Migration {
   readonly movedReaders = new Set<string>();
   /** The blocking problems of the last complete run. */
   problems = [];
+  /** Runs a round of the copy with `--follow`, which lasts across all other actions. */
+  #advance;
 
   constructor(
     readonly client,
@@ -110,6 +88,7 @@ class Migration {
     const actions = {
       copy: [5, () => this.copy({ selection: this.#pick([topic, undefined]) })],
       kill: [2, () => this.copy({ callsMax: random.below(40) })],
+      follow: [3, () => this.copy({ follows: true })],
       consent: [
         1,
         () =>
@@ -156,9 +135,7 @@ class Migration {
       "configure the target": [1, () => this.#configureTarget(topic)],
       "follow a remedy": [3, () => this.followRemedy()],
     };
-    const names = Object.entries(actions)
-      .flatMap(([name, [weight]]) => Array(2 * weight).fill(name));
-    const name = this.#pick(names);
+    const name = pickAction(random, actions);
     this.trace.push(`${name}: ${partition.key} ${group} ${count}`);
     await actions[name][1]();
   }
@@ -269,7 +246,12 @@ class Migration {
 
   /** Runs a dry run and then the copy, and checks both. */
   async copy(
-    { selection = `${this.prefix}*`, include = [], callsMax = Infinity } = {},
+    {
+      selection = `${this.prefix}*`,
+      include = [],
+      callsMax = Infinity,
+      follows = false,
+    } = {},
   ) {
     const before = await this.#readTarget();
     for (const [index, partition] of this.partitions.entries()) {
@@ -278,13 +260,16 @@ class Migration {
         this.#acceptSourceLoss(partition);
       }
     }
-    const plan = await this.#run({ selection, include, dryRun: true });
+    const plan = await runOnce(this, { selection, include, dryRun: true });
     assert.deepEqual(
       await this.#readTarget(),
       before,
       "a dry run has changed the target",
     );
-    const report = await this.#run({ selection, include, callsMax });
+    const report = follows
+      ? await this.#follow()
+      : await runOnce(this, { selection, include, callsMax });
+    if (report === undefined) this.counts.kills++;
     const selected = this.topics.filter((name) =>
       selection.endsWith("*") || name === selection
     );
@@ -316,52 +301,9 @@ class Migration {
     }
   }
 
-  /** Runs the command. Returns its last report, or undefined if it was killed. */
-  async #run({ callsMax = Infinity, ...options }) {
-    const end = new AbortController();
-    const pending = new Set();
-    // As after `kill -9`, the calls in flight complete, and no other call starts.
-    const killed = Promise.withResolvers();
-    const limit = (object) =>
-      new Proxy(object, {
-        get(_, key) {
-          const value = object[key];
-          if (["logs", "topics", "groups"].includes(key)) return limit(value);
-          if (typeof value !== "function") return value;
-          return (...args) => {
-            if (callsMax-- <= 0) {
-              killed.resolve();
-              return hang();
-            }
-            const result = value.apply(object, args);
-            pending.add(result);
-            return result;
-          };
-        },
-      });
-    const clusters = {
-      source: this.source,
-      target: limit(this.client),
-      signal: end.signal,
-    };
-    const metadata = await this.source.fetchMetadata();
-    const copy = new ClusterCopy(clusters, metadata, {
-      ...options,
-      outageMsMax: 10_000,
-    });
-    let report;
-    const running = runCopy(
-      copy,
-      new Reporter(copy, (facts) => report = facts),
-    );
-    const exitCode = await Promise.race([running, killed.promise]).finally(
-      async () => {
-        await Promise.allSettled(pending);
-        end.abort();
-      },
-    );
-    if (exitCode === undefined) this.counts.kills++;
-    return exitCode === undefined ? undefined : { ...report, exitCode };
+  async #follow() {
+    this.#advance ??= await startFollowing(this, `${this.prefix}*`);
+    return await this.#advance();
   }
 
   async #readTarget() {
@@ -445,37 +387,9 @@ class Migration {
   }
 }
 
-Deno.test("a copy from Kafka keeps records and positions, whatever its operator does", async () => {
-  await using cluster = await TestCluster.start({
-    kafkaAddress: KAFKA_LOOPBACK,
-  });
-  const { client } = cluster;
-  const counts = { verdicts: 0, refusals: 0, kills: 0, remedies: 0, resets: 0 };
-  const failures = [];
-  const seeds = Array.from({ length: SEED_COUNT }, (_, n) => SEED + n);
-  await forEachConcurrently(seeds, 4, async (seed) => {
-    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
-    const random = new SeededRandom(seed);
-    const migration = new Migration(client, kafka, random, `s${seed}-`, counts);
-    try {
-      for (let step = 0; step < ACTION_COUNT; step++) await migration.step();
-      await migration.copy();
-    } catch (error) {
-      const replay = `TEST_SEED=${seed} MIGRATION_SEEDS=1`;
-      failures.push([replay, ...migration.trace, error.stack].join("\n"));
-    }
-    for await (
-      const { name } of client.topics.list({ prefix: migration.prefix })
-    ) {
-      await client.topics.delete(name);
-    }
-    await client.groups.delete({ prefix: migration.prefix });
-  });
-  assert.equal(
-    failures.length,
-    0,
-    `${failures.length} seeds failed:\n${failures.slice(0, 5).join("\n\n")}`,
-  );
-  assert.ok(counts.verdicts > 0, JSON.stringify(counts));
-  console.log(counts);
-});
+Deno.test("a copy from Kafka keeps records and positions, whatever its operator does", () =>
+  checkSeeds(
+    ({ client, kafka, random, prefix, counts }) =>
+      new Migration(client, kafka, random, prefix, counts),
+    { kills: 0, remedies: 0, resets: 0 },
+  ));

@@ -19,6 +19,25 @@ import { record, storedBatch } from "../../../../support/kafka_source.ts";
 export const SHORT_RETENTION = `${7 * DAY_MS}`;
 const OLD_MS = 10 * DAY_MS;
 
+/** Returns the ends of a log and its values by offset, or undefined if it is missing. */
+export async function readValues(client, logName: string) {
+  const log = await client.logs.describe(logName).catch((error) => {
+    if (error.code !== "not_found") throw error;
+  });
+  if (log === undefined) return undefined;
+  const { name, lowestOffset: start, nextOffset: end, labels } = log;
+  const values = new Map<number, string>();
+  for await (const batch of client.consume({ log: name, offset: start })) {
+    const cursor = new RecordCursor(batch.records);
+    for (let index = 0; cursor.next(); index++) {
+      const value = cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd);
+      values.set(recordOffset(batch, index), new TextDecoder().decode(value));
+    }
+  }
+  const [isPaused, isCopy] = [PAUSE_LABEL in labels, "copy.kafka" in labels];
+  return { start, end, values, isPaused, isCopy };
+}
+
 /** One partition on both sides. Each record has a unique value. */
 export class Partition {
   /** The value of each offset of the source, including the deleted ones. */
@@ -90,24 +109,9 @@ export class Partition {
     await this.world.client.produce(values, { log: this.logName });
   }
 
-  /** Returns the target's ends and its values by offset, or undefined if it is missing. */
-  async readTarget() {
-    const { client } = this.world;
-    const log = await client.logs.describe(this.logName).catch((error) => {
-      if (error.code !== "not_found") throw error;
-    });
-    if (log === undefined) return undefined;
-    const { name, lowestOffset: start, nextOffset: end, labels } = log;
-    const values = new Map<number, string>();
-    for await (const batch of client.consume({ log: name, offset: start })) {
-      const cursor = new RecordCursor(batch.records);
-      for (let index = 0; cursor.next(); index++) {
-        const value = cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd);
-        values.set(recordOffset(batch, index), new TextDecoder().decode(value));
-      }
-    }
-    const [isPaused, isCopy] = [PAUSE_LABEL in labels, "copy.kafka" in labels];
-    return { start, end, values, isPaused, isCopy };
+  /** Returns the result of `readValues` for the target. */
+  readTarget() {
+    return readValues(this.world.client, this.logName);
   }
 
   /** Runs a consumer on the source, with auto.offset.reset=latest. */

@@ -83,6 +83,7 @@ export class Partition {
 
   /** Loses the last batches, as an unclean election does. Consumers on the source notice it. */
   truncateSource(batchCount: number): void {
+    this.log.leaderEpoch++;
     const endMin = Math.max(this.oldCount, this.log.startOffset);
     for (; batchCount > 0 && this.#batchEnds.at(-2) >= endMin; batchCount--) {
       this.log.batches.pop();

@@ -6,9 +6,8 @@
  *   moved     Something else has committed or reset it on the target, which protects it.
  *
  * 1. The target never has a higher offset than the source until it has moved. One that is
- *    behind is stored as the end of the copied records, so that a consumer that starts too
- *    early repeats records, and skips none.
- *    None is stored beyond the records that are known to be equal.
+ *    behind is stored as the end of the records that are known to be equal, also during a
+ *    conflict. A consumer that starts too early therefore repeats records, and skips none.
  * 2. The result is complete only if the target has an offset wherever the source has one,
  *    and the records from each offset on that has not moved.
  *    No consumer may have passed the source's offset from a start of its own choice.

@@ -138,7 +138,8 @@ function planOffset(
 
 /** Returns the highest offset that skips no record on the target (invariant 1). */
 function findStored(
-  { nextOffsets, equalEnds = nextOffsets, unchecked }: CopiedTopic,
+  { nextOffsets, equalEnds = nextOffsets, targetStarts, unchecked }:
+    CopiedTopic,
   { partition, offset, isBeyondEnd }: Pick<
     PlannedOffset,
     "partition" | "offset" | "isBeyondEnd"
@@ -148,12 +149,11 @@ function findStored(
   const equalEnd = Math.min(copiedEnd, equalEnds[partition] ?? -1);
   if (offset < 0 || equalEnd < 0) return undefined;
   if (offset <= equalEnd) return offset;
-  // The target has other records from there on, which the group has not read.
-  if (equalEnd < copiedEnd) return undefined;
-  // An offset beyond the source's end has no records to wait for.
-  if (isBeyondEnd) return offset;
-  // The end of an unchecked partition may be lower than its start.
-  return unchecked?.has(partition) ? undefined : copiedEnd;
+  // An offset beyond the source's end has no records to wait for, unless the target has others.
+  const mayDiffer = equalEnd < copiedEnd || unchecked?.has(partition);
+  if (isBeyondEnd && !mayDiffer) return offset;
+  // Before the target's start, a consumer would apply auto.offset.reset.
+  return Math.min(offset, Math.max(equalEnd, targetStarts?.[partition] ?? 0));
 }
 
 /** Returns what a group would miss if it continued on the target. */

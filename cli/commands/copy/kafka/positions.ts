@@ -116,6 +116,32 @@ export function selectPositions(
   });
 }
 
+/**
+ * Returns the sentence for the groups of the source that have no offset in a topic of the
+ * target. The copy stores none in a topic that it has not compared.
+ */
+export function formatMissingPositions(
+  topic: string,
+  readers: readonly Position[],
+  { sourceOffsets }: SourcePositions,
+): string {
+  const names = [...sourceOffsets].filter(([name, keys]) =>
+    keys.values().some((key) => key.startsWith(`${topic}/`)) &&
+    !readers.some((reader) => reader.isGroup && reader.name === name)
+  ).map(([name]) => name);
+  if (names.length === 0) return "";
+  const commands = names.slice(0, COMMANDS_MAX).map((name) =>
+    `\`${formatCommand("groups reset", [name], { topic, to: "earliest" })}\``
+  );
+  const others = names.slice(COMMANDS_MAX);
+  const rest = others.length === 0
+    ? ""
+    : `, and do the same for ${formatNames(others, others.length)}`;
+  return `. Some groups then have no offset in it, so before they move, run ${
+    commands.join(" and ")
+  }${rest}`;
+}
+
 /** Formats the command that moves a group in one partition. */
 export function formatReset(
   { name, topic, partition, resetTo }: Pick<

@@ -4,6 +4,7 @@ import { DEFAULT_LOG } from "../../../../core/names.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
+  formatMissingPositions,
   formatPositions,
   type Position,
   selectPositions,
@@ -124,7 +125,8 @@ export function formatConflictRemedy(
     : `. The state of the Streams application ${
       formatNames(names, names.length)
     } depends on these records, so ${RESET_STREAMS}`;
-  return EXCLUDE + remedy + restart;
+  return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy +
+    restart;
 }
 
 /** Returns the ways in which the target no longer follows the source. */

@@ -218,11 +218,47 @@ Deno.test("the positions of groups in a copy", async (t) => {
         assert.ok(
           rerun.listFindings().groups.every(({ state }) => state === "behind"),
         );
-        assert.equal(await new GroupClient(kafka, name).fetch(name), 1);
+        const offset = await new GroupClient(kafka, name).fetch(name);
+        assert.equal(offset, name === "truncated" ? 2 : 1);
         source.groups.delete(name);
       },
     );
   }
+
+  await t.step("gives a group an offset despite a conflict", async () => {
+    for (
+      const [name, targetStart, expected] of [["kept", 0, 5], ["cut", 6, 6]]
+    ) {
+      const [partition] = source.add(name, batches(0, 5));
+      await run(name, "release");
+      partition.batches.push(...batches(5, 9));
+      source.groups.set(name, new Map([[`${name}/0`, 7]]));
+      await client.produce(["a", "b", "c"], { log: name });
+      await client.trim({ log: name, before: targetStart });
+      assert.match(await run(name), /^blocked/);
+      const offset = await new GroupClient(kafka, name).fetch(name);
+      assert.equal(offset, expected);
+      source.groups.delete(name);
+    }
+  });
+
+  await t.step(
+    "names the groups that lack an offset in a foreign topic",
+    async () => {
+      source.add("foreign", batches(0, 5));
+      await cluster.create("foreign", "own");
+      for (const name of ["absent", "present"]) {
+        source.groups.set(name, new Map([["foreign/0", 3]]));
+      }
+      await client.groups.reset("present", { topics: ["foreign"], offset: 1 });
+      const result = await run("foreign");
+      assert.match(
+        result,
+        /exclude TOPIC`\. [^.]*`proglog groups reset absent --topic foreign --to earliest`\. To start/,
+      );
+      for (const name of ["absent", "present"]) source.groups.delete(name);
+    },
+  );
 
   await t.step(
     "notes the offsets of a moved group that still follow the source",

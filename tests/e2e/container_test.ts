@@ -377,7 +377,7 @@ async function redpandaService(createProject): Promise<void> {
       healthcheck: {
         test: [
           "CMD-SHELL",
-          "rpk cluster info --brokers redpanda:9092 && rpk cluster info -X brokers=redpanda:9092 && rpk cluster health | grep -E 'Healthy:.+true'",
+          "rpk cluster info --brokers redpanda:9092 && rpk cluster info -X brokers=redpanda:9092 && rpk cluster health --watch --exit-when-healthy && rpk cluster health | grep -E 'Healthy:.+true'",
         ],
       },
     },

@@ -21,6 +21,7 @@ import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
 import { type CopiedAccess, copyAccess } from "./access.ts";
+import { QUIET_MS, SourceActivity } from "./activity.ts";
 import {
   type CopiedGroups,
   copyGroups,
@@ -78,6 +79,9 @@ export class ClusterCopy {
   scope: SourceScope = { sizes: new Map(), problems: [] };
   /** The result of the last copy of the groups. */
   groups: CopiedGroups = createCopiedGroups();
+  /** The topics whose source was not quiet at the last refresh. */
+  busyTopics: string[] = [];
+  readonly #activity: SourceActivity;
   /** The notices of `findStaleGroups`. */
   #staleGroups: Problem[] = [];
   #access: CopiedAccess | undefined;
@@ -97,6 +101,7 @@ export class ClusterCopy {
   ) {
     this.#selected = toRegExp([options.selection]);
     this.#excluded = toRegExp([...INTERNAL_TOPICS, ...options.exclude ?? []]);
+    this.#activity = new SourceActivity(options.quietMs ?? QUIET_MS);
     this.#reader = new CommittedReader(clusters.source);
   }
 
@@ -190,6 +195,16 @@ export class ClusterCopy {
           nextOffset < ends.stableOffset
         )
       );
+  }
+
+  /** Returns the time until all topics are quiet, unless producers write again. */
+  getQuietDelayMs(): number {
+    const nowMs = Date.now();
+    return this.topics.reduce(
+      (max, topic) =>
+        Math.max(max, this.#activity.observe(topic, nowMs) - nowMs),
+      0,
+    );
   }
 
   /** Finds out what the source stores, and what it hides. */
@@ -376,6 +391,10 @@ export class ClusterCopy {
       partition,
       partition.observe(ends[index]!, timeMs),
     ]));
+    const nowMs = Date.now();
+    this.busyTopics = this.topics
+      .filter((topic) => this.#activity.observe(topic, nowMs) > nowMs)
+      .map(({ name }) => name);
     const ranges = this.#listRanges(
       (it) => tailEnds.get(it) ?? 0,
       TAIL_OFFSETS,

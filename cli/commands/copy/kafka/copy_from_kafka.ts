@@ -28,7 +28,7 @@ import { planCopy } from "./plan.ts";
 import { judge, Reporter } from "./report.ts";
 import type { CopyOptions } from "./types.ts";
 
-/** The interval of the refresh, and the time after which an unchanged source is quiet. */
+/** The interval of the refresh. */
 const REFRESH_MS = 5_000;
 /** The default limit on an outage without --follow. It exceeds a failover of Kafka. */
 const OUTAGE_MS_MAX = 60_000;
@@ -149,6 +149,7 @@ class CopyRun {
       );
       if (isUnchecked) await copy.refresh("do");
       await copy.verify(this.#reporter.showVerified);
+      await this.#awaitQuiet();
       await copy.copyExtras();
       await copy.findStaleGroups();
       await copy.readScope();
@@ -172,6 +173,18 @@ class CopyRun {
       : OUTAGE_MS_MAX;
     const { onWait } = this;
     return retryDuringOutage(step, { signal, onWait, reconnectTimeoutMs });
+  }
+
+  /** Gives the producers of a complete copy the time to show that they still write. */
+  async #awaitQuiet(): Promise<void> {
+    const copy = this.#copy;
+    const isComplete = copy.partitions.every(({ verdict, ends }) =>
+      verdict?.nextOffset === ends.endOffset
+    );
+    const delayMs = copy.getQuietDelayMs();
+    if (!isComplete || delayMs === 0) return;
+    // A timer may fire slightly early.
+    await sleep(createScheduler(), delayMs + 10, copy.clusters.signal);
   }
 
   /** Retries a step until Ctrl-C. Only with --follow, the default wait has no limit. */

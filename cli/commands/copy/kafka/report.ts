@@ -30,16 +30,15 @@ export interface Conclusion {
   readonly pendingTopics: string[];
 }
 
-/** Decides whether the producers can switch. The source has just added to `busyTopics`. */
+/** Decides whether the producers can switch. */
 export function judge(
   copy: ClusterCopy,
   { problems } = copy.listFindings(),
-  busyTopics: readonly string[] = [],
 ): Conclusion {
   const pending = copy.partitions.filter(({ state, verdict, ends }) =>
     state === "unchecked" || verdict?.nextOffset !== ends.endOffset
   ).map(({ topic }) => topic);
-  const written = [...new Set([...busyTopics, ...pending])];
+  const written = [...new Set([...copy.busyTopics, ...pending])];
   const { waitingTopics, outages } = copy.groups;
   const pendingTopics = [...new Set([...written, ...waitingTopics])];
   if (problems.some(({ isBlocking }) => isBlocking)) {
@@ -79,15 +78,16 @@ export function judge(
   return { event: "can_switch", text, pendingTopics };
 }
 
-/** Formats the names of topics, and marks those with an open transaction. */
+/** Formats the names of topics, and marks those that have an open transaction or are not quiet. */
 function formatWritten(copy: ClusterCopy, names: readonly string[]): string {
   const open = new Set(
     copy.partitions.filter(({ ends }) => ends.stableOffset < ends.endOffset)
       .map(({ topic }) => topic),
   );
-  const labels = names.map((name) =>
-    open.has(name) ? `${name} (open transaction)` : name
-  );
+  const labels = names.map((name) => {
+    if (open.has(name)) return `${name} (open transaction)`;
+    return copy.busyTopics.includes(name) ? `${name} (not quiet yet)` : name;
+  });
   return formatNames(labels, labels.length);
 }
 
@@ -134,10 +134,7 @@ export class Reporter {
       return previous !== value;
     };
     const all = this.copy.listFindings({ omitsOutages: true });
-    const busyTopics = this.copy.topics
-      .filter(({ name, endTotal }) => isNew(`ends ${name}`, `${endTotal}`))
-      .map(({ name }) => name);
-    const { event, text, pendingTopics } = judge(this.copy, all, busyTopics);
+    const { event, text, pendingTopics } = judge(this.copy, all);
     const findings = {
       // A busy group alternates between "behind" and "current".
       groups: all.groups.filter((group) =>

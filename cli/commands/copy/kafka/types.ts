@@ -20,6 +20,8 @@ export interface CopyOptions {
   /** The optional parts: "acls", "quotas", "settings" and "deletions". */
   readonly include?: readonly string[];
   readonly outageMsMax: number;
+  /** Replaces `QUIET_MS`. */
+  readonly quietMs?: number;
 }
 
 /** Something of the source that the copy cannot carry over, or has failed to. */

@@ -201,8 +201,9 @@ Deno.test("ClusterCopy", async (t) => {
     const copy = await start("quiet");
     const events = [];
     const reporter = new Reporter(copy, ({ event }) => events.push(event));
-    for (let round = 0; round < 2; round++) {
-      await advance(copy);
+    await advance(copy);
+    for (const busyTopics of [["quiet"], []]) {
+      copy.busyTopics = busyTopics;
       await reporter.announce();
     }
     assert.deepEqual(events, ["caught_up", "can_switch"]);

@@ -35,12 +35,15 @@ export function createFixture(cluster) {
   const source = new ModelSource();
   const { signal } = new AbortController();
   /** Starts a run, in whose client of the target `overrides` replace methods. */
-  const start = async (selection: string, { include, ...overrides } = {}) => {
+  const start = async (
+    selection: string,
+    { include, quietMs = 0, ...overrides } = {},
+  ) => {
     const target = new Proxy(client, {
       get: (_, key) =>
         overrides[key] ?? client[key]?.bind?.(client) ?? client[key],
     });
-    const options = { selection, include, follow: true };
+    const options = { selection, include, quietMs, follow: true };
     const metadata = await source.fetchMetadata();
     return new ClusterCopy({ source, target, signal }, metadata, options);
   };

@@ -45,6 +45,7 @@ export async function runOnce(
     });
   const clusters = { source, target: limit(client), signal: end.signal };
   const copy = new ClusterCopy(clusters, await source.fetchMetadata(), {
+    quietMs: 0,
     ...options,
     outageMsMax: 10_000,
   });
@@ -66,13 +67,11 @@ export async function runOnce(
 export async function startFollowing({ source, client }, selection: string) {
   const { signal } = new AbortController();
   const clusters = { source, target: client, signal };
-  const options = { selection, follow: true };
+  const options = { selection, follow: true, quietMs: 0 };
   const copy = new ClusterCopy(clusters, await source.fetchMetadata(), options);
   const reporter = new Reporter(copy, () => {});
   return async () => {
     await advanceCopy(copy);
-    // The verdict needs a source that has not changed since the last announcement.
-    await reporter.announce();
     await reporter.announce();
     const { problems } = copy.listFindings();
     return { problems, exitCode: EXIT_CODES[judge(copy).event] };

@@ -13,6 +13,7 @@ Deno.test("judge() names the topics that are written or have an open transaction
   );
   const { event, text } = judge({
     topics: [],
+    busyTopics: [],
     partitions,
     groups: createCopiedGroups(),
   }, {
@@ -34,6 +35,7 @@ Deno.test("judge() does not blame the producers for a copy that has not finished
   }];
   const copy = {
     topics: [{ name: "a", partitions }],
+    busyTopics: [],
     partitions,
     groups: createCopiedGroups(),
   };

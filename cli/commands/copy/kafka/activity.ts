@@ -1,0 +1,51 @@
+/**
+ * Tracks when producers have last written to the source. A verdict needs a quiet source,
+ * because a slow producer may write nothing between two requests of the copy.
+ */
+import type { TopicCopy } from "./topic_copy.ts";
+
+/** The time without a write after which a topic is quiet. */
+export const QUIET_MS = 5_000;
+/**
+ * The factor by which that time is longer after a change of leader. A producer may hold
+ * records until it reconnects, which librdkafka delays for up to 10 s.
+ */
+const RECONNECT_FACTOR = 3;
+
+/** The last observation of a topic. */
+interface Sighting {
+  readonly endTotal: number;
+  readonly leaders: readonly string[];
+  readonly firstSeenMs: number;
+  /** The time from which it is quiet, if it has changed during this run. */
+  readonly quietFromMs: number | undefined;
+}
+
+/** The activity of the source's topics during one run. */
+export class SourceActivity {
+  readonly #sightings = new WeakMap<TopicCopy, Sighting>();
+
+  constructor(readonly quietMs: number) {}
+
+  /** Takes the ends and leaders of a topic, and returns the time from which it is quiet. */
+  observe(topic: TopicCopy, nowMs: number): number {
+    const { endTotal, partitions } = topic;
+    const leaders = partitions.map(({ leader }) => leader);
+    const previous = this.#sightings.get(topic);
+    let quietFromMs = previous?.quietFromMs;
+    if (previous?.leaders.some((leader, index) => leader !== leaders[index])) {
+      quietFromMs = nowMs + RECONNECT_FACTOR * this.quietMs;
+    } else if (previous !== undefined && previous.endTotal !== endTotal) {
+      quietFromMs = Math.max(quietFromMs ?? 0, nowMs + this.quietMs);
+    }
+    const firstSeenMs = previous?.firstSeenMs ?? nowMs;
+    this.#sightings.set(topic, { endTotal, leaders, firstSeenMs, quietFromMs });
+    if (quietFromMs !== undefined) return quietFromMs;
+    // Only the timestamps of its records show what happened before this run.
+    const writtenMs = partitions.reduce(
+      (max, { verdict }) => Math.max(max, verdict?.latestMs ?? Infinity),
+      0,
+    );
+    return Math.min(writtenMs, firstSeenMs) + this.quietMs;
+  }
+}

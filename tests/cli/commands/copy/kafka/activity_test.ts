@@ -1,0 +1,45 @@
+/** Tests when the source of a copy counts as quiet. */
+import assert from "node:assert/strict";
+import { SourceActivity } from "../../../../../cli/commands/copy/kafka/activity.ts";
+import { record, storedBatch } from "../../../../support/kafka_source.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { runOnce } from "./migration_runs.ts";
+import { ModelSource } from "./model_source.ts";
+
+Deno.test("SourceActivity counts from the last write or change of leader", () => {
+  const partition = { leader: "1", verdict: undefined };
+  const topic = { endTotal: 5, partitions: [partition] };
+  const activity = new SourceActivity(10);
+  assert.equal(activity.observe(topic, 100), 110, "before the verification");
+  partition.verdict = { latestMs: 95 };
+  assert.equal(activity.observe(topic, 101), 105, "a recent timestamp");
+  partition.verdict = { latestMs: 999 };
+  assert.equal(activity.observe(topic, 102), 110, "a future timestamp");
+  topic.endTotal = 6;
+  assert.equal(activity.observe(topic, 200), 210, "a write");
+  assert.equal(activity.observe(topic, 205), 210, "no change");
+  partition.leader = "2";
+  assert.equal(activity.observe(topic, 300), 330, "a new leader");
+  topic.endTotal = 7;
+  assert.equal(activity.observe(topic, 305), 330, "the first producer");
+});
+
+Deno.test("a copy gives no verdict between two writes of a slow producer", async () => {
+  await using cluster = await TestCluster.start();
+  const source = new ModelSource();
+  const [partition] = source.add("slow", []);
+  const write = () =>
+    partition.batches.push(
+      storedBatch([{ ...record(partition.endOffset), timeMs: Date.now() }]),
+    );
+  const run = () =>
+    runOnce({ source, client: cluster.client }, {
+      selection: "slow",
+      quietMs: 2_000,
+    });
+  write();
+  const producer = setInterval(write, 1_000);
+  const { exitCode } = await run().finally(() => clearInterval(producer));
+  assert.equal(exitCode, 3);
+  assert.equal((await run()).exitCode, 0);
+});

@@ -277,6 +277,7 @@ export class ClusterCopy {
       !this.#partitionsWithGroups.has(partition)
     );
     if (lacksGroups) await this.#copyGroups();
+    await this.forEachTopic((topic) => topic.protectLateReaders());
     const retention = this.#hasAllGroups ? "release" : "keep";
     await this.forEachTopic((topic) => topic.recordMove(retention));
   }

@@ -310,6 +310,24 @@ export class TopicCopy {
     );
   }
 
+  /** Pauses the retention again where this run has added a late reader. */
+  async protectLateReaders(): Promise<void> {
+    let isUnprotected = false;
+    await forEachConcurrently(
+      this.partitions,
+      CONCURRENCY,
+      async (partition) => {
+        const { sourceId, pause, offset } = partition.labels;
+        if (sourceId === "" || pause !== "") return;
+        if (!await hasLateReader(this, partition)) return;
+        // The operator may have ended the pause despite an earlier one, so the copy only warns.
+        if (this.#hadLateReader.get(partition) !== false) isUnprotected = true;
+        else await this.#label(partition, pauses.CONFIRMED, { offset });
+      },
+    );
+    this.hasUnprotectedReader = isUnprotected;
+  }
+
   /** Stores the positions of a topic that has moved. With "release", its retention resumes. */
   async recordMove(retention: "release" | "keep"): Promise<void> {
     if (this.phase !== "moved") return;
@@ -391,7 +409,6 @@ export class TopicCopy {
     { isLast }: { readonly isLast: boolean },
   ): Promise<void> {
     const isSwitched = retention === "release";
-    this.hasUnprotectedReader = false;
     await forEachConcurrently(
       this.partitions,
       CONCURRENCY,
@@ -413,11 +430,6 @@ export class TopicCopy {
   async #decidePause(partition: PartitionCopy): Promise<string> {
     const { pause } = partition.labels;
     const hasConsent = this.includes("deletions");
-    if (pause === "" && await hasLateReader(this, partition)) {
-      if (this.#hadLateReader.get(partition) === false) return pauses.CONFIRMED;
-      // The operator may have ended the pause despite this reader, so the copy only warns.
-      this.hasUnprotectedReader = true;
-    }
     if (pause === "" || (pause !== pauses.UNCHECKED && !hasConsent)) {
       return pause;
     }

@@ -116,8 +116,8 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
       source.groups.get("rewound").set("rewound/0", 0);
       const copy = await start("rewound");
       copy.options.follow = false;
-      await advance(copy);
-      await copy.forEachTopic((topic) => topic.finish("release"));
+      // The run is killed before any verdict.
+      await copy.refresh("do");
       assert.equal(await pauseOf("rewound"), "confirmed");
       source.groups.delete("rewound");
     },

@@ -243,6 +243,8 @@ async function checkGroups(kafka, source, target): Promise<void> {
   );
   assert.deepEqual(problems.map(({ name, isBlocking }) => [name, isBlocking]), [
     ["workers", false],
+    ["beyond", false],
+    ["open", false],
   ]);
   await kafka.request(transactions.END_TXN, 3, {
     ...producer,

@@ -12,7 +12,7 @@ export async function followGuide({ source, sourceAddress }: Migration) {
     }
   }
   const group = { group: "billing", topic: "orders", reset: "earliest" };
-  await source.call("consume", { ...group, count: 7 });
+  await source.call("consume", { ...group, count: 900 });
   await runPage("docs/kafka.md", {
     before: [
       "proglog certs init",

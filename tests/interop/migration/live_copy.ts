@@ -198,6 +198,7 @@ export async function switchClients(migration: Migration): Promise<void> {
   await migration.cluster.nodes.run(
     ...["topics", "set", "aging", "--retention-age", "1h"],
   );
+  await migration.cluster.nodes.run("topics", "release", "aging", "--yes");
   await until(
     "retention deletes the records that are three days old",
     async () => (await target.offsets(["aging"], "earliest"))["aging/0"] === 10,

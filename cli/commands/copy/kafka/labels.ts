@@ -20,7 +20,7 @@ const CLOSED = "closed";
 export interface CopyLabels {
   /** The source's cluster and topic, or "" if the log is not a copy. */
   readonly sourceId: string;
-  /** The end of the copied offsets when the last run ended, or of the last gap. */
+  /** The end of the copied offsets when a run last caught up or ended, or of the last gap. */
   readonly offset: number;
   /** Whether a verdict has let the producers switch. */
   readonly isSwitched: boolean;

@@ -290,9 +290,13 @@ export class TopicCopy {
         partition.nextOffset < partition.ends.stableOffset ||
         (this.options.follow && this.phase !== "moved");
       // The label precedes a gap, which would otherwise pass for another writer's records.
-      const offset = partition.isOvertaken
+      let offset = partition.isOvertaken
         ? partition.ends.startOffset
         : partition.labels.offset;
+      // After a kill, only the label can vouch for records that the source has deleted.
+      if (partition.nextOffset >= partition.ends.stableOffset) {
+        offset = partition.nextOffset;
+      }
       await this.#label(partition, needsPause ? pauses.UNCHECKED : pause, {
         offset,
         isClosed: partition.labels.isClosed && !needsPause,

@@ -62,6 +62,16 @@ Deno.test("ClusterCopy and another run", async (t) => {
     },
   );
 
+  await t.step(
+    "resumes after a kill, although the source has deleted everything",
+    async () => {
+      const [partition] = source.add("emptied", batches(0, 5));
+      await advance(await start("emptied"));
+      partition.startOffset = 5;
+      assert.match(await run("emptied"), /^can_switch/);
+    },
+  );
+
   await t.step("appends nothing after a release of the retention", async () => {
     const [partition] = source.add("released", batches(0, 2));
     const copy = await start("released");

@@ -63,7 +63,7 @@ async function copyAcls(run: Run): Promise<void> {
   const { source, target, report } = run;
   const { errorCode, resources } = await source.send(DESCRIBE_ACLS, ALL_ACLS);
   if (errorCode === KAFKA_ERROR.SECURITY_DISABLED) {
-    return report("ACLs", NO_AUTHORIZER);
+    return report("", NO_AUTHORIZER);
   }
   if (errorCode !== 0) return reportFailure(run, "ACLs", errorCode);
   const { allow, deny } = acl.PERMISSION;

@@ -283,7 +283,9 @@ function describeGroup(
 function formatProblem(equals: readonly Problem[]): string {
   const { kind, name, message, isBlocking } = equals[0]!;
   const names = formatNames(equals.map(({ name }) => name), equals.length);
-  const subject = `${kind === "setting" ? "topic" : kind} ${names}`.trim();
+  const noun = kind === "setting" ? "topic" : kind;
+  // The message is about one of them.
+  const subject = `${equals[1] ? `each ${noun} of` : noun} ${names}`.trim();
   const text = equals[1] ? message : insertTopic(message, name);
   return `${isBlocking ? "Problem" : "Note"}: ${subject}: ${text}`;
 }

@@ -20,7 +20,7 @@ export const COMPACTS_SOONER =
   "The target would compact its new records sooner than the source does. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
 const EXCLUDE =
-  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out with `--exclude TOPIC`";
+  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN =
   ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has. An application that has moved does not write them again, and `proglog copy --topic TOPIC --to OTHER` saves them first";
 const KEEP_DEFAULT =

@@ -23,6 +23,7 @@ const READ_ONLY_KEYS = [
   16, // ListGroups
   17, // SaslHandshake
   18, // ApiVersions
+  23, // OffsetForLeaderEpoch
   29, // DescribeAcls
   32, // DescribeConfigs
   35, // DescribeLogDirs

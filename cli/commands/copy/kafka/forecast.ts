@@ -5,9 +5,11 @@ import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
 import { listOffsets } from "../../../../net/kafka_client/list_ends.ts";
 import { quoteForShell } from "../../../text/command_line.ts";
+import { formatNames } from "../../../text/names.ts";
 import { formatRecordCount } from "../../../text/units.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
+import { listReaders } from "./readers.ts";
 import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
@@ -89,6 +91,7 @@ async function listChanges(
   if (trimmedCount > 0) {
     const count = formatRecordCount(trimmedCount);
     changes.push(`The copy will delete up to ${count}, as the source has`);
+    changes.push(...await describeLateGroups(topic));
   }
   const expiredCount = await sum(topic, (it) => countExpired(copy, topic, it));
   if (expiredCount > 0) {
@@ -102,6 +105,34 @@ async function listChanges(
     changes.push(MAY_EXCEED_SIZE);
   }
   return changes;
+}
+
+/** Returns a sentence if the consent to deletions covers records that copied groups have not read. */
+async function describeLateGroups(topic: TopicCopy): Promise<string[]> {
+  if (!topic.includes("deletions")) return [];
+  const names = new Set<string>();
+  await forEachConcurrently(
+    topic.partitions,
+    CONCURRENCY,
+    async (partition) => {
+      if (await countTrimmed(topic, partition) === 0) return;
+      for (
+        const { name, isIdle, offset } of await listReaders(
+          topic.target,
+          partition,
+          () => true,
+        )
+      ) {
+        if (isIdle && offset < partition.ends.startOffset) names.add(name);
+      }
+    },
+  );
+  if (names.size === 0) return [];
+  return [
+    `These groups lose some of those records, unless they have read them on the source since the last copy: ${
+      formatNames([...names].sort(), names.size)
+    }`,
+  ];
 }
 
 /** Reports whether a topic has a size limit, and records whose size on the target is unknown. */

@@ -80,6 +80,22 @@ export function describePassed(
   }. If they began at the earliest offset, reset it to its present offsets instead`;
 }
 
+/** Returns a problem if the source has lost records that a group had read. */
+export function describeTruncated(
+  name: string,
+  offsets: readonly PlannedOffset[],
+): string | undefined {
+  const commands = offsets
+    .filter(({ offset, validOffset }) =>
+      validOffset >= 0 && validOffset < offset
+    )
+    .map((item) => formatReset({ ...item, name, resetTo: item.validOffset }));
+  if (commands.length === 0) return undefined;
+  return `The leader epoch of its offset shows that the source was truncated below that offset, so it could skip the records that were written there since. Stop its consumers, and run ${
+    commands.join(" and ")
+  }. If its client commits outdated epochs, reset it to its offsets on the source instead`;
+}
+
 /** Returns the problem of an offset whose records the target has deleted. */
 export function describeOvertaken(name: string, item: PlannedOffset): string {
   const { records, resetTo, isFinal } = item.loss!;

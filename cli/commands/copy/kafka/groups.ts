@@ -11,6 +11,7 @@
  * 2. The result is complete only if the target has an offset wherever the source has one,
  *    and the records from each offset on that has not moved.
  *    No consumer may have passed the source's offset from a start of its own choice.
+ *    No offset may be beyond a truncation that its leader epoch reveals.
  * 3. It is complete for the state topics of a Streams application only if that has stopped,
  *    and for its inputs only if the target has no older copy of its other topics.
  */
@@ -23,6 +24,7 @@ import {
   describeOtherTopics,
   describeOvertaken,
   describePassed,
+  describeTruncated,
   describeUnplaced,
   DIVERGED,
   IN_TRANSACTION,
@@ -392,6 +394,8 @@ function addGroup(
   const message = overtaken && describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });
   addProblem(result, { name, message: describeEarly(group), isBlocking: true });
+  const truncation = describeTruncated(name, waiting);
+  addProblem(result, { name, message: truncation, isBlocking: true });
   addProblem(result, { name, message: describeOtherTopics(group) });
   if (waiting.some(({ isStable }) => !isStable)) {
     addProblem(result, { name, message: IN_TRANSACTION });

@@ -3,6 +3,9 @@
  * changes nothing. The invariants are those of groups.ts.
  */
 import { isProglogError } from "../../../../core/errors.ts";
+import { isOutage } from "../../../../core/outcomes.ts";
+import { listEpochEnds } from "../../../../net/kafka_client/epoch_ends.ts";
+import { getLeaderEpoch } from "../../../../net/kafka_client/leaders.ts";
 import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
 import type {
   ClusterMetadata,
@@ -20,6 +23,11 @@ export interface PlannedOffset extends SourceOffset {
   readonly stored: number | undefined;
   /** Whether it is beyond the end of the source's partition. */
   readonly isBeyondEnd: boolean;
+  /**
+   * The offset, or the lower one at which the source has since lost the records that the
+   * group had read. It is -1 while the source cannot tell.
+   */
+  readonly validOffset: number;
   /** Whether a consumer on the target reads the partition without an offset. */
   readonly isEarly: boolean;
   /** The records that the group has yet to read and that the target has deleted, if any. */
@@ -65,11 +73,9 @@ export async function planOffsets(
 ): Promise<PlannedGroup[]> {
   const { metadata, copied, owners } = scope;
   const isSelected = ({ topic }: SourceOffset): boolean => copied.has(topic);
-  const sourceEnds = await readSourceEnds(
-    clusters,
-    scope,
-    groups.flatMap(({ offsets }) => offsets.filter(isSelected)),
-  );
+  const selected = groups.flatMap(({ offsets }) => offsets.filter(isSelected));
+  const sourceEnds = await readSourceEnds(clusters, scope, selected);
+  const epochEnds = await readEpochEnds(clusters, metadata, selected);
   const early = await findEarlyUse(
     clusters.target,
     groups.filter(({ offsets }) => offsets.some(isSelected)),
@@ -81,6 +87,7 @@ export async function planOffsets(
     const planned = group.offsets.filter(isSelected).map((item) =>
       planOffset(copied.get(item.topic)!, {
         ...item,
+        validOffset: Math.min(item.offset, epochEnds.get(item) ?? Infinity),
         isEarly: early.get(group.name)?.has(toKey(item)) ?? false,
         isBeyondEnd: item.offset > (sourceEnds.get(toKey(item)) ?? Infinity),
       })
@@ -127,6 +134,43 @@ async function readSourceEnds(
   ]));
 }
 
+/**
+ * Returns the end of the leader epoch of each offset from an earlier epoch, or -1 during an
+ * outage. Kafka's Java consumer finds a truncation in this way, and continues at that end.
+ */
+async function readEpochEnds(
+  { source, signal }: Clusters,
+  metadata: ClusterMetadata,
+  offsets: readonly SourceOffset[],
+): Promise<Map<SourceOffset, number>> {
+  const earlier = offsets.filter((item) =>
+    item.leaderEpoch >= 0 && item.leaderEpoch < getLeaderEpoch(metadata, item)
+  );
+  const result = new Map<SourceOffset, number>();
+  for (
+    const [leaderEpoch, items] of Map.groupBy(earlier, (it) => it.leaderEpoch)
+  ) {
+    const partitions = new Map(items.map((item) => [toKey(item), item]));
+    const options = { leaderEpoch, signal };
+    const ends = await listEpochEnds(
+      source,
+      metadata,
+      [...partitions.values()],
+      options,
+    );
+    const byKey = new Map(
+      partitions.keys().map((key, index) => [key, ends[index]!]),
+    );
+    for (const item of items) {
+      const end = byKey.get(toKey(item))!;
+      // A source that does not support the request cannot tell its consumers either.
+      if (isProglogError(end) && isOutage(end)) result.set(item, -1);
+      if (!isProglogError(end) && end >= 0) result.set(item, end);
+    }
+  }
+  return result;
+}
+
 function planOffset(
   topic: CopiedTopic,
   item: Omit<PlannedOffset, "stored" | "loss">,
@@ -140,9 +184,9 @@ function planOffset(
 function findStored(
   { nextOffsets, equalEnds = nextOffsets, targetStarts, unchecked }:
     CopiedTopic,
-  { partition, offset, isBeyondEnd }: Pick<
+  { partition, validOffset: offset, isBeyondEnd }: Pick<
     PlannedOffset,
-    "partition" | "offset" | "isBeyondEnd"
+    "partition" | "validOffset" | "isBeyondEnd"
   >,
 ): number | undefined {
   const copiedEnd = nextOffsets[partition] ?? -1;

@@ -18,6 +18,8 @@ export interface SourceOffset extends TopicPartition {
   /** The offset, or -1 if the first commit is still part of an open transaction. */
   readonly offset: number;
   readonly metadata: string;
+  /** The leader epoch of the last record that it has read, or -1. */
+  readonly leaderEpoch: number;
   /** Whether no open transaction may replace it. */
   readonly isStable: boolean;
 }
@@ -170,6 +172,7 @@ async function fetchOffsets(
         partition: item.partitionIndex,
         offset: item.committedOffset,
         metadata: item.metadata ?? "",
+        leaderEpoch: item.committedLeaderEpoch,
         isStable: item.errorCode === 0,
       }))
     ).filter(({ offset, isStable }) => offset >= 0 || !isStable);

@@ -11,6 +11,8 @@ export class ModelSource extends KafkaSource {
   readonly groups = new Map<string, Map<string, number>>();
   /** The metadata of all offsets of a group, if it has any. */
   readonly metadata = new Map<string, string>();
+  /** The leader epoch of all offsets of a group, if they have one. */
+  readonly epochs = new Map<string, number>();
   /** The topics that the client may not describe. */
   readonly hidden = new Set<string>();
   /** The groups that have yet to commit for the first time, and so are not listed. */
@@ -42,6 +44,8 @@ export class ModelSource extends KafkaSource {
       }
       case "OffsetFetch":
         return { groups: request.groups.map((it) => this.#listOffsets(it)) };
+      case "OffsetForLeaderEpoch":
+        return { topics: request.topics.map((it) => this.#listEpochEnds(it)) };
       default:
         return await super.send(api, request, options);
     }
@@ -53,6 +57,19 @@ export class ModelSource extends KafkaSource {
       { name, value, configSource: 1 }
     ));
     return { resourceName, errorCode: 0, configs };
+  }
+
+  #listEpochEnds({ name, partitions }) {
+    const toRow = ({ partitionIndex, leaderEpoch }) => {
+      const { errorCode, epochEnds } =
+        this.topics.get(name).partitions[partitionIndex];
+      return {
+        partitionIndex,
+        errorCode,
+        endOffset: epochEnds.get(leaderEpoch) ?? -1,
+      };
+    };
+    return { name, partitions: partitions.map(toRow) };
   }
 
   #listFiles() {
@@ -75,6 +92,7 @@ export class ModelSource extends KafkaSource {
           partitions: [{
             partitionIndex,
             committedOffset,
+            committedLeaderEpoch: this.epochs.get(groupId) ?? -1,
             metadata: this.metadata.get(groupId),
             errorCode: 0,
           }],

@@ -7,6 +7,7 @@ import {
 } from "../../../../support/kafka_client.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
+import { runOnce } from "./migration_runs.ts";
 
 Deno.test("the positions of groups in a copy", async (t) => {
   await using cluster = await TestCluster.start({
@@ -224,6 +225,56 @@ Deno.test("the positions of groups in a copy", async (t) => {
       },
     );
   }
+
+  await t.step("blocks a group that had read beyond a truncation", async () => {
+    const [partition] = source.add("epochs", batches(0, 9));
+    partition.leaderEpoch = 1;
+    partition.epochEnds.set(0, 5);
+    const offsets = { within: [5, 0], beyond: [8, 0], later: [8, 1] };
+    for (const [name, [offset, epoch]] of Object.entries(offsets)) {
+      source.groups.set(name, new Map([["epochs/0", offset]]));
+      source.epochs.set(name, epoch);
+    }
+    assert.match(
+      await run("epochs"),
+      /^blocked\nbeyond: .*reset beyond --topic epochs --partition 0 --to 5`[^\n]*$/,
+    );
+    const fetch = (name) => new GroupClient(kafka, name).fetch("epochs");
+    for (
+      const [name, expected] of Object.entries({
+        within: 5,
+        beyond: 5,
+        later: 8,
+      })
+    ) {
+      assert.equal(await fetch(name), expected, name);
+    }
+    await client.groups.reset("beyond", { topics: ["epochs"], offset: 5 });
+    assert.equal(await run("epochs"), "can_switch");
+    for (const name of Object.keys(offsets)) source.groups.delete(name);
+  });
+
+  await t.step(
+    "names the groups that a consent affects, in a dry run",
+    async () => {
+      const [partition] = source.add("affected", batches(0, 9));
+      source.groups.set("affected", new Map([["affected/0", 2]]));
+      await run("affected", "release");
+      partition.startOffset = 6;
+      const { problems } = await runOnce({ source, client }, {
+        selection: "affected",
+        include: ["deletions"],
+        dryRun: true,
+      });
+      assert.ok(
+        problems.some(({ message }) =>
+          /These groups lose .*: affected$/.test(message)
+        ),
+        JSON.stringify(problems),
+      );
+      source.groups.delete("affected");
+    },
+  );
 
   await t.step("gives a group an offset despite a conflict", async () => {
     for (

@@ -2,6 +2,7 @@
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { CommittedOffset } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { COMMIT_METADATA_LENGTH_MAX } from "../../../core/limits.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -63,8 +64,24 @@ async function importGroup(
   });
   const isClosed = groups.isClosedToImports(groupId) &&
     !featureGate.allows(FEATURES.importsByOffset);
-  const hasMoved = ({ logId }: CommittedOffset): boolean =>
+  const isUsed = (logId: LogId): boolean =>
     isClosed || groups.isOffsetUsed(identify(), logId);
+  const usedTopics = new Set(
+    request.offsets.filter((_, n) => checked[n] && isUsed(checked[n].logId))
+      .map(({ topic }) => topic),
+  );
+  // A consumer that has moved with a topic may have yet to commit in some of its partitions.
+  const wouldSkip = (
+    { logId, offset }: CommittedOffset,
+    n: number,
+  ): boolean => {
+    const old = groups.getOffset(groupId, logId)?.offset ?? offset;
+    return usedTopics.has(request.offsets[n]!.topic) && old < offset &&
+      old >= replica.logById(logId).lowestOffset;
+  };
+  const held = new Set(checked.filter((next, n) => next && wouldSkip(next, n)));
+  const hasMoved = (next: CommittedOffset): boolean =>
+    isUsed(next.logId) || held.has(next);
   const valid = checked.filter((offset) => offset !== undefined);
   const wasBehind = valid.some(({ logId, offset }) =>
     (groups.getOffset(groupId, logId)?.offset ?? offset) < offset

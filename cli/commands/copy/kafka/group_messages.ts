@@ -7,7 +7,7 @@ import { toKey } from "./source_groups.ts";
 
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
-  "It has moved, but has members or other offsets on the source; stop any consumers there";
+  "It has moved, but has members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
 /** The notice of a group whose offset may still change. */
 export const IN_TRANSACTION =
   "An open transaction on the source has an offset of it. Copy again when that has ended";
@@ -35,15 +35,6 @@ export function describeExceeded(
   if (keys.length === 0) return undefined;
   const names = formatNames(keys, keys.length);
   return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
-}
-
-/** Returns a notice if a group has moved in only some partitions of a topic. */
-export function describeFollowing(
-  offsets: readonly PlannedOffset[],
-): string | undefined {
-  if (offsets.length === 0) return undefined;
-  const names = formatNames(offsets.map(toKey), offsets.length);
-  return `It has yet to commit in ${names} on the target, so those offsets still follow the source. Do not reset it there`;
 }
 
 /** Returns a notice if a group uses topics that are not selected. */

@@ -4,6 +4,7 @@
  *   behind    Its records are not copied yet, or an open transaction may replace it.
  *   current   The target has it. It follows the source, also backward.
  *   moved     Something else has committed or reset it on the target, which protects it.
+ *             The other offsets of its topic then follow the source only backward.
  *
  * 1. The target never has a higher offset than the source until it has moved. One that is
  *    behind is stored as the end of the records that are known to be equal, also during a
@@ -20,7 +21,6 @@ import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import {
   describeEarly,
   describeExceeded,
-  describeFollowing,
   describeOtherTopics,
   describeOvertaken,
   describePassed,
@@ -412,10 +412,6 @@ function addGroup(
   }
   // Its members on the source may read topics that have yet to move.
   const movedTopics = new Set([...moved].map(({ topic }) => topic));
-  const following = planned.filter((item) =>
-    movedTopics.has(item.topic) && !moved.has(item) && item.stored !== undefined
-  );
-  addProblem(result, { name, message: describeFollowing(following) });
   const isWhollyMoved = group.offsets.every((it) => movedTopics.has(it.topic));
   const hasRun = wasBehind || changed.some((item) => moved.has(item));
   if ((hasRun || passed.length > 0) && group.hasState) {

@@ -880,7 +880,8 @@ export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResp
 
   /**
    * For each offset of the request, whether it has moved, and so is unchanged: something
-   * else has committed or reset it or, below feature level 15, has used the group. Not set
+   * else has committed or reset it or, below feature level 15, has used the group. An
+   * offset is also not raised if another one of its topic in the request has moved. Not set
    * by agents before 0.9.0, which change no offset of a used group.
    *
    * @generated from field: repeated bool is_moved = 4;

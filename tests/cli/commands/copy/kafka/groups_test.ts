@@ -36,7 +36,7 @@ function testGroups(
 }
 
 const DIVERGED =
-  "g: It has moved, but has members or other offsets on the source; stop any consumers there";
+  "g: It has moved, but has members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
 
 testGroups(
   "copyGroups() follows the source once the records are copied",

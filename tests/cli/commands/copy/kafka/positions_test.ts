@@ -276,6 +276,39 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step(
+    "raises no offset in a topic in which the group has moved",
+    async () => {
+      source.add("idle", batches(0, 9), batches(0, 9));
+      source.add("idle-other", batches(0, 9));
+      const setOffsets = (offset) =>
+        source.groups.set(
+          "idle",
+          new Map(
+            ["idle/0", "idle/1", "idle-other/0"].map((key) => [key, offset]),
+          ),
+        );
+      const readOffsets = async () =>
+        (await client.groups.describe("idle")).topics.flatMap((
+          { partitions },
+        ) => partitions.map((it) => it.committedOffset));
+      setOffsets(2);
+      await run("idle*");
+      await client.groups.reset("idle", {
+        topics: ["idle"],
+        partitions: [0],
+        offset: 4,
+      });
+      setOffsets(9);
+      assert.match(await run("idle*"), /^can_switch\nidle: It has moved, but/);
+      assert.deepEqual(await readOffsets(), [4, 2, 9]);
+      setOffsets(1);
+      await run("idle*");
+      assert.deepEqual(await readOffsets(), [4, 1, 1]);
+      source.groups.delete("idle");
+    },
+  );
+
   await t.step("gives a group an offset despite a conflict", async () => {
     for (
       const [name, targetStart, expected] of [["kept", 0, 5], ["cut", 6, 6]]
@@ -308,25 +341,6 @@ Deno.test("the positions of groups in a copy", async (t) => {
         /exclude TOPIC`\. [^.]*`proglog groups reset absent --topic foreign --to earliest`\. To start/,
       );
       for (const name of ["absent", "present"]) source.groups.delete(name);
-    },
-  );
-
-  await t.step(
-    "notes the offsets of a moved group that still follow the source",
-    async () => {
-      source.add("half", batches(0, 5), batches(0, 5));
-      source.groups.set("half", new Map([["half/0", 2], ["half/1", 2]]));
-      await run("half");
-      await client.groups.reset("half", {
-        topics: ["half"],
-        partitions: [0],
-        offset: 3,
-      });
-      assert.match(
-        await run("half"),
-        /^can_switch\nhalf: .*in half\/1 .*follow the source/,
-      );
-      source.groups.delete("half");
     },
   );
 

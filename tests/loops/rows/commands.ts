@@ -94,6 +94,7 @@ export const LOOPS: readonly Loop[] = [{
     "cli/commands/copy/kafka/cluster_copy.ts",
     "cli/commands/copy/kafka/copy_from_kafka.ts",
     "cli/commands/copy/kafka/forecast.ts",
+    "cli/commands/copy/kafka/offset_plan.ts",
     "cli/commands/copy/kafka/scope.ts",
     "cli/commands/copy/kafka/topic_copy.ts",
     "cli/commands/copy/kafka/verify.ts",

@@ -1,7 +1,7 @@
 /**
  * Tests that the imports of a group's offsets race safely with a reset on the target,
  * through crashes and changes of leader. An offset follows the imports until it has moved,
- * and never afterwards, whatever happens to the group's other offsets.
+ * and never afterwards. The other offsets of its topic then follow them only backward.
  */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
@@ -74,13 +74,15 @@ Deno.test("importOffsets() changes exactly the offsets that have not moved", asy
     if (random.chance(0.5)) race.push(later(crashLeader));
     await settle(Promise.all(race));
     await runFor(world, 2_000);
-    const last = 30 + random.below(20);
+    const last = 2 + random.below(8);
     const { results: [result] } = await settle(importAll(last));
+    const { results: [raised] } = await settle(importAll(30));
     const { topics: [{ partitions }] } = await settle(
       client.groups.describe(name),
     );
     const hint = `round ${round}. ${REPLAY_HINT}`;
     assert.deepEqual(result.isMoved, PARTITIONS.map((n) => n === moved), hint);
+    assert.deepEqual(raised.isMoved, [true, true, true], hint);
     assert.deepEqual(
       partitions.map(({ committedOffset }) => committedOffset),
       PARTITIONS.map((n) => n === moved ? MOVED_OFFSET : last),

@@ -152,7 +152,7 @@ Deno.test("copy from Kafka", async (t) => {
     const { code, out } = await copy("/t*");
     assert.match(
       out,
-      /^Verified 1 record.*\nProblem: topic t11, t12, t13 and 11 more: .*\nNote: .*\nProducers cannot switch.*\n$/,
+      /^Verified 1 record.*\nProblem: each topic of t11, t12, t13 and 11 more: .*\nNote: .*\nProducers cannot switch.*\n$/,
     );
     assert.equal(code, 1);
     assert.deepEqual(await target.values("t10"), ["theirs"]);

@@ -16,9 +16,8 @@ const RECONNECT_FACTOR = 3;
 interface Sighting {
   readonly endTotal: number;
   readonly leaders: readonly string[];
-  readonly firstSeenMs: number;
-  /** The time from which it is quiet, if it has changed during this run. */
-  readonly quietFromMs: number | undefined;
+  /** The time from which it is quiet. */
+  readonly quietFromMs: number;
 }
 
 /** The activity of the source's topics during one run. */
@@ -32,20 +31,14 @@ export class SourceActivity {
     const { endTotal, partitions } = topic;
     const leaders = partitions.map(({ leader }) => leader);
     const previous = this.#sightings.get(topic);
-    let quietFromMs = previous?.quietFromMs;
+    // A producer chooses the timestamps, so they do not show what happened before this run.
+    let quietFromMs = previous?.quietFromMs ?? 0;
     if (previous?.leaders.some((leader, index) => leader !== leaders[index])) {
       quietFromMs = nowMs + RECONNECT_FACTOR * this.quietMs;
-    } else if (previous !== undefined && previous.endTotal !== endTotal) {
-      quietFromMs = Math.max(quietFromMs ?? 0, nowMs + this.quietMs);
+    } else if (previous?.endTotal !== endTotal) {
+      quietFromMs = Math.max(quietFromMs, nowMs + this.quietMs);
     }
-    const firstSeenMs = previous?.firstSeenMs ?? nowMs;
-    this.#sightings.set(topic, { endTotal, leaders, firstSeenMs, quietFromMs });
-    if (quietFromMs !== undefined) return quietFromMs;
-    // Only the timestamps of its records show what happened before this run.
-    const writtenMs = partitions.reduce(
-      (max, { verdict }) => Math.max(max, verdict?.latestMs ?? Infinity),
-      0,
-    );
-    return Math.min(writtenMs, firstSeenMs) + this.quietMs;
+    this.#sightings.set(topic, { endTotal, leaders, quietFromMs });
+    return quietFromMs;
   }
 }

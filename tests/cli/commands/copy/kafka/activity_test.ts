@@ -7,14 +7,10 @@ import { runOnce } from "./migration_runs.ts";
 import { ModelSource } from "./model_source.ts";
 
 Deno.test("SourceActivity counts from the last write or change of leader", () => {
-  const partition = { leader: "1", verdict: undefined };
+  const partition = { leader: "1" };
   const topic = { endTotal: 5, partitions: [partition] };
   const activity = new SourceActivity(10);
-  assert.equal(activity.observe(topic, 100), 110, "before the verification");
-  partition.verdict = { latestMs: 95 };
-  assert.equal(activity.observe(topic, 101), 105, "a recent timestamp");
-  partition.verdict = { latestMs: 999 };
-  assert.equal(activity.observe(topic, 102), 110, "a future timestamp");
+  assert.equal(activity.observe(topic, 100), 110, "the start");
   topic.endTotal = 6;
   assert.equal(activity.observe(topic, 200), 210, "a write");
   assert.equal(activity.observe(topic, 205), 210, "no change");
@@ -30,7 +26,7 @@ Deno.test("a copy gives no verdict between two writes of a slow producer", async
   const [partition] = source.add("slow", []);
   const write = () =>
     partition.batches.push(
-      storedBatch([{ ...record(partition.endOffset), timeMs: Date.now() }]),
+      storedBatch([record(partition.endOffset)]),
     );
   const run = () =>
     runOnce({ source, client: cluster.client }, {

@@ -80,7 +80,10 @@ export async function runCopy(
     },
   );
   assert(plan !== undefined, "a copy was stopped before its plan");
-  if (dryRun) await run.retryToEnd(() => copy.copyExtras());
+  if (dryRun) {
+    await run.retryToEnd(() => copy.verify(reporter.showVerified));
+    await run.retryToEnd(() => copy.copyExtras());
+  }
   if (dryRun || plan.problems.some(({ isBlocking }) => isBlocking)) {
     return reporter.printPlan(plan);
   }

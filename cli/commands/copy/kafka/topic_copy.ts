@@ -22,7 +22,11 @@ import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
-import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
+import type {
+  GroupInfo,
+  LogInfo,
+  ProglogClient,
+} from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
@@ -361,12 +365,7 @@ export class TopicCopy {
     start: number,
     { protectsIdle }: { readonly protectsIdle: boolean },
   ): Promise<number> {
-    // A group that reads the topic here may need all of a partition without an offset.
-    for (const group of await listUncommittedGroups(this.target, partition)) {
-      if (group.memberCount > 0) return 0;
-      this.#readerNames ??= this.#listReaderNames();
-      if ((await this.#readerNames).has(group.name)) return 0;
-    }
+    if ((await this.#listUnplacedReaders(partition)).length > 0) return 0;
     // A group that was before the source's start at the first copy holds nothing back.
     const readers = await listReaders(
       this.target,
@@ -376,6 +375,16 @@ export class TopicCopy {
         nextOffset >= partition.log.lowestOffset,
     );
     return readers.reduce((min, { offset }) => Math.min(min, offset), start);
+  }
+
+  /** Returns the groups that read the topic here, and may need all of a partition for lack of an offset. */
+  async #listUnplacedReaders(partition: PartitionCopy): Promise<GroupInfo[]> {
+    const groups = await listUncommittedGroups(this.target, partition);
+    if (groups.length === 0) return [];
+    const names = await (this.#readerNames ??= this.#listReaderNames());
+    return groups.filter(({ name, memberCount }) =>
+      memberCount > 0 || names.has(name)
+    );
   }
 
   async #listReaderNames(): Promise<Set<string>> {
@@ -444,7 +453,7 @@ export class TopicCopy {
   /** Stops a partition if the target would lose by its gap (invariant 3). */
   readonly #checkGap = async (partition: PartitionCopy): Promise<void> => {
     // A reader that came before the copy was promised none of the source's records.
-    if (partition.labels.sourceId === "") return;
+    if (this.partitions.every(({ labels }) => labels.sourceId === "")) return;
     const { nextOffset, ends: { startOffset } } = partition;
     const gap =
       `In partition ${partition.partition}, the source deleted offsets ${nextOffset} to ${
@@ -464,10 +473,12 @@ export class TopicCopy {
 
   /** Returns what the target loses by a gap at the end of a partition, if anything. */
   async #describeLoss(partition: PartitionCopy): Promise<string | undefined> {
-    const running = (await listUncommittedGroups(this.target, partition))
-      .filter(({ memberCount }) => memberCount > 0);
-    const names = [...await listReaders(this.target, partition), ...running]
-      .map(({ name }) => name);
+    const names = partition.log === MISSING_LOG
+      ? [...await (this.#readerNames ??= this.#listReaderNames())]
+      : [
+        ...await listReaders(this.target, partition),
+        ...await this.#listUnplacedReaders(partition),
+      ].map(({ name }) => name);
     if (names.length > 0) {
       return `these readers on the target will never get them: ${
         formatNames(names, names.length)

@@ -22,7 +22,7 @@ export const COMPACTS_SOONER =
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN =
-  ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has. An application that has moved does not write them again, and `proglog copy --topic TOPIC --to OTHER` saves them first";
+  ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has. An application that has moved does not write them again, and `proglog copy --topic TOPIC --to OTHER` saves them first, if no open transaction withholds them";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */

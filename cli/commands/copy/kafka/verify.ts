@@ -47,7 +47,20 @@ export async function verifyCopy(
   const tasks = topics.flatMap(({ name: topic, nextOffsets, ...copied }) =>
     nextOffsets.map((end, partition): Task => {
       const nextOffset = copied.fromOffsets?.[partition] ?? 0;
-      const row: Row = { topic, partition, ...NO_TOTALS, nextOffset };
+      // The comparison may start after the records that only the target has deleted.
+      const { fromOffset = 0, endOffset = 0 } = copied.deleted?.[partition] ??
+        {};
+      const removedCount = Math.max(
+        0,
+        Math.min(nextOffset, endOffset) - fromOffset,
+      );
+      const row: Row = {
+        topic,
+        partition,
+        ...NO_TOTALS,
+        nextOffset,
+        removedCount,
+      };
       Object.assign(row, known.get(toKey(row)));
       const isCompacted = copied.isCompacted ?? false;
       const copiedEnd = copied.copiedEnds?.[partition] ?? end;

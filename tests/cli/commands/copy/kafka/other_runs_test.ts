@@ -10,6 +10,7 @@ import {
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
+import { runOnce } from "./migration_runs.ts";
 
 /** Returns a batch with one value of the key "k". */
 function keyed(offset: number, timeMs = record(offset).timeMs) {
@@ -69,6 +70,55 @@ Deno.test("ClusterCopy and another run", async (t) => {
       await advance(await start("emptied"));
       partition.startOffset = 5;
       assert.match(await run("emptied"), /^can_switch/);
+    },
+  );
+
+  await t.step(
+    "stops at a gap in a new partition that a moved group needs",
+    async () => {
+      const partitions = source.add("widened", batches(0, 5));
+      await run("widened");
+      await client.groups.reset("widened", { topics: ["widened"], offset: 5 });
+      partitions.push(...source.add("spare", batches(0, 9)));
+      partitions[1].startOffset = 4;
+      for (const dryRun of [true, false]) {
+        const { exitCode, problems } = await runOnce({ source, client }, {
+          selection: "widened",
+          dryRun,
+        });
+        assert.equal(exitCode, 1);
+        assert.match(
+          problems[0].message,
+          /partition 1, .* never get them: widened/,
+        );
+      }
+    },
+  );
+
+  await t.step("finds an early difference in a dry run", async () => {
+    source.add("holed", batches(0, 99));
+    await run("holed");
+    await client.trim({ log: "holed", before: 9 });
+    const { exitCode } = await runOnce({ source, client }, {
+      selection: "holed",
+      dryRun: true,
+    });
+    assert.equal(exitCode, 1);
+  });
+
+  await t.step(
+    "counts the records that only the target has deleted",
+    async () => {
+      source.add("counted", batches(0, 20));
+      await run("counted", "release");
+      await client.trim({ log: "counted", before: 9 });
+      const { partitions } = await runOnce({ source, client }, {
+        selection: "counted",
+      });
+      assert.deepEqual([
+        partitions[0].removed_count,
+        partitions[0].source_count,
+      ], [9, 11]);
     },
   );
 

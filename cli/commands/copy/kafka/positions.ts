@@ -42,14 +42,17 @@ export async function listPositions(
   target: ProglogClient,
   partition: PartitionCopy,
 ): Promise<Position[]> {
-  const { commonEnd, log, ends: { startOffset } } = partition;
+  const { commonEnd, nextOffset, log, ends: { startOffset } } = partition;
   // A group that has not moved gets its offset again, but not the records that the source lacks.
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
   const readers = await listReaders(target, partition, () => true);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
     const skipsRecords = resetTo > reader.offset;
-    const isCopied = reader.isIdle && reader.offset >= idleEnd;
+    // After a truncation, its offset on the source may be beyond records that it has not read.
+    const mayHavePassed = commonEnd < nextOffset && reader.offset >= commonEnd;
+    const isCopied = reader.isIdle && reader.offset >= idleEnd &&
+      !mayHavePassed;
     return {
       ...reader,
       resetTo,

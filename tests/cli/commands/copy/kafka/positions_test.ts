@@ -309,6 +309,25 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step(
+    "resets a group that has not moved to a truncation",
+    async () => {
+      const [partition] = source.add("rewritten", batches(0, 9));
+      for (const [name, offset] of [["after", 9], ["before", 3]]) {
+        source.groups.set(name, new Map([["rewritten/0", offset]]));
+      }
+      await run("rewritten");
+      partition.batches.splice(5, 4, ...batches(5, 12, "new"));
+      const result = await run("rewritten");
+      assert.match(
+        result,
+        /reset after --topic rewritten --partition 0 --to 5`/,
+      );
+      assert.doesNotMatch(result, /reset before/);
+      for (const name of ["after", "before"]) source.groups.delete(name);
+    },
+  );
+
   await t.step("gives a group an offset despite a conflict", async () => {
     for (
       const [name, targetStart, expected] of [["kept", 0, 5], ["cut", 6, 6]]

@@ -185,7 +185,8 @@ class CopyRun {
       verdict?.nextOffset === ends.endOffset
     );
     const delayMs = copy.getQuietDelayMs();
-    if (!isComplete || delayMs === 0) return;
+    // Ctrl-C must end the run promptly, so it then exits with 3 unless the source is quiet.
+    if (!isComplete || delayMs === 0 || this.stopped.aborted) return;
     // A timer may fire slightly early.
     await sleep(createScheduler(), delayMs + 10, copy.clusters.signal);
   }

@@ -1,7 +1,7 @@
 /** Lists the offsets at which earlier leader epochs of Kafka partitions have ended. */
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
 import { OFFSET_FOR_LEADER_EPOCH } from "../protocol/kafka/messages/records.ts";
-import { getLeaderEpoch, sendToLeaders } from "./leaders.ts";
+import { sendToLeaders, toRequestTopics } from "./leaders.ts";
 import type * as kafka from "./types.ts";
 
 /** Returns the end of one epoch in each partition, -1 if it is unknown, or an error. */
@@ -18,15 +18,7 @@ export async function listEpochEnds(
     metadata,
     partitions,
     async (brokerId, led) => {
-      const byTopic = [...Map.groupBy(led, ({ topic }) => topic)];
-      const topics = byTopic.map(([name, items]) => ({
-        name,
-        partitions: items.map((item) => ({
-          partitionIndex: item.partition,
-          currentLeaderEpoch: getLeaderEpoch(metadata, item),
-          leaderEpoch,
-        })),
-      }));
+      const topics = toRequestTopics(metadata, led, { leaderEpoch });
       const options = { signal, brokerId };
       return (await client.send(OFFSET_FOR_LEADER_EPOCH, { topics }, options))
         .topics;

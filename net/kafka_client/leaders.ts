@@ -17,6 +17,26 @@ export function getLeaderEpoch(
   return topics.get(topic)?.leaderEpochs[partition] ?? -1;
 }
 
+/** Returns the topics of a request, in which each partition has its leader's epoch and `fields`. */
+export function toRequestTopics<F extends object>(
+  metadata: ClusterMetadata,
+  partitions: readonly TopicPartition[],
+  fields: F,
+): {
+  name: string;
+  partitions: (F & { partitionIndex: number; currentLeaderEpoch: number })[];
+}[] {
+  const byTopic = [...Map.groupBy(partitions, ({ topic }) => topic)];
+  return byTopic.map(([name, items]) => ({
+    name,
+    partitions: items.map((item) => ({
+      ...fields,
+      partitionIndex: item.partition,
+      currentLeaderEpoch: getLeaderEpoch(metadata, item),
+    })),
+  }));
+}
+
 /**
  * Calls `send` for each leader, in parallel, and returns the response or the error of
  * each partition, in order. A failed request fails only the partitions in it. A partition

@@ -1,7 +1,7 @@
 /** Lists the offsets at which the partitions of a Kafka cluster start and end. */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { LIST_OFFSETS } from "../protocol/kafka/messages/records.ts";
-import { formatPartition, getLeaderEpoch, sendToLeaders } from "./leaders.ts";
+import { formatPartition, sendToLeaders, toRequestTopics } from "./leaders.ts";
 import type * as kafka from "./types.ts";
 
 /** The timestamps with which ListOffsets selects the start and the end. */
@@ -61,15 +61,7 @@ export async function listOffsets(
     { topic, partition }
   ));
   const rows = await sendToLeaders(metadata, wanted, async (brokerId, led) => {
-    const byTopic = [...Map.groupBy(led, ({ topic }) => topic)];
-    const topics = byTopic.map(([name, items]) => ({
-      name,
-      partitions: items.map((item) => ({
-        partitionIndex: item.partition,
-        currentLeaderEpoch: getLeaderEpoch(metadata, item),
-        timestamp,
-      })),
-    }));
+    const topics = toRequestTopics(metadata, led, { timestamp });
     const request = { isolationLevel, timeoutMs: 30_000, topics };
     const options = { signal, brokerId, versionMin: 2 };
     return (await client.send(LIST_OFFSETS, request, options)).topics;

@@ -21,6 +21,12 @@ export interface View {
   readonly width: number;
 }
 
+/** A topic with the labels of its first partition. */
+interface TopicDetails extends TopicInfo, Pick<LogInfo, "labels"> {
+  /** The partitions whose retention is paused. */
+  readonly paused: readonly number[];
+}
+
 /** Formats topics as a table with one row for each. */
 export function formatTopicTable(
   topics: readonly TopicInfo[],
@@ -51,7 +57,7 @@ export function formatTopicTable(
 
 /** Formats the totals, the configuration and the partitions of a topic. */
 export function formatTopicDetails(
-  topic: TopicInfo & Pick<LogInfo, "labels">,
+  topic: TopicDetails,
   { nowMs, width }: View,
 ): string[] {
   const { name, partitionCount, recordCount, sizeBytes, hiddenBytes } = topic;
@@ -77,6 +83,7 @@ export function formatTopicDetails(
         `${withheldCount} (reads stop at STABLE until a transaction ends)`,
       ]]
       : []),
+    ...(topic.paused.length > 0 ? [["retention", describePause(topic)]] : []),
     ...Object.entries(topic.labels).filter(([key]) => !isCompactionLabel(key))
       .map((label) => ["label", label.join("=")]),
   ]);
@@ -103,6 +110,14 @@ export function formatTopicDetails(
     ]),
   ], { width, optional: ["LOG", "LAST RECORD", "SIZE"] });
   return [...summary, ...formatConfigs(topic), "", ...partitions];
+}
+
+function describePause({ name, partitionCount, paused }: TopicDetails): string {
+  const noun = paused.length === 1 ? "partition" : "partitions";
+  const scope = paused.length < partitionCount
+    ? ` in ${noun} ${paused.join(", ")}`
+    : "";
+  return `paused${scope}; \`proglog topics release ${name}\` resumes it`;
 }
 
 /** Formats the keys that differ from their defaults, after an empty line. */

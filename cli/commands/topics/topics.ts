@@ -1,7 +1,13 @@
 /** `proglog topics`: lists, creates, describes, changes, trims and deletes topics. */
 import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
+import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
-import type { Mode, ProglogClient } from "../../../net/client/mod.ts";
+import type {
+  Logs,
+  Mode,
+  ProglogClient,
+  TopicInfo,
+} from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   addOptions,
@@ -179,14 +185,33 @@ function describeCommand(): AnyCommand {
     await withClient(options, async ({ topics, logs }) => {
       const topic = await topics.describe(name, { partitions: true });
       const { labels } = await logs.describe(name);
+      const paused = await findPausedPartitions(logs, topic);
       if (options.json) {
-        const partitions = topic.partitions.map(partitionToJson);
-        return printJson({ ...topicToJson(topic), labels, partitions });
+        return printJson({
+          ...topicToJson(topic),
+          labels,
+          paused_partitions: paused,
+          partitions: topic.partitions.map(partitionToJson),
+        });
       }
       const view = { nowMs: Date.now(), width: outputWidth() };
-      formatTopicDetails({ ...topic, labels }, view).forEach(printEscaped);
+      formatTopicDetails({ ...topic, labels, paused }, view)
+        .forEach(printEscaped);
     });
   });
+}
+
+/** Returns the partitions of a topic that `topics release` would release. */
+async function findPausedPartitions(
+  logs: Logs,
+  { name, partitions }: TopicInfo,
+): Promise<number[]> {
+  const pausedLogs = new Set<string>();
+  for await (const log of logs.list({ prefix: name })) {
+    if (PAUSE_LABEL in log.labels) pausedLogs.add(log.name);
+  }
+  return partitions.filter(({ log }) => pausedLogs.has(log))
+    .map(({ partition }) => partition);
 }
 
 function setCommand(): AnyCommand {

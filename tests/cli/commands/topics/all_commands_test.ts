@@ -127,7 +127,10 @@ const TABLE: Record<string, readonly Row[]> = {
     partial("queues resume $T", /queue q of log/, "queues --topic $T"),
     whole("queues resume --topic $T", /3 partitions/),
   ],
-  "topics describe": [whole("topics describe $T", /records +3,/)],
+  "topics describe": [whole("topics describe $T", /records +3,/), {
+    ...whole("topics describe $T", /retention +paused in partition 2;/),
+    before: "logs set $T/2 --label proglog.retention-pause=confirmed",
+  }],
   "topics set": [
     whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),
   ],

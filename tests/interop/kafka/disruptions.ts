@@ -74,11 +74,11 @@ export async function cutOffLeader(
 function untilLaterLeader(
   nodes: Cluster,
   name: string,
-  term: number,
+  term: string,
 ): Promise<void> {
   return until(`${name} knows a leader after term ${term}`, async () => {
     const raft = (await nodes.logStatus(name))?.raft;
-    return raft?.term > term && Boolean(raft.leader_name);
+    return Number(raft?.term) > Number(term) && Boolean(raft?.leader_name);
   });
 }
 

@@ -213,3 +213,25 @@ Deno.test("ClusterCopy and another run", async (t) => {
     );
   }
 });
+
+Deno.test("a copy whose append has lost against another copy gives the verdict", async () => {
+  await using cluster = await TestCluster.start();
+  const { client, source, ends } = createFixture(cluster);
+  source.add("raced", batches(0, 5));
+  const options = { selection: "raced" };
+  let winner;
+  const importBatches = async (request) => {
+    winner ??= await runOnce({ source, client }, options);
+    return await client.importBatches(request);
+  };
+  const slowClient = new Proxy(client, {
+    get: (_, key) =>
+      key === "importBatches"
+        ? importBatches
+        : client[key]?.bind?.(client) ?? client[key],
+  });
+  const loser = await runOnce({ source, client: slowClient }, options);
+  assert.deepEqual([winner.exitCode, loser.exitCode], [0, 0]);
+  assert.equal(loser.partitions[0].target_count, 5);
+  assert.equal(await ends("raced"), "0-5");
+});

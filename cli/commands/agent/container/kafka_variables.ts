@@ -18,8 +18,6 @@ const SECURITY_KEY =
   /(^|[_.])(SSL|TLS|SASL|AUTHORIZER|SUPER.USERS|PRINCIPAL.BUILDER|CLIENT_(USERS|PASSWORDS))([_.]|$)/;
 const SECURITY_REASON =
   "asks for security that would not be enforced: this mode offers only plaintext for anonymous clients. Remove it, or set the command to `agent` and use --kafka-addr with certificates";
-const CLUSTER_REASON =
-  "indicates several Kafka servers, but this node would be a cluster of its own. For a single broker, remove the variable. For a cluster, start from deploy/compose/three-nodes.yaml";
 /** The numeric keys, each with an option and a unit. The first key of an option prevails. */
 const NUMERIC_KEYS = [
   ["NUM_PARTITIONS", "kafka-partitions", ""],
@@ -124,8 +122,7 @@ export function translateKafkaVariables(
   // In Bitnami's image the file prevails, so a variable must not hide its security.
   checkSecurity(new Variables([...variables, ...fromFile]));
   const listeners = translateListeners(variables, node.hostName);
-  const clusterKey = node.isStandalone && findClusterKey(variables);
-  if (clusterKey) variables.reject(clusterKey, CLUSTER_REASON);
+  if (node.isStandalone) checkSingleBroker(variables);
   return {
     settings: { ...listeners, ...translateDefaults(variables) },
     topics: parseTopics(variables),
@@ -316,19 +313,35 @@ function checkProtocol(
   );
 }
 
-/** Returns the key that shows that the broker is one of several servers, if any. */
-function findClusterKey(variables: Variables): string | undefined {
+/** Throws if the broker is one of several servers. The error names every variable that shows it. */
+function checkSingleBroker(variables: Variables): void {
+  const [key, ...others] = listClusterKeys(variables);
+  if (key === undefined) return;
+  const names = others.map((other) => variables.get(other)!.origin);
+  const removed = ["the variable", ...names].join(" and ");
+  variables.reject(
+    key,
+    `indicates several Kafka servers, but this node would be a cluster of its own. For a single broker, remove ${removed}. For a cluster, start from deploy/compose/three-nodes.yaml`,
+  );
+}
+
+/** Returns the keys that show that the broker is one of several servers. */
+function listClusterKeys(variables: Variables): string[] {
   const get = (key: string): string => variables.get(key)?.text ?? "";
   const voters = "CONTROLLER_QUORUM_VOTERS";
-  const quorumKey = [voters, "CONTROLLER_QUORUM_BOOTSTRAP_SERVERS"]
-    .find((key) => /,\s*\w/.test(get(key)));
+  const quorumKeys = [voters, "CONTROLLER_QUORUM_BOOTSTRAP_SERVERS"]
+    .filter((key) => /,\s*\w/.test(get(key)));
   // Brokers besides the only controller fail the checks below.
-  if (quorumKey || /controller/.test(get("PROCESS_ROLES"))) return quorumKey;
+  if (/controller/.test(get("PROCESS_ROLES"))) return quorumKeys;
   // People count IDs from one of these, so the later brokers of a cluster fail.
-  const firstIds = [-1, 0, 1, 1001, parseInt(get(voters)) + 1];
-  return ["OFFSETS_TOPIC_REPLICATION_FACTOR", "DEFAULT_REPLICATION_FACTOR"]
-    .find((key) => Number(get(key)) > 1) ??
-    ["NODE_ID", "BROKER_ID"].find((key) => !firstIds.includes(+get(key)));
+  const firstIds = [-1, 0, 1, 1001];
+  if (!quorumKeys.includes(voters)) firstIds.push(parseInt(get(voters)) + 1);
+  return [
+    ...quorumKeys,
+    ...["OFFSETS_TOPIC_REPLICATION_FACTOR", "DEFAULT_REPLICATION_FACTOR"]
+      .filter((key) => Number(get(key)) > 1),
+    ...["NODE_ID", "BROKER_ID"].filter((key) => !firstIds.includes(+get(key))),
+  ];
 }
 
 function translateDefaults(variables: Variables): Settings {

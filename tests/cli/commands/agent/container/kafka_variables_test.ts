@@ -230,6 +230,15 @@ Deno.test("translateKafkaVariables() rejects the last variable of each case, wit
   }
 });
 
+Deno.test("translateKafkaVariables() names every variable that indicates a cluster", () => {
+  const pairs =
+    `${PLAIN} BROKER_ID=2 DEFAULT_REPLICATION_FACTOR=3 OFFSETS_TOPIC_REPLICATION_FACTOR=3`;
+  assert.throws(() => translate(pairs), {
+    message:
+      /^KAFKA_OFFSETS_\w+ .* remove the variable and KAFKA_DEFAULT_\w+ and KAFKA_BROKER_ID\./,
+  });
+});
+
 Deno.test("translateKafkaVariables() accepts a lone broker, and any broker that joins a cluster", () => {
   assert.equal(translate(`${PLAIN} ${KRAFT}`).hasExternalController, false);
   assert.equal(

@@ -9,10 +9,11 @@
  *    may have been its tombstone.
  *
  * The target may have its own records from `copiedEnd` on. A record of the source that it
- * lacks there is _uncopied_, and only a later record of the source explains it. Unless a copy
- * may have appended it, compaction explains no record there that only the target has. After a
- * killed run, a later record of the source explains it only if its timestamp is not earlier.
- * Otherwise the copy could replace a producer's value with an older one.
+ * lacks there is _uncopied_, and only a later record that both sides have explains it: an
+ * aborted transaction leaves the same gap as compaction. Unless a copy may have appended it,
+ * compaction explains no record there that only the target has. After a killed run, a later
+ * record of the source explains it only if its timestamp is not earlier. Otherwise the copy
+ * could replace a producer's value with an older one.
  */
 import { ProglogError } from "../../../../core/errors.ts";
 import { RecordScan, type Sides } from "./record_scan.ts";
@@ -178,7 +179,8 @@ function supersede(
   orphan: Orphan | undefined,
 ): boolean {
   if (orphan === undefined) return true;
-  if (side === "target") return !orphan.isUncopied;
+  if (orphan.isUncopied) return false;
+  if (side === "target") return true;
   orphan.hasOlderSuccessor = timeMs < orphan.successorMinMs;
   return !orphan.hasOlderSuccessor;
 }

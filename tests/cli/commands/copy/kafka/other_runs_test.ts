@@ -52,6 +52,26 @@ Deno.test("ClusterCopy and another run", async (t) => {
   );
 
   await t.step(
+    "does not take an aborted write on the target for compaction",
+    async () => {
+      for (const isClosed of [true, false]) {
+        const name = `aborted-${isClosed}`;
+        const { copy, partition } = await startCompacted(name);
+        if (isClosed) await copy.forEachTopic((it) => it.finish("keep"));
+        // As an aborted transaction does, this advances the end without a record.
+        const gap = { fromOffset: 1, nextOffset: 3, batches: [] };
+        await client.importBatches({ log: name, ...gap });
+        partition.batches.push(keyed(1), keyed(2), keyed(3));
+        assert.match(
+          await run(name),
+          /^blocked\n.*offset 1: only the source has a record/,
+        );
+        assert.equal(await ends(name), "0-3");
+      }
+    },
+  );
+
+  await t.step(
     "resumes after records that the source has compacted",
     async () => {
       const { copy, partition } = await startCompacted("resumed");

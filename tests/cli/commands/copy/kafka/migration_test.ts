@@ -216,6 +216,7 @@ class Migration {
         ...[...partition.readers].map((it) => `${it} ${partition.index}`),
       );
       this.#acceptSourceLoss(partition);
+      partition.hasLeadingGap = false;
       // The remedy restores the position of a reader that a purge has overtaken.
       if (partition.readers.size === 0) partition.purgedOffset = 0;
       partition.readers.clear();
@@ -341,7 +342,9 @@ class Migration {
       const { topic, key, log: { startOffset }, oldCount } = partition;
       const now = after.logs[index];
       const retention = after.retentions[this.topics.indexOf(topic)];
-      const expires = retention === SHORT_RETENTION && now?.isPaused === false;
+      partition.observeStart(now);
+      const expires = retention === SHORT_RETENTION &&
+        now?.isPaused === false && !partition.hasLeadingGap;
       for (const [offset, value] of before.logs[index]?.values ?? []) {
         if (
           now.values.get(offset) === value || (expires && offset < oldCount)

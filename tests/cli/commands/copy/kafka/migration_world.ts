@@ -50,6 +50,8 @@ export class Partition {
   readonly readers = new Set<string>();
   /** The offset up to which the operator has let records be deleted on the target. */
   purgedOffset = 0;
+  /** Whether the target got records after a gap at its start. They age from the gap's copy. */
+  hasLeadingGap = false;
   #foreignCount = 0;
   #sourceCount = 0;
   /** The length of `values` after each batch. */
@@ -66,6 +68,12 @@ export class Partition {
   /** The name of its log on the target. */
   get logName(): string {
     return this.index === 0 ? this.topic : this.key;
+  }
+
+  /** Updates `hasLeadingGap` from a result of `readTarget`. */
+  observeStart(target): void {
+    const [firstOffset = 0] = target?.values.keys() ?? [];
+    this.hasLeadingGap ||= firstOffset > 0 && target.start === 0;
   }
 
   writeToSource(count: number, { isOld = false } = {}): void {

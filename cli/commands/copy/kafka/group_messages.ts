@@ -8,6 +8,9 @@ import { toKey } from "./source_groups.ts";
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
   "It has moved, but has members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
+/** The notice of a group whose members the copy has not seen. */
+export const COMMITS_ALONE =
+  "It has committed while the source showed no members, as consumers do that use `assign` or run only briefly. This run therefore cannot confirm that they have stopped";
 /** The notice of a group whose offset may still change. */
 export const IN_TRANSACTION =
   "An open transaction on the source has an offset of it. Copy again when that has ended";

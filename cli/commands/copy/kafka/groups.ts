@@ -19,6 +19,7 @@
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import {
+  COMMITS_ALONE,
   describeEarly,
   describeExceeded,
   describeOtherTopics,
@@ -399,6 +400,9 @@ function addGroup(
   addProblem(result, { name, message: describeOtherTopics(group) });
   if (waiting.some(({ isStable }) => !isStable)) {
     addProblem(result, { name, message: IN_TRANSACTION });
+  }
+  if (sighting.commitsAlone && type !== "" && moved.size === 0) {
+    addProblem(result, { name, message: COMMITS_ALONE });
   }
   if (passed.length > 0) {
     result.passedOffsets.set(

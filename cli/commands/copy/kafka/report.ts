@@ -13,6 +13,7 @@ import type { ClusterCopy, Findings } from "./cluster_copy.ts";
 import { IN_TRANSACTION } from "./group_messages.ts";
 import type { CopiedGroup } from "./groups.ts";
 import type { Plan } from "./plan.ts";
+import { toKey } from "./source_groups.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
@@ -69,13 +70,23 @@ export function judge(
   }
   const names = copy.topics.map(({ name }) => name);
   const scope = copy.isWhole ? "the source" : formatTopics(names);
-  const hasDeleted = copy.partitions.some(({ deleted }) =>
-    deleted.endOffset > deleted.fromOffset
-  );
-  const exception = hasDeleted ? ", except those before its own start" : "";
+  const exception = describeDeleted(copy);
   const text =
     `Producers can switch: the target has all records of ${scope}${exception}`;
   return { event: "can_switch", text, pendingTopics };
+}
+
+/** Returns the end of a verdict that names the source's offsets which the target has deleted. */
+function describeDeleted({ partitions }: ClusterCopy): string {
+  const ranges = partitions.flatMap((partition) => {
+    const { fromOffset, endOffset } = partition.deleted;
+    if (endOffset === fromOffset) return [];
+    return `${toKey(partition)} (offsets ${fromOffset} to ${endOffset - 1})`;
+  });
+  if (ranges.length === 0) return "";
+  return `, except those that it has deleted in ${
+    formatNames(ranges, ranges.length)
+  }`;
 }
 
 /** Formats the names of topics, and marks those that have an open transaction or are not quiet. */

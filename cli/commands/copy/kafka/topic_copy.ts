@@ -48,6 +48,7 @@ import {
   COMPACTS_SOONER,
   formatConflictRemedy,
   formatRunningOwner,
+  listKeptSettings,
   listNotices,
 } from "./topic_messages.ts";
 import {
@@ -152,12 +153,12 @@ export class TopicCopy {
     const { name, settings } = this;
     const notices = settings.problems.filter(({ isBlocking }) => !isBlocking);
     const failure = this.#findFailure(options);
-    const isBlocking = failure !== undefined;
-    const messages = isBlocking
-      ? [failure]
-      : listNotices(this, this.#gapNotice);
+    // A setting that the target has kept may be the cause of the failure.
+    const messages = failure === undefined
+      ? listNotices(this, this.#gapNotice)
+      : [failure, ...listKeptSettings(this)];
     const toProblem = (message: string): Problem => (
-      { kind: "topic", name, message, isBlocking }
+      { kind: "topic", name, message, isBlocking: message === failure }
     );
     return [...notices, ...messages.map(toProblem)];
   }

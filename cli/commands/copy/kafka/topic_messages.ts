@@ -134,7 +134,7 @@ export function listNotices(
   topic: NoticedTopic,
   gapNotice: string | undefined,
 ): string[] {
-  const { partitions, phase, settingChanges } = topic;
+  const { partitions, phase } = topic;
   const notices = phase === "moved" ? [HAS_MOVED] : [];
   const staysPaused = partitions.some(({ labels }) =>
     labels.pause === pauses.CONFIRMED
@@ -152,14 +152,18 @@ export function listNotices(
     log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)
   );
   if (keepsRecords && !topic.follows("deletions")) notices.push(KEEPS_RECORDS);
-  if (settingChanges.length > 0 && !topic.follows("settings")) {
-    const changes = settingChanges.join(", ");
-    if (topic.deletesSooner) notices.push(DELETES_SOONER);
-    notices.push(
-      `The target keeps its settings; \`--include settings\` changes ${changes}`,
-    );
-  }
-  return notices;
+  return [...notices, ...listKeptSettings(topic)];
+}
+
+/** Returns the notices of a switched topic whose settings differ from the source's. */
+export function listKeptSettings(topic: NoticedTopic): string[] {
+  const changes = topic.settingChanges.join(", ");
+  if (topic.phase !== "switched" || topic.follows("settings")) return [];
+  if (changes === "") return [];
+  return [
+    ...topic.deletesSooner ? [DELETES_SOONER] : [],
+    `The target keeps its settings; \`--include settings\` changes ${changes}`,
+  ];
 }
 
 /** Returns the notice of a topic whose retention stays paused, in all or some partitions. */

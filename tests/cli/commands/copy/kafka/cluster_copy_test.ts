@@ -257,7 +257,22 @@ Deno.test("ClusterCopy", async (t) => {
       offsets.set("purged/0", 5);
       const copy = await start("purged");
       assert.equal(await advance(copy), "can_switch");
-      assert.match(judge(copy).text, /except those before its own start$/);
+      assert.match(judge(copy).text, /deleted in purged.0 \(offsets 0 to 4\)$/);
+    },
+  );
+
+  await t.step(
+    "names a kept setting beside a failure",
+    async () => {
+      const [partition] = source.add("limited", batches(0, 1));
+      source.configs.set("limited", { "max.message.bytes": "1000" });
+      await run("limited", "release");
+      source.configs.set("limited", { "max.message.bytes": "6000000" });
+      partition.batches.push(...batches(1, 2, "v".repeat(5_000_000)));
+      assert.match(
+        await run("limited"),
+        /^blocked\n.*limit.*\n.*`--include settings` changes max.message.bytes/,
+      );
     },
   );
 

@@ -143,6 +143,8 @@ testGroups(
     await there.commit("orders", 3);
     assert.equal(await isStopped(), false, "it commits without members");
     assert.equal(await isStopped(), false);
+    const { problems } = await copyGroups(clusters, topics, { history });
+    assert.match(problems[0].message, /committed while the source showed no/);
   },
 );
 

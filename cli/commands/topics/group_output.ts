@@ -211,6 +211,7 @@ export function formatReset(result: GroupResetResult): string[] {
   const { plan: { change, done, remarks }, moves } = result;
   const skipped = formatRecordCount(result.skippedRecords);
   const repeated = formatRecordCount(result.repeatedRecords);
+  const uncounted = countFirstOffsets(result);
   return [
     ...formatEscapedTable([
       ["TOPIC", "PARTITION", "FROM", "TO"],
@@ -219,10 +220,22 @@ export function formatReset(result: GroupResetResult): string[] {
       ),
     ]),
     ...remarks,
+    ...uncounted === 0 ? [] : [
+      `the counts omit ${
+        formatPartitionCount(uncounted)
+      } in which it had no offset; it does not read the earlier records there`,
+    ],
     `${
       done ? "" : "would "
     }${change}: it skips ${skipped} and repeats ${repeated}`,
   ];
+}
+
+/** Returns the number of partitions in which a reset gives a group a first offset above 0. */
+function countFirstOffsets({ moves }: GroupResetResult): number {
+  return moves.filter(({ fromOffset, toOffset }) =>
+    fromOffset === undefined && toOffset > 0
+  ).length;
 }
 
 /** Formats the groups that a deletion removes, and those that it keeps. */

@@ -114,6 +114,19 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     assert.deepEqual(await readOffsets(), [4, 2, 0]);
   });
 
+  await t.step(
+    "reset names the partitions that it does not count",
+    async () => {
+      const { out } = await run(
+        "reset fresh --topic orders --to latest --dry-run",
+      );
+      assert.match(
+        out,
+        /the counts omit \d partitions? in which it had no offset/,
+      );
+    },
+  );
+
   await t.step("reset rejects what does not exist", async () => {
     const cases = [
       ["biling --to 0", /no consumer group "biling"/],

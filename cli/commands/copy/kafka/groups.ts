@@ -30,6 +30,7 @@ import {
   DIVERGED,
   IN_TRANSACTION,
   OLD_AGENT,
+  SHARE_GROUP,
   STILL_RUNNING,
 } from "./group_messages.ts";
 import {
@@ -111,7 +112,7 @@ interface Outcome {
 
 /** The notices for the groups of a protocol type. */
 const NOTICES = new Map([
-  ["share", "The progress of a share group cannot be copied"],
+  ["share", SHARE_GROUP],
   ["streams", "On the target, the application needs group.protocol=classic"],
 ]);
 const EMPTY_STATES = ["Empty", "Dead"];

@@ -34,6 +34,9 @@ export interface SourcePositions {
 const COMMANDS_MAX = 8;
 /** The advice that precedes the resets. With consent, retention could overtake a group before its reset. */
 const COPY_AGAIN = "Copy again without `--include deletions`, and then";
+/** The advice for the offsets that a running consumer commits after the remedy was printed. */
+const OTHER_PARTITIONS =
+  ". In any other partition that a group has read on the target, reset it to `earliest`";
 const NEW_CURSORS =
   ". Its cursors and queues are created again by their consumers, which must start at the earliest offset";
 
@@ -157,7 +160,10 @@ export function formatReset(
 }
 
 /** Returns the sentences that tell how to keep the positions of readers across a new copy. */
-export function formatPositions(readers: readonly Position[]): string {
+export function formatPositions(
+  readers: readonly Position[],
+  { hasOnePartition }: { readonly hasOnePartition: boolean },
+): string {
   if (readers.length === 0) return "";
   const late = new Set(
     readers.filter((it) => it.skipsRecords).map((it) => it.name),
@@ -173,13 +179,14 @@ export function formatPositions(readers: readonly Position[]): string {
       groups.length < readers.length ? NEW_CURSORS : ""
     }`;
   if (groups.length === 0) return advice;
+  const others = hasOnePartition ? "" : OTHER_PARTITIONS;
   if (groups.length > COMMANDS_MAX) {
     return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. ${COPY_AGAIN} restore the offsets with \`proglog groups reset\`, but not beyond ${
       formatLimits(groups)
-    }`;
+    }${others}`;
   }
   const commands = groups.map(formatReset).join(" and ");
-  return `${advice}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} run ${commands}`;
+  return `${advice}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} run ${commands}${others}`;
 }
 
 /** Formats the limit of each partition, as in "5 in partitions 0, 2; 7 in partition 1". */

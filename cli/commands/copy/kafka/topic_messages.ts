@@ -93,9 +93,9 @@ export function formatOlderState(
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
-  { name: topic, phase }:
+  { name: topic, phase, partitions }:
     & { readonly name: string }
-    & Pick<NoticedTopic, "phase">,
+    & Pick<NoticedTopic, "phase" | "partitions">,
   readers: readonly Position[],
   { owners, hasState, irreplaceable, ...source }: Applications,
 ): string {
@@ -117,7 +117,8 @@ export function formatConflictRemedy(
     ({ name, isGroup }) =>
       isGroup && hasState(name) ? "applications" : "others",
   );
-  const remedy = START_AGAIN + formatPositions(others);
+  const remedy = START_AGAIN +
+    formatPositions(others, { hasOnePartition: partitions.length === 1 });
   if (STREAMS_TOPIC.test(topic)) return remedy + RESTART_STREAMS;
   const names = [...new Set(applications.map(({ name }) => name))];
   const restart = names.length === 0

@@ -422,10 +422,8 @@ export class ClusterCopy {
       const fromOffsets = nextOffsets.map((end, index) =>
         Math.min(end, Math.max(end - countMax, partitions[index]!.ownStart))
       );
-      const unchecked = new Set(
-        partitions.filter(({ state }) => state === "unchecked")
-          .map(({ partition }) => partition),
-      );
+      const select = (test: (it: PartitionCopy) => boolean): Set<number> =>
+        new Set(partitions.filter(test).map(({ partition }) => partition));
       const isCompacted = getTombstoneMs(settings) < Infinity;
       const deleted = partitions.map((partition) => partition.deleted);
       return {
@@ -433,14 +431,11 @@ export class ClusterCopy {
         fromOffsets,
         nextOffsets,
         copiedEnds: partitions.map((partition) => partition.nextOffset),
-        closed: new Set(
-          partitions.filter(({ labels }) => labels.isClosed).map((
-            { partition },
-          ) => partition),
-        ),
+        closed: select(({ labels }) => labels.isClosed),
+        differing: select(({ hasDifference }) => hasDifference),
         equalEnds: error ? [] : partitions.map(({ equalEnd }) => equalEnd),
         leaders: partitions.map(({ leader }) => leader),
-        unchecked,
+        unchecked: select(({ state }) => state === "unchecked"),
         deleted,
         targetStarts: partitions.map(({ log }) => log.lowestOffset ?? 0),
         expiredOffsets: partitions.map((it) => it.verdict?.expiredOffset ?? -1),

@@ -40,7 +40,7 @@ import {
 } from "./offset_plan.ts";
 import { OtherTopics } from "./other_topics.ts";
 import { describeLeader } from "./partition_copy.ts";
-import { findOffset, readPositions } from "./readers.ts";
+import { findOffset, ignoreDenial, readPositions } from "./readers.ts";
 import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
 import { StateOwners } from "./state_owners.ts";
 import {
@@ -303,11 +303,6 @@ export function findStateOwners(
   return new StateOwners(
     pages.flatMap((page) => isProglogError(page) ? [] : page),
   );
-}
-
-/** Ignores the denial of a group, which its import reports. */
-function ignoreDenial(error: unknown): undefined {
-  if (!isProglogError(error, "permission_denied")) throw error;
 }
 
 /** Imports groups. A denial rejects a whole request, so it then tries each group alone. */

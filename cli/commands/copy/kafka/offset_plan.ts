@@ -13,13 +13,14 @@ import type {
 } from "../../../../net/kafka_client/types.ts";
 import { findEarlyUse } from "./early_consumers.ts";
 import type { Position } from "./positions.ts";
+import { ignoreDenial, readPositions } from "./readers.ts";
 import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
 import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
 import type { Clusters, CopiedTopic } from "./types.ts";
 
 /** An offset of the source, and the one that the target is to store for it. */
 export interface PlannedOffset extends SourceOffset {
-  /** The offset for the target, or undefined if none is known to be safe. */
+  /** The offset for the target, or undefined if the target is to keep its own. */
   readonly stored: number | undefined;
   /** Whether it is beyond the end of the source's partition. */
   readonly isBeyondEnd: boolean;
@@ -83,7 +84,7 @@ export async function planOffsets(
   const streamsTopics = [...metadata.topics.keys()].filter((name) =>
     STREAMS_TOPIC.test(name)
   );
-  return groups.map((group) => {
+  const plans = groups.map((group): PlannedGroup => {
     const planned = group.offsets.filter(isSelected).map((item) =>
       planOffset(copied.get(item.topic)!, {
         ...item,
@@ -115,6 +116,34 @@ export async function planOffsets(
   }).filter(({ planned, stateTopics }) =>
     planned.length + stateTopics.length > 0
   );
+  return await Promise.all(
+    plans.map((group) => keepFasterOffsets(clusters, copied, group)),
+  );
+}
+
+/**
+ * Returns a group without the offsets that would lower those of a copy which has appended
+ * more. After a conflict, the target's offset may be beyond the equal records, and is lowered.
+ */
+async function keepFasterOffsets(
+  { target }: Clusters,
+  copied: PlanScope["copied"],
+  group: PlannedGroup,
+): Promise<PlannedGroup> {
+  const isLagging = (item: PlannedOffset): boolean =>
+    (item.stored ?? Infinity) < item.validOffset &&
+    !copied.get(item.topic)!.differing?.has(item.partition);
+  if (!group.planned.some(isLagging)) return group;
+  const positions = await readPositions(target, group.name).catch(ignoreDenial);
+  const planned = group.planned.map((item) => {
+    const { committedOffset = -1, nextOffset = 0 } =
+      positions?.find(({ topic }) => topic === item.topic)
+        ?.partitions[item.partition] ?? {};
+    const isAhead = isLagging(item) && committedOffset > item.stored! &&
+      committedOffset <= Math.min(item.validOffset, nextOffset);
+    return isAhead ? { ...item, stored: undefined } : item;
+  });
+  return { ...group, planned };
 }
 
 /** Returns the source's end of each partition in which an offset is beyond the copied records. */

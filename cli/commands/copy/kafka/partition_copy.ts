@@ -113,12 +113,16 @@ export class PartitionCopy {
     return Math.max(startOffset, Math.min(first, nextOffset));
   }
 
-  /** The offset up to which a position on the source is valid on the target, or -1 if that is unknown. */
-  get equalEnd(): number {
-    const hasDifference = [this.error, this.verdict?.error].some((error) =>
+  /** Whether a check or a verification has found that the clusters differ. */
+  get hasDifference(): boolean {
+    return [this.error, this.verdict?.error].some((error) =>
       getDifference(error) !== undefined
     );
-    if (hasDifference) return this.commonEnd;
+  }
+
+  /** The offset up to which a position on the source is valid on the target, or -1 if that is unknown. */
+  get equalEnd(): number {
+    if (this.hasDifference) return this.commonEnd;
     return this.#isCompared ? this.nextOffset : -1;
   }
 

@@ -107,6 +107,11 @@ export async function readPositions(
   }
 }
 
+/** Ignores the denial of a group, which its import reports. */
+export function ignoreDenial(error: unknown): undefined {
+  if (!isProglogError(error, "permission_denied")) throw error;
+}
+
 /** Returns the committed offset of a partition among the positions of a group, if it has one. */
 export function findOffset(
   positions: GroupInfo["topics"],

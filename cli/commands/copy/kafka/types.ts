@@ -55,6 +55,8 @@ export interface CopiedTopic {
   readonly fromOffsets?: readonly number[];
   /** The offset up to which each partition is known to equal the source, or -1. The default is `nextOffsets`. */
   readonly equalEnds?: readonly number[];
+  /** The partitions in which the clusters are known to differ. */
+  readonly differing?: ReadonlySet<number>;
   /** The result of `describeLeader` for each partition when it was checked. */
   readonly leaders?: readonly string[];
   /** The partitions whose ends on the target have not been checked. */

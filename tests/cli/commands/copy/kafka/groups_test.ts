@@ -127,6 +127,20 @@ testGroups(
 );
 
 testGroups(
+  "copyGroups() lowers the offset of a faster copy only after a conflict",
+  async ({ copy, there, here, target, clusters }) => {
+    await target.client.produce(Array(10).fill("x"), { log: "orders" });
+    await there.commit("orders", 9);
+    assert.deepEqual(await copy(10), ["g current"]);
+    assert.deepEqual(await copy(4), ["g behind"]);
+    assert.equal(await here.fetch("orders"), 9);
+    const topic = { name: "orders", nextOffsets: [4], differing: new Set([0]) };
+    await copyGroups(clusters, [topic], { isDryRun: false });
+    assert.equal(await here.fetch("orders"), 4);
+  },
+);
+
+testGroups(
   "copyGroups() says that a group has stopped only if the source shows it",
   async ({ there, clusters }) => {
     const history = new Map();

@@ -155,6 +155,13 @@ export class PartitionCopy {
       return this.#diverge(`the source was truncated ${range}`, ends.endOffset);
     }
     if (this.state === "copying" && end === copied) return;
+    // A copy opens no transaction, and a comparison cannot see the records of one.
+    const { stableOffset: open = end } = this.log;
+    if (open < end && open < ends.stableOffset) {
+      const reason =
+        `a producer has an open transaction on the target from offset ${open}`;
+      return this.#diverge(reason, open);
+    }
     this.state = "unchecked";
     const tailEnd = Math.min(end, ends.stableOffset);
     if (tailEnd > ends.startOffset) return tailEnd;

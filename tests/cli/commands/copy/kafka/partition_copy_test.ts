@@ -1,0 +1,28 @@
+/** Tests the state machine of one partition of a copy from Kafka. */
+import assert from "node:assert/strict";
+import { PartitionCopy } from "../../../../../cli/commands/copy/kafka/partition_copy.ts";
+
+/** Returns a partition that has observed its source, and whose target has an open transaction at offset 50. */
+function observe(sourceEnd: number) {
+  const labels = { "copy.kafka": "cluster/topic 50 switched closed" };
+  const log = { lowestOffset: 0, stableOffset: 50, nextOffset: 51, labels };
+  const partition = new PartitionCopy("orders", 0, log);
+  const ends = {
+    startOffset: 0,
+    stableOffset: sourceEnd,
+    endOffset: sourceEnd,
+  };
+  return { partition, tailEnd: partition.observe(ends, 0) };
+}
+
+Deno.test("PartitionCopy stops at an open transaction on the target if the source has grown", () => {
+  const { partition, tailEnd } = observe(100);
+  assert.equal(tailEnd, undefined);
+  assert.match(partition.error.message, /open transaction .* from offset 50$/);
+  assert.equal(partition.hasDifference, true);
+});
+
+Deno.test("PartitionCopy accepts an open transaction of a producer that has moved", () => {
+  const { partition, tailEnd } = observe(50);
+  assert.deepEqual([tailEnd, partition.error], [50, undefined]);
+});

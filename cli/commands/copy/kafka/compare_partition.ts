@@ -28,6 +28,8 @@ export const NO_TOTALS = {
   targetChecksum: 0,
   /** The number of records that retention or compaction has removed on one side. */
   removedCount: 0,
+  /** The number of the source's records that compaction has removed on the target. */
+  compactedCount: 0,
   /** The offset of the last tombstone that only the source still has, or -1. */
   expiredOffset: -1,
   /** The latest timestamp of the compared records, or 0. */
@@ -101,6 +103,7 @@ async function compareWindow(
       totals.removedCount++;
     } else if (isOrphan && isCompacted && hasKey && !isForeign) {
       totals.removedCount++;
+      if (side === "source") totals.compactedCount++;
       const key = first.hashKey();
       if (supersede(first, orphans.get(key))) {
         orphans.set(key, toOrphan(first, sides.copiedEnd));

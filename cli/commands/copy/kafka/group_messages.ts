@@ -1,5 +1,6 @@
 /** Formats the problems and the notices of one group of a copy from Kafka. */
 import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
+import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PlannedGroup, PlannedOffset } from "./offset_plan.ts";
 import { formatReset } from "./positions.ts";
@@ -74,7 +75,9 @@ export function describePassed(
     .map((item) => formatReset({ ...item, name, resetTo: item.stored! }));
   return `Its consumers started on the target before its offsets were copied, so they may have skipped records. Stop them, and run ${
     commands.join(" and ")
-  }. If they began at the earliest offset, reset it to its present offsets instead`;
+  }. If they began at the earliest offset, keep its present offsets instead, with \`${
+    formatCommand("groups reset", [name], { by: "0" })
+  }\``;
 }
 
 /** Returns a problem if the source has lost records that a group had read. */

@@ -76,12 +76,20 @@ export function judge(
   return { event: "can_switch", text, pendingTopics };
 }
 
-/** Returns the end of a verdict that names the source's offsets which the target has deleted. */
+/** Returns the end of a verdict that names the source's records which the target has deleted. */
 function describeDeleted({ partitions }: ClusterCopy): string {
   const ranges = partitions.flatMap((partition) => {
     const { fromOffset, endOffset } = partition.deleted;
-    if (endOffset === fromOffset) return [];
-    return `${toKey(partition)} (offsets ${fromOffset} to ${endOffset - 1})`;
+    const { compactedCount = 0 } = partition.verdict ?? {};
+    const parts = [
+      ...endOffset > fromOffset
+        ? [`offsets ${fromOffset} to ${endOffset - 1}`]
+        : [],
+      ...compactedCount > 0 ? [`${compactedCount} by compaction`] : [],
+    ];
+    return parts.length === 0
+      ? []
+      : `${toKey(partition)} (${parts.join("; ")})`;
   });
   if (ranges.length === 0) return "";
   return `, except those that it has deleted in ${

@@ -13,8 +13,8 @@
  * 3. The copy never deletes a record that a reader on the target has yet to read. Without
  *    consent, it does not make such a reader skip offsets either, and a copied group that
  *    has yet to start on the target keeps its records too.
- * 4. Without consent, it adds no record that the target would compact sooner than the
- *    source. A pause does not stop compaction.
+ * 4. Without consent, a target that would compact sooner than the source gets no record
+ *    and, until it has moved, no verdict. A pause does not stop compaction.
  * 5. It adds nothing to the changelog of a Streams application that runs on the target.
  */
 import { assert } from "../../../../core/assert.ts";
@@ -233,7 +233,7 @@ export class TopicCopy {
     }
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
     await this.#findPositions();
-    this.#checkCompaction();
+    if (this.#compactsSooner) this.#stopAppends(COMPACTS_SOONER);
     await this.#checkOwner(readOwners);
     for (const partition of partitions) {
       const { sourceId, pause } = partition.labels;
@@ -244,11 +244,10 @@ export class TopicCopy {
     }
   }
 
-  /** Stops the partitions whose new records the target would compact sooner (invariant 4). */
-  #checkCompaction(): void {
-    if (this.follows("settings") || this.includes("deletions")) return;
-    if (!compactsSooner(this.targetConfigs, this.settings.configs)) return;
-    this.#stopAppends(COMPACTS_SOONER);
+  /** Whether the target compacts sooner than the source, without consent (invariant 4). */
+  get #compactsSooner(): boolean {
+    return !this.follows("settings") && !this.includes("deletions") &&
+      compactsSooner(this.targetConfigs, this.settings.configs);
   }
 
   /** Stops the partitions of a changelog that a running application would not read (invariant 5). */
@@ -540,6 +539,9 @@ export class TopicCopy {
       if (error.code !== "conflict") return error.message;
       return error.message +
         formatConflictRemedy(this, this.#positions, applications);
+    }
+    if (this.phase === "switched" && this.#compactsSooner) {
+      return COMPACTS_SOONER;
     }
     return this.endTotal > this.#movedTotal ? BOTH_WRITTEN : undefined;
   }

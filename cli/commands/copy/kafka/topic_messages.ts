@@ -15,9 +15,9 @@ import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
 /** The problem of a topic that has moved, and still grows on the source. */
 export const BOTH_WRITTEN =
   "Producers write to both clusters; stop those of one, and copy again";
-/** The problem of a topic whose settings on the target would remove new records early. */
+/** The problem of a topic whose settings on the target would remove records early. */
 export const COMPACTS_SOONER =
-  "The target would compact its new records sooner than the source does. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
+  "The target would compact its records sooner than the source does, so a reader may miss some. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";

@@ -138,7 +138,9 @@ export function formatVerdict(verdict: Verdict): string {
 
 /** Returns the rows of a verdict for `--json`. */
 export function toVerdictJson(verdict: Verdict): unknown {
-  return verdict.map(({ expiredOffset: _, latestMs: _latestMs, ...row }) =>
-    toPlainJson({ ...row, error: row.error?.message })
-  );
+  return verdict.map((row) => {
+    const { compactedCount: _c, expiredOffset: _e, latestMs: _l, ...fields } =
+      row;
+    return toPlainJson({ ...fields, error: row.error?.message });
+  });
 }

@@ -618,13 +618,13 @@ Deno.test("ClusterCopy", async (t) => {
   );
 
   await t.step(
-    "adds nothing that the target would compact sooner",
+    "gives no record and no verdict to a target that would compact sooner",
     async () => {
       const [partition] = source.add("sooner", batches(0, 2));
       source.configs.set("sooner", { "cleanup.policy": "compact" });
       await run("sooner", "release");
       source.configs.delete("sooner");
-      assert.match(await run("sooner", "release"), /^can_switch/);
+      assert.match(await run("sooner"), /^blocked\n.*would compact/);
       partition.batches.push(...batches(2, 4));
       assert.match(await run("sooner"), /^blocked\n.*would compact/);
       assert.equal(await ends("sooner"), "0-2");

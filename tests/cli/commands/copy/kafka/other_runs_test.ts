@@ -1,6 +1,9 @@
 /** Tests a copy that follows another run, which may be killed, or that runs beside one. */
 import assert from "node:assert/strict";
-import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
+import {
+  judge,
+  Reporter,
+} from "../../../../../cli/commands/copy/kafka/report.ts";
 import { DAY_MS } from "../../../../../core/timing/time.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import {
@@ -68,6 +71,22 @@ Deno.test("ClusterCopy and another run", async (t) => {
         );
         assert.equal(await ends(name), "0-3");
       }
+    },
+  );
+
+  await t.step(
+    "names the records that only the target has compacted",
+    async () => {
+      const [partition] = source.add("thinned", [keyed(2)]);
+      source.configs.set("thinned", { "cleanup.policy": "compact" });
+      await run("thinned", "release");
+      partition.batches.unshift(keyed(0), keyed(1));
+      const copy = await start("thinned");
+      assert.match(await advance(copy), /^can_switch/);
+      assert.match(
+        judge(copy).text,
+        /deleted in thinned.0 \(2 by compaction\)$/,
+      );
     },
   );
 

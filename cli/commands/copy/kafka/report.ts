@@ -176,7 +176,9 @@ export class Reporter {
       await this.copy.forEachTopic((topic) => topic.markSwitched());
       if (this.copy.topics.some(({ error }) => error !== undefined)) return;
     }
-    if (!isNew("event", event)) return;
+    // An earlier announcement does not cover a topic that has appeared since.
+    const names = this.copy.topics.map(({ name }) => name);
+    if (!isNew("event", `${event} ${names}`)) return;
     const line = event === "blocked" ? text : `Caught up. ${text}`;
     this.#print({ event, pendingTopics }, [line]);
   }

@@ -196,6 +196,22 @@ Deno.test("ClusterCopy", async (t) => {
     },
   );
 
+  await t.step("announces the verdict again for a new topic", async () => {
+    const copy = await start("later-*");
+    const lines = [];
+    const reporter = new Reporter(copy, (_, [line]) => lines.push(line));
+    for (const name of ["later-a", "later-b"]) {
+      source.add(name, batches(0, 1));
+      await advance(copy);
+      await reporter.announce();
+      await reporter.announce();
+    }
+    assert.deepEqual(lines.map((line) => line.split("records of ")[1]), [
+      "the topic later-a",
+      "the topics later-a, later-b",
+    ]);
+  });
+
   await t.step("only adds once --follow has given its verdict", async () => {
     const [partition] = source.add("quiet", batches(0, 5));
     const copy = await start("quiet");

@@ -170,18 +170,20 @@ async function planReleaseOfAll(
 ): Promise<Plan> {
   const { logs } = raftGroup.replica;
   const plans: Plan[] = [];
+  let hasCompaction = false;
   for (
     const view of partitionsWithCursors(raftGroup, { logIds: [...logs.ids()] })
   ) {
     await raftGroup.timeSlicer.yieldIfDue();
     call.signal.throwIfAborted();
-    if (!view.log.labels.has(PAUSE_LABEL)) {
-      plans.push(
-        await planRelease(raftGroup, call, view),
-      );
-    }
+    if (view.log.labels.has(PAUSE_LABEL)) continue;
+    plans.push(await planRelease(raftGroup, call, view));
+    hasCompaction ||= describeTombstoneExpiry(view).length > 0;
   }
-  return { change: "release all logs", ...sumPlans(plans), remarks: [] };
+  const remarks = hasCompaction
+    ? ["compaction can now delete old tombstones"]
+    : [];
+  return { change: "release all logs", ...sumPlans(plans), remarks };
 }
 
 /** Returns the plan of resuming the retention of a log. */
@@ -200,10 +202,9 @@ async function planRelease(
     };
   }
   try {
-    return planTrim(view, {
-      change,
-      startOffset: await findStartOffset(raftGroup, call, view),
-    });
+    const startOffset = await findStartOffset(raftGroup, call, view);
+    const plan = planTrim(view, { change, startOffset });
+    return addRemarks(plan, describeTombstoneExpiry(view));
   } catch (error) {
     // Lost records must not keep an operator from resuming retention.
     if (!isProglogError(error, "corrupt")) throw error;
@@ -279,11 +280,28 @@ async function planLogChange(
     ...logWithCursors,
     log: alteredLog,
   });
-  const plan = planTrim(logWithCursors, { change, startOffset });
+  return addRemarks(planTrim(logWithCursors, { change, startOffset }), remarks);
+}
+
+/** Returns the plan of a trim with remarks on further effects. */
+function addRemarks(plan: Plan, remarks: readonly string[]): Plan {
   if (remarks.length === 0) return plan;
   // The remark of an empty trim says that no records are deleted.
   const trimRemarks = plan.records === 0 ? [] : plan.remarks;
   return { ...plan, remarks: [...trimRemarks, ...remarks] };
+}
+
+/** Returns a remark on the tombstones that a pause has kept. Counting them would read the whole log. */
+function describeTombstoneExpiry({ log, cursors }: LogWithCursors): string[] {
+  if (!isCompacted(log) || log.startOffset === log.nextOffset) return [];
+  const behind = cursors.filter(({ offset }) => offset < log.nextOffset);
+  const others = behind.length > 1 ? ` and ${behind.length - 1} more` : "";
+  const unread = behind.length === 0
+    ? ""
+    : `, including any that ${behind[0]!.name}${others} did not read yet`;
+  return [
+    `compaction can now delete the old tombstones of ${log.name}${unread}`,
+  ];
 }
 
 /**

@@ -91,6 +91,19 @@ Deno.test("ClusterCopy and another run", async (t) => {
   );
 
   await t.step(
+    "a release names the readers that may miss tombstones",
+    async () => {
+      await startCompacted("kept");
+      await client.groups.reset("slow", { topics: ["kept"], offset: 0 });
+      const change = { labels: { "proglog.retention-pause": "" } };
+      const { plan } = await client.logs.alter("kept", change, "dry_run");
+      assert.deepEqual(plan.remarks, [
+        "compaction can now delete the old tombstones of kept, including any that kafka/slow did not read yet",
+      ]);
+    },
+  );
+
+  await t.step(
     "resumes after records that the source has compacted",
     async () => {
       const { copy, partition } = await startCompacted("resumed");

@@ -68,7 +68,7 @@ const DELETE_COPY = ", and `proglog topics delete TOPIC` deletes it";
 const COPY_NO_MORE =
   ". No topic is left to copy, so this run can give no verdict";
 const STALE_GROUP =
-  "The target has copied offsets of it that the source no longer shows, and its consumers would continue at those. If that is not intended, run `proglog groups delete` on the target";
+  "The target has copied offsets of it that the source no longer shows, and its consumers would continue at those. If that is not intended, change them with `proglog groups reset` on the target";
 
 /** The copy of the topics of a cluster whose names match a pattern. */
 export class ClusterCopy {

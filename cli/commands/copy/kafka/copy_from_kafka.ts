@@ -32,6 +32,8 @@ import type { CopyOptions } from "./types.ts";
 const REFRESH_MS = 5_000;
 /** The default limit on an outage without --follow. It exceeds a failover of Kafka. */
 const OUTAGE_MS_MAX = 60_000;
+/** Maximum number of waits for a quiet source, whose leaders may keep changing. */
+const QUIET_WAITS_MAX = 3;
 const COLLECTION_CHECK_MS = 50;
 /** The growth of the buffers that starts a garbage collection. */
 const GARBAGE_BYTES_MAX = 16 * 1024 * 1024;
@@ -178,17 +180,28 @@ class CopyRun {
     return retryDuringOutage(step, { signal, onWait, reconnectTimeoutMs });
   }
 
-  /** Gives the producers of a complete copy the time to show that they still write. */
+  /**
+   * Gives the producers of a complete copy the time to show that they still write. A change
+   * of leader starts the wait again, so that the groups are read after the source has loaded them.
+   */
   async #awaitQuiet(): Promise<void> {
     const copy = this.#copy;
-    const isComplete = copy.partitions.every(({ verdict, ends }) =>
-      verdict?.nextOffset === ends.endOffset
-    );
-    const delayMs = copy.getQuietDelayMs();
-    // Ctrl-C must end the run promptly, so it then exits with 3 unless the source is quiet.
-    if (!isComplete || delayMs === 0 || this.stopped.aborted) return;
-    // A timer may fire slightly early.
-    await sleep(createScheduler(), delayMs + 10, copy.clusters.signal);
+    const getDelayMs = (): number => {
+      const isComplete = copy.partitions.every(({ verdict, ends }) =>
+        verdict?.nextOffset === ends.endOffset
+      );
+      // Ctrl-C must end the run promptly, so it then exits with 3 unless the source is quiet.
+      return isComplete && !this.stopped.aborted ? copy.getQuietDelayMs() : 0;
+    };
+    for (let count = 0; count < QUIET_WAITS_MAX; count++) {
+      const delayMs = getDelayMs();
+      // A timer may fire slightly early.
+      if (delayMs > 0) {
+        await sleep(createScheduler(), delayMs + 10, this.stopped);
+      }
+      await copy.refresh("do");
+      if (getDelayMs() === 0) return;
+    }
   }
 
   /** Retries a step until Ctrl-C. Only with --follow, the default wait has no limit. */

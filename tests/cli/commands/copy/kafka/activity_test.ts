@@ -39,3 +39,16 @@ Deno.test("a copy gives no verdict between two writes of a slow producer", async
   assert.equal(exitCode, 3);
   assert.equal((await run()).exitCode, 0);
 });
+
+Deno.test("a copy waits again if the source's leader changes during its wait", async () => {
+  await using cluster = await TestCluster.start();
+  const source = new ModelSource();
+  const [partition] = source.add("moved", [storedBatch([record(0)])]);
+  source.groups.set("g", new Map([["moved/0", 1]]));
+  const election = setTimeout(() => partition.leaderEpoch++, 700);
+  const { exitCode, groups } = await runOnce(
+    { source, client: cluster.client },
+    { selection: "moved", quietMs: 1_000 },
+  ).finally(() => clearTimeout(election));
+  assert.deepEqual([exitCode, groups[0].state], [0, "current"]);
+});

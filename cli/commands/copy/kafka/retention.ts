@@ -42,14 +42,14 @@ export async function canResumeRetention(
   }
   const deletesSooner = retainsLess(targetConfigs, settings.configs) ||
     expiresEarly(targetConfigs, verdict?.latestMs ?? 0);
-  if (deletesSooner) return false;
-  // The records that these limits would delete are those that make a reader late.
+  // Retention deletes whole batches, so a plan would not show that a large one is at risk.
+  const isLarge = log.sizeBytes >= getSafeLagBytes(targetConfigs);
+  if (deletesSooner || isLarge) return false;
+  // The records that this limit would delete are those that make a reader late.
   const lagMsMax = getSafeLagMs(targetConfigs);
-  const lagBytesMax = getSafeLagBytes(targetConfigs);
   const change = {
     ...RELEASE,
     ...isLimited(lagMsMax) && { retentionMs: toLimit(lagMsMax) },
-    ...isLimited(lagBytesMax) && { retentionBytes: toLimit(lagBytesMax) },
   };
   const { plan } = await target.logs.alter(log.name, change, "dry_run");
   return plan.records === 0;

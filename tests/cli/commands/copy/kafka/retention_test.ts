@@ -35,6 +35,9 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
       "any-brief": [aged(0.001), { "retention.ms": "3600000" }, "confirmed"],
       "any-empty": [[], { "retention.ms": "3600000" }, undefined],
       "any-large": [large(), { "retention.bytes": "10000" }, "confirmed"],
+      "any-batch": [[storedBatch([record(0, "k", "v".repeat(20_000))])], {
+        "retention.bytes": "10000",
+      }, "confirmed"],
       "any-small": [large(), { "retention.bytes": "20000" }, undefined],
       "any-old-state": [aged(0.75, 0), compact, "confirmed"],
       "any-young-state": [aged(0.25, 0), compact, undefined],

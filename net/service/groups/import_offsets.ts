@@ -67,8 +67,8 @@ async function importGroup(
   const isUsed = (logId: LogId): boolean =>
     isClosed || groups.isOffsetUsed(identify(), logId);
   const usedTopics = new Set(
-    request.offsets.filter((_, n) => checked[n] && isUsed(checked[n].logId))
-      .map(({ topic }) => topic),
+    new Set(request.offsets.map(({ topic }) => topic)).values()
+      .filter((topic) => replica.topics.find(topic)?.logIds.some(isUsed)),
   );
   // A consumer that has moved with a topic may have yet to commit in some of its partitions.
   const wouldSkip = (

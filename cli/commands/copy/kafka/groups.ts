@@ -106,6 +106,8 @@ interface Outcome {
   readonly moved: ReadonlySet<PlannedOffset>;
   /** The offsets that a consumer has passed after it started without a copied one. */
   readonly passed?: readonly PlannedOffset[];
+  /** Whether the group is in use on the target, in any topic. */
+  readonly isUsed?: boolean;
   readonly wasBehind: boolean;
   readonly error: string;
 }
@@ -219,12 +221,10 @@ async function copyPlanned(
   const movedApplications = new Set(result.irreplaceable);
   for (const [index, group] of groups.entries()) {
     const outcome = outcomes[index]!;
-    addGroup(result, { group, outcome, history });
-    if (outcome.moved.size === 0) await checkUnmoved(pass, group);
-    else await checkMoved(pass, group);
-    if (group.hasState && outcome.moved.size > 0) {
-      movedApplications.add(group.name);
-    }
+    const hasMoved = await isGroupMoved(pass, group, outcome);
+    addGroup(result, { group, outcome, history, hasMoved });
+    await (hasMoved ? checkMoved : checkUnmoved)(pass, group);
+    if (group.hasState && hasMoved) movedApplications.add(group.name);
   }
   for (const group of planned) {
     const { name, state } = group;
@@ -237,6 +237,17 @@ async function copyPlanned(
     if (isRunning) awaitStop(result, group, { isStale: !!staleness });
     else addProblem(result, { name, message: staleness, isBlocking: true });
   }
+}
+
+/** Reports whether a group has moved, even if only in a partition in which the source has no offset. */
+async function isGroupMoved(
+  { otherTopics }: Pass,
+  { name, planned }: PlannedGroup,
+  { moved, isUsed }: Outcome,
+): Promise<boolean> {
+  if (moved.size > 0 || !isUsed) return moved.size > 0;
+  const topics = new Set(planned.map(({ topic }) => topic));
+  return await otherTopics.hasCommitted(name, topics);
 }
 
 /**
@@ -335,7 +346,7 @@ async function importGroups(
       }
       const moved = new Set(offsets.filter((_, n) => isMoved[n]));
       const passed = offsets.filter((_, n) => result.isPassed[n]);
-      return { moved, passed, wasBehind: isMovedBehind, error };
+      return { moved, passed, isUsed, wasBehind: isMovedBehind, error };
     }));
   } catch (error) {
     if (!isProglogError(error, "permission_denied")) throw error;
@@ -368,10 +379,16 @@ async function checkUsedGroup(
 /** Adds the state and the problems of a group to a result. */
 function addGroup(
   result: CopiedGroups,
-  { group, outcome: { moved, passed = [], wasBehind, error }, history }: {
+  {
+    group,
+    outcome: { moved, passed = [], wasBehind, error },
+    history,
+    hasMoved,
+  }: {
     readonly group: PlannedGroup;
     readonly outcome: Outcome;
     readonly history: GroupHistory;
+    readonly hasMoved: boolean;
   },
 ): void {
   const { name, type, state: sourceState, planned } = group;
@@ -397,7 +414,7 @@ function addGroup(
   if (waiting.some(({ isStable }) => !isStable)) {
     addProblem(result, { name, message: IN_TRANSACTION });
   }
-  if (sighting.commitsAlone && type !== "" && moved.size === 0) {
+  if (sighting.commitsAlone && type !== "" && !hasMoved) {
     addProblem(result, { name, message: COMMITS_ALONE });
   }
   if (passed.length > 0) {
@@ -422,7 +439,7 @@ function addGroup(
   } else if (hasRun || (hasMembers && isWhollyMoved)) {
     addProblem(result, { name, message: DIVERGED });
   }
-  let state: CopiedGroup["state"] = moved.size > 0 ? "moved" : "current";
+  let state: CopiedGroup["state"] = hasMoved ? "moved" : "current";
   if (error !== "" || waiting.length > 0 || overtaken) state = "behind";
   result.groups.push({
     name,

@@ -79,6 +79,23 @@ export class OtherTopics {
     return `The target has its state in ${names}, which the source has since deleted or recreated, so that state may not match its offsets. If the application was reset there, run \`proglog topics delete\` on the target for each, and copy again. Otherwise the target has its only state, so delete its group on the source`;
   }
 
+  /** Reports whether a group has committed on the target in a partition of some topics. */
+  async hasCommitted(
+    group: string,
+    topics: Iterable<string>,
+  ): Promise<boolean> {
+    const all = await this.#listLogs();
+    const name = toCursorName(group);
+    for (const log of [...topics].flatMap((topic) => all.get(topic) ?? [])) {
+      for await (
+        const it of this.#clusters.target.cursors.list({ log: log.name })
+      ) {
+        if (it.cursor === name && !isImported(it)) return true;
+      }
+    }
+    return false;
+  }
+
   /** Reports whether an application has processed input on the target that may be deleted now. */
   async isIrreplaceable(
     { name, offsets }: Pick<SourceGroup, "name" | "offsets">,

@@ -141,6 +141,31 @@ testGroups(
 );
 
 testGroups(
+  "copyGroups() takes a commit in a partition without a source offset for a move",
+  async ({ there, here, source, target, clusters }) => {
+    for (const { client } of [source, target]) {
+      await client.topics.grow("orders", 2);
+    }
+    await target.client.produce(Array(10).fill("x"), { log: "orders" });
+    const copy = async () => {
+      const topics = [{ name: "orders", nextOffsets: [10, 0] }];
+      const { groups } = await copyGroups(clusters, topics, {
+        isDryRun: false,
+      });
+      return groups[0].state;
+    };
+    await there.commit("orders", 5);
+    assert.equal(await copy(), "current");
+    const reset = { topics: ["orders"], partitions: [1], offset: 0 };
+    await target.client.groups.reset("g", reset);
+    assert.equal(await copy(), "moved");
+    await there.commit("orders", 9);
+    assert.equal(await copy(), "moved");
+    assert.equal(await here.fetch("orders"), 5);
+  },
+);
+
+testGroups(
   "copyGroups() says that a group has stopped only if the source shows it",
   async ({ there, clusters }) => {
     const history = new Map();

@@ -13,6 +13,7 @@ import { listReaders } from "./readers.ts";
 import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
+import { hasSizeLimit } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The actions that a copy needs on an existing topic of the target. */
@@ -140,7 +141,7 @@ function mayExceedSizeLimit(topic: TopicCopy): boolean {
   const configs = topic.follows("settings")
     ? topic.settings.configs
     : topic.targetConfigs;
-  return Number(configs["retention.bytes"] ?? -1) >= 0 &&
+  return hasSizeLimit(configs) &&
     topic.partitions.some(({ nextOffset, ends }) =>
       nextOffset < ends.stableOffset
     );

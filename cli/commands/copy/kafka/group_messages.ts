@@ -21,6 +21,9 @@ export const STILL_RUNNING =
 /** The notice of a share group. The source does not show which topics it reads. */
 export const SHARE_GROUP =
   "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, or first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";
+/** The remedy for a group that the source lists, but does not describe to this user. */
+export const GRANT_GROUP =
+  ". It may read any topic, so it blocks all. Grant Describe on the group";
 /** The problem of a used group whose missing offsets an agent before 0.9.0 refuses. */
 export const OLD_AGENT =
   "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
@@ -67,12 +70,19 @@ export function describeEarly(
 
 /** Returns a problem if a group has committed on the target before its offsets were copied. */
 export function describePassed(
-  name: string,
+  { name, unplaced }: PlannedGroup,
   passed: readonly PlannedOffset[],
 ): string | undefined {
   if (passed.length === 0) return undefined;
-  const commands = passed
-    .map((item) => formatReset({ ...item, name, resetTo: item.stored! }));
+  const keys = new Set(passed.map(toKey));
+  const commands = [
+    ...passed.map((item) =>
+      formatReset({ ...item, name, resetTo: item.stored! })
+    ),
+    // They have also chosen their own start where the source has no offset.
+    ...unplaced.filter((item) => !keys.has(toKey(item)))
+      .map((item) => formatReset({ ...item, name, resetTo: "earliest" })),
+  ];
   return `Its consumers started on the target before its offsets were copied, so they may have skipped records. Stop them, and run ${
     commands.join(" and ")
   }. If they began at the earliest offset, keep its present offsets instead, with \`${

@@ -28,6 +28,7 @@ import {
   describeTruncated,
   describeUnplaced,
   DIVERGED,
+  GRANT_GROUP,
   IN_TRANSACTION,
   OLD_AGENT,
   SHARE_GROUP,
@@ -198,7 +199,12 @@ function addSourceGroup(
   copied: ReadonlyMap<string, CopiedTopic>,
 ): void {
   result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
-  addProblem(result, { name, message: error, isBlocking: true });
+  const remedy = error?.endsWith("AUTHORIZATION_FAILED") ? GRANT_GROUP : "";
+  addProblem(result, {
+    name,
+    message: error && error + remedy,
+    isBlocking: true,
+  });
   // A share group shows no offsets, so it may read any topic.
   const isConcerned = type === "share" ||
     offsets.some(({ topic }) => copied.has(topic));
@@ -424,7 +430,7 @@ function addGroup(
     );
   }
   if (!group.hasState) {
-    const message = describePassed(name, passed);
+    const message = describePassed(group, passed);
     addProblem(result, { name, message, isBlocking: true });
   }
   // Its members on the source may read topics that have yet to move.

@@ -26,6 +26,14 @@ import { type CopyLabels, readLabels } from "./labels.ts";
 import type { Verdict } from "./verify.ts";
 
 const FIRST_DIFFERENCE = ". The first difference is at offset ";
+/** The messages of the target's limits, each with its remedy. */
+const LIMIT_REMEDIES = [
+  [/^Cannot receive a message/, "Raise --message-bytes-max on the agents"],
+  [
+    /max\.message\.bytes$/,
+    "Change that setting on the source, because the copy takes it from there",
+  ],
+] as const;
 
 type Range = Omit<CommittedRange, "ends">;
 
@@ -337,10 +345,14 @@ function getDifference(error: ProglogError | undefined): number | undefined {
   return offset === undefined ? undefined : Number(offset);
 }
 
-/** Names the agents' limit in the error of a batch that exceeds it. */
+/** Adds to the error of a batch that exceeds a limit where that limit is set. */
 function addRemedy(error: ProglogError): ProglogError {
   const { code, message, details } = error;
-  if (!message.startsWith("Cannot receive a message")) return error;
-  const text = `${message}. Raise --message-bytes-max on the agents`;
-  return new ProglogError(code, text, { details, cause: error });
+  const [, remedy] =
+    LIMIT_REMEDIES.find(([pattern]) => pattern.test(message)) ?? [];
+  if (remedy === undefined) return error;
+  return new ProglogError(code, `${message}. ${remedy}`, {
+    details,
+    cause: error,
+  });
 }

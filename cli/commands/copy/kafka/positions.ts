@@ -159,34 +159,38 @@ export function formatReset(
   return `\`${formatCommand("groups reset", [name], options)}\``;
 }
 
-/** Returns the sentences that tell how to keep the positions of readers across a new copy. */
-export function formatPositions(
-  readers: readonly Position[],
-  { hasOnePartition }: { readonly hasOnePartition: boolean },
-): string {
+/** Returns the steps that the readers of a topic need before it is deleted. */
+export function formatPreparation(readers: readonly Position[]): string {
   if (readers.length === 0) return "";
   const late = new Set(
     readers.filter((it) => it.skipsRecords).map((it) => it.name),
   );
-  const warning = late.size === 0
+  const catchUp = late.size === 0
     ? ""
     : `. Only the target has records that are unread by ${
       formatNames([...late], late.size)
-    }, so let them catch up first`;
+    }, so let them catch up`;
+  const save = readers.filter(({ isGroup }) => isGroup).length > COMMANDS_MAX
+    ? ". Save the output of `proglog groups describe NAME` for each group"
+    : "";
+  return `${catchUp}. The deletion removes the positions of its readers, so stop them${save}`;
+}
+
+/** Returns the steps that restore the positions of readers after their topic was deleted. */
+export function formatRestoration(
+  readers: readonly Position[],
+  { hasOnePartition }: { readonly hasOnePartition: boolean },
+): string {
   const groups = readers.filter(({ isGroup }) => isGroup);
-  const advice =
-    `${warning}. The deletion also removes the positions of its readers, so stop them first${
-      groups.length < readers.length ? NEW_CURSORS : ""
-    }`;
-  if (groups.length === 0) return advice;
-  const others = hasOnePartition ? "" : OTHER_PARTITIONS;
-  if (groups.length > COMMANDS_MAX) {
-    return `${advice}. Save the output of \`proglog groups describe NAME\` for each group. ${COPY_AGAIN} restore the offsets with \`proglog groups reset\`, but not beyond ${
+  const cursors = groups.length < readers.length ? NEW_CURSORS : "";
+  if (groups.length === 0) return cursors;
+  const resets = groups.length > COMMANDS_MAX
+    ? `restore the offsets with \`proglog groups reset\`, but not beyond ${
       formatLimits(groups)
-    }${others}`;
-  }
-  const commands = groups.map(formatReset).join(" and ");
-  return `${advice}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} run ${commands}${others}`;
+    }`
+    : `run ${groups.map(formatReset).join(" and ")}`;
+  const others = hasOnePartition ? "" : OTHER_PARTITIONS;
+  return `${cursors}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} ${resets}${others}`;
 }
 
 /** Formats the limit of each partition, as in "5 in partitions 0, 2; 7 in partition 1". */

@@ -13,6 +13,7 @@ import {
   expiresEarly,
   getSafeLagBytes,
   getSafeLagMs,
+  hasSizeLimit,
   retainsLess,
   type TopicSettings,
 } from "./topic_settings.ts";
@@ -42,9 +43,8 @@ export async function canResumeRetention(
   }
   const deletesSooner = retainsLess(targetConfigs, settings.configs) ||
     expiresEarly(targetConfigs, verdict?.latestMs ?? 0);
-  // Retention deletes whole batches, so a plan would not show that a large one is at risk.
-  const isLarge = log.sizeBytes >= getSafeLagBytes(targetConfigs);
-  if (deletesSooner || isLarge) return false;
+  // Kafka counts compressed bytes and the target does not, so its limit may be far lower.
+  if (deletesSooner || hasSizeLimit(targetConfigs)) return false;
   // The records that this limit would delete are those that make a reader late.
   const lagMsMax = getSafeLagMs(targetConfigs);
   const change = {

@@ -22,6 +22,8 @@ const MAY_HIDE =
   "It does not describe its brokers to this user, so it may hide topics and groups too. To rule that out, grant Describe on the cluster";
 const HIDDEN =
   "The source hides it from this user, so it is not copied. Grant Describe, DescribeConfigs and Read on it";
+const HIDES_OTHERS =
+  "It hides other topics from this user, and with them the offsets that these groups may have there. Grant Describe on them before a group moves";
 const IS_PROGLOG =
   "It is proglog. Kafka's protocol does not show its cursors, queues, job IDs, schedules and streams, nor topics whose names Kafka does not allow, so they are not copied; `proglog backup` has them";
 
@@ -65,9 +67,14 @@ export async function readScope(
   }
   // A topic that was created or deleted meanwhile is in one of the two.
   const after = await source.fetchMetadata(signal);
-  const hidden = [...stored].sort().filter((name) =>
-    isSelected(name) && !before.topics.has(name) && !after.topics.has(name)
+  const unseen = [...stored].sort().filter((name) =>
+    !before.topics.has(name) && !after.topics.has(name)
   );
+  const hidden = unseen.filter(isSelected);
+  // Kafka's internal topics start with two underscores.
+  if (unseen.some((name) => !isSelected(name) && !name.startsWith("__"))) {
+    messages.add(HIDES_OTHERS);
+  }
   const toNotice = (kind: Problem["kind"], name: string, message: string) => (
     { kind, name, message, isBlocking: false }
   );

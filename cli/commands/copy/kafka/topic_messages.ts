@@ -5,12 +5,14 @@ import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
   formatMissingPositions,
-  formatPositions,
+  formatPreparation,
+  formatRestoration,
   type Position,
   selectPositions,
   type SourcePositions,
 } from "./positions.ts";
 import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
+import { hasSizeLimit } from "./topic_settings.ts";
 
 /** The problem of a topic that has moved, and still grows on the source. */
 export const BOTH_WRITTEN =
@@ -21,8 +23,9 @@ export const COMPACTS_SOONER =
 
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
-const START_AGAIN =
-  ". To start again, run `proglog topics delete TOPIC` on the target, which deletes any records that only the target has. An application that has moved does not write them again, and `proglog copy --topic TOPIC --to OTHER` saves them first, if no open transaction withholds them";
+const START_AGAIN = ". To start again, take these steps in order";
+const DELETE_TOPIC =
+  ". If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open, because an application that has moved does not write them again. Run `proglog topics delete TOPIC` on the target";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
@@ -39,6 +42,8 @@ export const STREAMS_DIVERGED =
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
   "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
+const SIZE_LIMIT =
+  "Its retention.bytes counts records before compression on the target, which may therefore keep far fewer than the source. If its producers compress, raise the limit with `proglog topics set TOPIC` after the switch, and before its retention resumes";
 const READER_AT_RISK =
   "A group is so far behind that unread records or tombstones could expire, in a partition whose retention runs. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const DELETES_SOONER =
@@ -59,6 +64,7 @@ export interface Applications extends SourcePositions {
 export interface NoticedTopic {
   readonly phase: "mirroring" | "switched" | "moved";
   readonly partitions: readonly PartitionCopy[];
+  readonly targetConfigs: Readonly<Record<string, string>>;
   readonly settingChanges: readonly string[];
   readonly hasUnprotectedReader: boolean;
   readonly deletesSooner: boolean;
@@ -117,8 +123,9 @@ export function formatConflictRemedy(
     ({ name, isGroup }) =>
       isGroup && hasState(name) ? "applications" : "others",
   );
-  const remedy = START_AGAIN +
-    formatPositions(others, { hasOnePartition: partitions.length === 1 });
+  const hasOnePartition = partitions.length === 1;
+  const remedy = START_AGAIN + formatPreparation(others) + DELETE_TOPIC +
+    formatRestoration(others, { hasOnePartition });
   if (STREAMS_TOPIC.test(topic)) return remedy + RESTART_STREAMS;
   const names = [...new Set(applications.map(({ name }) => name))];
   const restart = names.length === 0
@@ -147,6 +154,10 @@ export function listNotices(
     );
   }
   if (staysPaused) notices.push(describePause(partitions));
+  const isUndecided = staysPaused || phase === "mirroring";
+  if (isUndecided && hasSizeLimit(topic.targetConfigs)) {
+    notices.push(SIZE_LIMIT);
+  }
   if (topic.hasUnprotectedReader) notices.push(READER_AT_RISK);
   if (phase !== "switched") return notices;
   const keepsRecords = partitions.some(({ log, ends }) =>

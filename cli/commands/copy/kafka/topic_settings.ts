@@ -81,6 +81,12 @@ export function getSafeLagBytes(configs: Record<string, string>): number {
   return bytesMax < 0 ? Infinity : bytesMax / 2;
 }
 
+/** Reports whether a topic has `retention.bytes`. */
+export function hasSizeLimit(configs: Record<string, string>): boolean {
+  // Kafka's users also write the largest integer for "never".
+  return getSafeLagBytes(configs) <= Number.MAX_SAFE_INTEGER;
+}
+
 /** Reports whether retention deletes records earlier in one topic than in another. */
 export function retainsLess(
   configs: Record<string, string>,

@@ -329,6 +329,9 @@ Deno.test("ClusterCopy", async (t) => {
       /^can_switch\nh-hidden: The source hides/,
     );
     assert.match(judge(copy).text, /all records of the topic h-shown$/);
+    const single = await start("h-shown");
+    await single.readScope();
+    assert.match(await advance(single), /^can_switch\n: It hides other topics/);
     source.describesBrokers = false;
     await copy.readScope();
     source.describesBrokers = true;

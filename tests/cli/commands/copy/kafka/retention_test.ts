@@ -38,7 +38,7 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
       "any-batch": [[storedBatch([record(0, "k", "v".repeat(20_000))])], {
         "retention.bytes": "10000",
       }, "confirmed"],
-      "any-small": [large(), { "retention.bytes": "20000" }, undefined],
+      "any-small": [large(), { "retention.bytes": "20000" }, "confirmed"],
       "any-old-state": [aged(0.75, 0), compact, "confirmed"],
       "any-young-state": [aged(0.25, 0), compact, undefined],
     };
@@ -184,17 +184,17 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
     },
   );
 
-  await t.step("releases retention unless a size limit deletes", async () => {
+  await t.step("stays for any size limit", async () => {
     const limits = { "r-large": "1000000", "r-small": "10" };
     for (const [name, limit] of Object.entries(limits)) {
       source.add(name, batches(0, 20));
       source.configs.set(name, { "retention.bytes": limit });
     }
     const readPauses = () => Promise.all(Object.keys(limits).map(pauseOf));
-    assert.equal(await run("r-*"), "can_switch");
+    assert.match(await run("r-*"), /^can_switch\n.*before compression/);
     assert.deepEqual(await readPauses(), ["unchecked", "unchecked"]);
     await run("r-*", "release");
-    assert.deepEqual(await readPauses(), [undefined, "confirmed"]);
+    assert.deepEqual(await readPauses(), ["confirmed", "confirmed"]);
     assert.equal(await ends("r-small"), "0-20");
   });
 });

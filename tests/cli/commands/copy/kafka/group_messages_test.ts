@@ -1,0 +1,18 @@
+/** Tests the remedies for the groups of a copy from Kafka. */
+import assert from "node:assert/strict";
+import { describePassed } from "../../../../../cli/commands/copy/kafka/group_messages.ts";
+
+Deno.test("describePassed() also resets the partitions without a source offset", () => {
+  const group = { name: "g", unplaced: [{ topic: "t", partition: 0 }] };
+  const message = describePassed(group, [{
+    topic: "t",
+    partition: 1,
+    stored: 30,
+  }]);
+  assert.match(
+    message,
+    /--partition 1 --to 30` and .* --partition 0 --to earliest`/,
+  );
+  assert.match(message, /`proglog groups reset g --by 0`$/);
+  assert.equal(describePassed(group, []), undefined);
+});

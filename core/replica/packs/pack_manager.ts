@@ -497,6 +497,7 @@ export class PackManager {
     const { resetCount } = pendingEntries;
     return createPause({
       ...options,
+      signal: this.#stopping.signal,
       getAppendedBytes: () => pendingEntries.appliedBytes,
       getUrgency: () =>
         this.#parts.reports.isLowOnSpace

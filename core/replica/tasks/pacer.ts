@@ -25,6 +25,8 @@ export interface PacerOptions {
   readonly getUrgency: () => number;
   /** Throws if the task must be abandoned. */
   readonly check: () => void;
+  /** Ends a pause early. A task that may end during a pause needs it to leave no timer. */
+  readonly signal?: AbortSignal;
 }
 
 /** Returns the `Pause` for one task. */
@@ -44,7 +46,7 @@ export function createPause(options: PacerOptions): Pause {
       ? 0
       : PAUSE_FACTOR_MAX * (1 - getUrgency());
     const pauseMs = factor * Math.min(sliceMs, PAUSE_MAX_MS / PAUSE_FACTOR_MAX);
-    return sleep(scheduler, pauseMs).then(() => {
+    return sleep(scheduler, pauseMs, options.signal).then(() => {
       sliceStartMs = clock.monotonicMs();
       check();
     });

@@ -229,7 +229,8 @@ async function copyPlanned(
     const outcome = outcomes[index]!;
     const hasMoved = await isGroupMoved(pass, group, outcome);
     addGroup(result, { group, outcome, history, hasMoved });
-    await (hasMoved ? checkMoved : checkUnmoved)(pass, group);
+    if (hasMoved) await checkMoved(pass, group);
+    else await checkUnmoved(pass, group);
     if (group.hasState && hasMoved) movedApplications.add(group.name);
   }
   for (const group of planned) {
@@ -251,7 +252,8 @@ async function isGroupMoved(
   { name, planned }: PlannedGroup,
   { moved, isUsed }: Outcome,
 ): Promise<boolean> {
-  if (moved.size > 0 || !isUsed) return moved.size > 0;
+  if (moved.size > 0) return true;
+  if (!isUsed) return false;
   const topics = new Set(planned.map(({ topic }) => topic));
   return await otherTopics.hasCommitted(name, topics);
 }

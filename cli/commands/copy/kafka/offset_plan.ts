@@ -122,8 +122,8 @@ export async function planOffsets(
 }
 
 /**
- * Returns a group without the offsets that would lower those of a copy which has appended
- * more. After a conflict, the target's offset may be beyond the equal records, and is lowered.
+ * Returns a plan that keeps the higher offsets which a faster copy has stored. A partition
+ * with a conflict is exempt, because its offset may be beyond the equal records.
  */
 async function keepFasterOffsets(
   { target }: Clusters,

@@ -345,7 +345,7 @@ function getDifference(error: ProglogError | undefined): number | undefined {
   return offset === undefined ? undefined : Number(offset);
 }
 
-/** Adds to the error of a batch that exceeds a limit where that limit is set. */
+/** Adds a remedy to the error of a batch that exceeds a limit. */
 function addRemedy(error: ProglogError): ProglogError {
   const { code, message, details } = error;
   const [, remedy] =

@@ -14,6 +14,7 @@ import {
   getSafeLagBytes,
   getSafeLagMs,
   hasSizeLimit,
+  isLimited,
   retainsLess,
   type TopicSettings,
 } from "./topic_settings.ts";
@@ -79,9 +80,4 @@ export async function hasLateReader(
 /** Converts a lag to a retention limit, in which 0 would mean that there is no limit. */
 function toLimit(lag: number): number {
   return Math.max(1, Math.floor(lag));
-}
-
-/** Reports whether a log can reach a lag. Kafka's users write the largest integer for "never". */
-function isLimited(lag: number): boolean {
-  return lag <= Number.MAX_SAFE_INTEGER;
 }

@@ -83,8 +83,12 @@ export function getSafeLagBytes(configs: Record<string, string>): number {
 
 /** Reports whether a topic has `retention.bytes`. */
 export function hasSizeLimit(configs: Record<string, string>): boolean {
-  // Kafka's users also write the largest integer for "never".
-  return getSafeLagBytes(configs) <= Number.MAX_SAFE_INTEGER;
+  return isLimited(getSafeLagBytes(configs));
+}
+
+/** Reports whether a log can reach a lag. Kafka's users write the largest integer for "never". */
+export function isLimited(lag: number): boolean {
+  return lag <= Number.MAX_SAFE_INTEGER;
 }
 
 /** Reports whether retention deletes records earlier in one topic than in another. */

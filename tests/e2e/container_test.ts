@@ -314,7 +314,9 @@ allow.everyone.if.no.acl.found=true
   const create =
     "kafka-topics --bootstrap-server kafka:9092 --create --topic=late --partitions 4";
   await shell(compose, `${create} --config retention.ms=60000`).output();
-  assert.equal((await shell(compose, create).exited).code, 1);
+  const repeated = await shell(compose, create).exited;
+  assert.equal(repeated.code, 1);
+  assert.match(repeated.text, /its own container.*Otherwise:\n.*exists/);
   const settings = await shell(
     compose,
     "proglog topics describe state; proglog topics describe late",

@@ -1,4 +1,5 @@
 /** A model of a Kafka broker for a copy. It also has settings, groups and hidden topics. */
+import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
 import { KafkaSource } from "../../../../support/kafka_source.ts";
 
 const DEFAULTS = { "cleanup.policy": "delete", "retention.ms": "-1" };
@@ -15,6 +16,8 @@ export class ModelSource extends KafkaSource {
   readonly epochs = new Map<string, number>();
   /** The topics that the client may not describe. */
   readonly hidden = new Set<string>();
+  /** The groups that are listed, but whose offsets the client may not read. */
+  readonly deniedGroups = new Set<string>();
   /** The groups that have yet to commit for the first time, and so are not listed. */
   readonly futureGroups = new Set<string>();
   groupType = "consumer";
@@ -83,6 +86,10 @@ export class ModelSource extends KafkaSource {
   }
 
   #listOffsets({ groupId }) {
+    if (this.deniedGroups.has(groupId)) {
+      const errorCode = KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED;
+      return { groupId, errorCode, topics: [] };
+    }
     const topics = [...this.groups.get(groupId)].map(
       ([key, committedOffset]) => {
         const [name, partition] = key.split("/");

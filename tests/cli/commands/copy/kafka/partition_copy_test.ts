@@ -1,6 +1,8 @@
 /** Tests the state machine of one partition of a copy from Kafka. */
 import assert from "node:assert/strict";
 import { PartitionCopy } from "../../../../../cli/commands/copy/kafka/partition_copy.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
 
 /** Returns a partition that has observed its source, and whose target has an open transaction at offset 50. */
 function observe(sourceEnd: number) {
@@ -25,4 +27,14 @@ Deno.test("PartitionCopy stops at an open transaction on the target if the sourc
 Deno.test("PartitionCopy accepts an open transaction of a producer that has moved", () => {
   const { partition, tailEnd } = observe(50);
   assert.deepEqual([tailEnd, partition.error], [50, undefined]);
+});
+
+Deno.test("PartitionCopy continues after the source has raised its record limit", async () => {
+  await using cluster = await TestCluster.start({ recordBytesMax: 1_000 });
+  const { source, run } = createFixture(cluster);
+  source.add("orders", batches(0, 1, "v".repeat(2_000)));
+  source.configs.set("orders", { "max.message.bytes": "1000" });
+  assert.match(await run("orders"), /^blocked\n.*setting on the source/);
+  source.configs.set("orders", { "max.message.bytes": "3000" });
+  assert.equal(await run("orders"), "can_switch");
 });

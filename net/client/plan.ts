@@ -9,9 +9,11 @@ import {
   describeType,
   flag,
   invalidArgumentError,
+  omittable,
   oneOf,
   optional,
   text,
+  uint32,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
@@ -139,6 +141,11 @@ export interface TrimOptions {
    * deletes all records that no open transaction withholds.
    */
   readonly before: WholeNumber | Date;
+  /**
+   * The ID that the log must have. Otherwise the call throws `not_found`, because the
+   * name now belongs to another log. A leader older than 0.9.0 ignores it.
+   */
+  readonly expectLogId?: WholeNumber;
   /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
 }
@@ -147,6 +154,7 @@ const TRIM_CHECKS = {
   log: text,
   before: (value: unknown, name: string): number | Date | "latest" =>
     value === "latest" ? value : checkOffsetOrDate(value, name),
+  expectLogId: omittable(uint32),
   mode: checkMode,
 } satisfies Checks<TrimOptions>;
 
@@ -168,7 +176,7 @@ export async function toTrimRequest(
     name: "trimming",
     isDestructive: !isDryRun(options?.mode),
   });
-  const { log, mode } = checked;
+  const { log, mode, expectLogId = 0 } = checked;
   let { before } = checked;
   if (before === "latest") {
     const { stableOffset, nextOffset } = await logs.describe(log);
@@ -176,6 +184,7 @@ export async function toTrimRequest(
   }
   return {
     log,
+    expectLogId,
     dryRun: isDryRun(mode),
     ...(typeof before === "number"
       ? { beforeOffset: BigInt(before) }

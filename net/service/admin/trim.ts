@@ -15,7 +15,7 @@ import {
 } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { getLogId } from "../logs/live_logs.ts";
-import { findLogAfterBarrier } from "../logs/log_lookup.ts";
+import { findLogAfterBarrier, wrongLogIdError } from "../logs/log_lookup.ts";
 import { runOnLeader } from "../requests/dispatcher.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -73,6 +73,10 @@ async function trimOnLeader(
     { name, action: "delete" },
     call,
   );
+  const { expectLogId } = request;
+  if (expectLogId && expectLogId !== getLogId(log)) {
+    throw wrongLogIdError(name, expectLogId);
+  }
   const startOffset = resolveTrimOffset(raftGroup, log, request);
   if (isCold(startOffset)) return startOffset;
   const deletions = [{ logId: getLogId(log), startOffset }];

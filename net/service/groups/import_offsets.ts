@@ -9,6 +9,7 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import * as commits from "../kafka/consumer_groups/commit_offsets.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
 import * as store from "../kafka/consumer_groups/group_store.ts";
+import { wrongLogIdError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
@@ -54,7 +55,12 @@ async function importGroup(
   let failure: commits.CommitFailure;
   const checked = request.offsets.map((offset) => {
     const next = commits.checkOffset(raftGroup, resolver, offset);
-    if (!("failure" in next)) return next;
+    if (!("failure" in next)) {
+      const { topic, expectLogId } = offset;
+      if (!expectLogId || expectLogId === next.logId) return next;
+      failure = wrongLogIdError(topic, expectLogId);
+      return undefined;
+    }
     // A dry run precedes the creation of the topics.
     if (!dryRun || next.failure !== resolver.notFound) failure = next.failure;
     if (offset.metadata.length > COMMIT_METADATA_LENGTH_MAX) {

@@ -280,6 +280,7 @@ export class ClusterCopy {
     await this.forEachTopic((topic) => topic.protectLateReaders());
     const retention = this.#hasAllGroups ? "release" : "keep";
     await this.forEachTopic((topic) => topic.recordMove(retention));
+    await this.forEachTopic((topic) => topic.findPositions());
   }
 
   /** Runs a step for each open topic. A failure concerns only that topic. */
@@ -435,6 +436,7 @@ export class ClusterCopy {
         differing: select(({ hasDifference }) => hasDifference),
         equalEnds: error ? [] : partitions.map(({ equalEnd }) => equalEnd),
         leaders: partitions.map(({ leader }) => leader),
+        logIds: partitions.map(({ log }) => Math.max(0, log.id)),
         unchecked: select(({ state }) => state === "unchecked"),
         deleted,
         targetStarts: partitions.map(({ log }) => log.lowestOffset ?? 0),

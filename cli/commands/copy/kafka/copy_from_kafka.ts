@@ -24,9 +24,10 @@ import {
 } from "../../../shared/outages.ts";
 import { EXIT, ExitError, printNotice } from "../../../terminal/output.ts";
 import { ClusterCopy } from "./cluster_copy.ts";
+import { forecast } from "./forecast.ts";
 import { planCopy } from "./plan.ts";
 import { judge, Reporter } from "./report.ts";
-import type { CopyOptions } from "./types.ts";
+import type { CopyOptions, Problem } from "./types.ts";
 
 /** The interval of the refresh. */
 const REFRESH_MS = 5_000;
@@ -82,12 +83,11 @@ export async function runCopy(
     },
   );
   assert(plan !== undefined, "a copy was stopped before its plan");
-  if (dryRun) {
-    await run.retryToEnd(() => copy.verify(reporter.showVerified));
-    await run.retryToEnd(() => copy.copyExtras());
-  }
   if (dryRun || plan.problems.some(({ isBlocking }) => isBlocking)) {
-    return reporter.printPlan(plan);
+    const foreseen = dryRun ? await run.rehearse() : [];
+    await run.retryToEnd(() => copy.forEachTopic((it) => it.findPositions()));
+    const problems = [...foreseen, ...plan.problems];
+    return reporter.printPlan({ ...plan, problems });
   }
   const unlisten = onSignal(["SIGINT", "SIGTERM"], () => run.stop());
   copy.clusters.signal.addEventListener("abort", unlisten);
@@ -116,6 +116,14 @@ class CopyRun {
     if (this.stopped.aborted) exitProcess(EXIT.failed);
     printNotice("ending with the verdict; press Ctrl-C again to end at once");
     this.#stop.abort();
+  }
+
+  /** Verifies what earlier runs have copied, and returns what a real run would meet. */
+  async rehearse(): Promise<Problem[]> {
+    const copy = this.#copy;
+    await this.retryToEnd(() => copy.verify(this.#reporter.showVerified));
+    await this.retryToEnd(() => copy.copyExtras());
+    return await this.retryToEnd(() => forecast(copy));
   }
 
   /** Copies until all partitions are settled or, with --follow, until it is stopped. */
@@ -171,7 +179,7 @@ class CopyRun {
   }
 
   /** Retries a step that Ctrl-C does not end, so its wait has a limit. */
-  retryToEnd(step: Step): Promise<void> {
+  retryToEnd<T>(step: () => Promise<T>): Promise<T> {
     const { clusters: { signal }, options: { outageMsMax } } = this.#copy;
     const reconnectTimeoutMs = outageMsMax < Infinity
       ? outageMsMax

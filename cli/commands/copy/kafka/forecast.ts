@@ -88,11 +88,11 @@ async function listChanges(
   if (topic.follows("settings") && settingChanges.length > 0) {
     changes.push(`The copy will change ${settingChanges.join(", ")}`);
   }
-  const trimmedCount = await sum(topic, (it) => countTrimmed(topic, it));
+  const trimmedCount = await sum(topic, (it) => countTrimmed(copy, topic, it));
   if (trimmedCount > 0) {
     const count = formatRecordCount(trimmedCount);
     changes.push(`The copy will delete up to ${count}, as the source has`);
-    changes.push(...await describeLateGroups(topic));
+    changes.push(...await describeLateGroups(copy, topic));
   }
   const expiredCount = await sum(topic, (it) => countExpired(copy, topic, it));
   if (expiredCount > 0) {
@@ -109,14 +109,17 @@ async function listChanges(
 }
 
 /** Returns a sentence if the consent to deletions covers records that copied groups have not read. */
-async function describeLateGroups(topic: TopicCopy): Promise<string[]> {
+async function describeLateGroups(
+  copy: ClusterCopy,
+  topic: TopicCopy,
+): Promise<string[]> {
   if (!topic.includes("deletions")) return [];
   const names = new Set<string>();
   await forEachConcurrently(
     topic.partitions,
     CONCURRENCY,
     async (partition) => {
-      if (await countTrimmed(topic, partition) === 0) return;
+      if (await countTrimmed(copy, topic, partition) === 0) return;
       for (
         const { name, isIdle, offset } of await listReaders(
           topic.target,
@@ -161,14 +164,19 @@ async function sum(
 
 /** Returns the number of the target's offsets that the copy deletes with the source's. */
 async function countTrimmed(
+  { groups: { sourceOffsets } }: ClusterCopy,
   topic: TopicCopy,
   partition: PartitionCopy,
 ): Promise<number> {
   const { log: { lowestOffset = 0, nextOffset }, ends } = partition;
   const start = Math.min(ends.startOffset, nextOffset);
   if (!topic.follows("deletions") || start <= lowestOffset) return 0;
-  // A real run first advances the groups that it has copied.
-  const end = await topic.limitTrim(partition, start, { protectsIdle: false });
+  // A real run first copies the offsets of the groups.
+  const end = await topic.limitTrim(partition, start, {
+    protectsIdle: false,
+    getsOffset: (group) =>
+      sourceOffsets.get(group)?.has(toKey(partition)) ?? false,
+  });
   return Math.max(0, end - lowestOffset);
 }
 

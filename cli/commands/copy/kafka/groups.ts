@@ -15,6 +15,7 @@
  *    No offset may be beyond a truncation that its leader epoch reveals.
  * 3. It is complete for the state topics of a Streams application only if that has stopped,
  *    and for its inputs only if the target has no older copy of its other topics.
+ * 4. An offset is stored only in the log that was compared, not in a new one of its name.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
@@ -69,8 +70,8 @@ export interface CopiedGroup {
 export interface CopiedGroups {
   readonly groups: CopiedGroup[];
   readonly problems: Problem[];
-  /** The partitions in which each group of the source has an offset, by `toKey`. */
-  readonly sourceOffsets: Map<string, Set<string>>;
+  /** The offsets of the source's groups, by group and `toKey`. */
+  readonly sourceOffsets: Map<string, Map<string, number>>;
   /** The offsets that early consumers have passed on the target, by group and `toKey`. */
   readonly passedOffsets: Map<string, Map<string, number>>;
   /** The Streams applications that own the state topics. */
@@ -192,13 +193,16 @@ function distrustChanges(
   };
 }
 
-/** Records the partitions of a group, and what prevents or limits its copy. */
+/** Records the offsets of a group, and what prevents or limits its copy. */
 function addSourceGroup(
   result: CopiedGroups,
   { name, error, type, offsets }: SourceGroup,
   copied: ReadonlyMap<string, CopiedTopic>,
 ): void {
-  result.sourceOffsets.set(name, new Set(offsets.map(toKey)));
+  result.sourceOffsets.set(
+    name,
+    new Map(offsets.map((it) => [toKey(it), it.offset])),
+  );
   const remedy = error?.endsWith("AUTHORIZATION_FAILED") ? GRANT_GROUP : "";
   addProblem(result, {
     name,
@@ -340,6 +344,7 @@ async function importGroups(
       topic,
       partition,
       offset: BigInt(stored!),
+      expectLogId: source.logId,
       metadata: stored === source.offset ? source.metadata : "",
     })),
   }));

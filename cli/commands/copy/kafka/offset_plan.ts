@@ -22,6 +22,8 @@ import type { Clusters, CopiedTopic } from "./types.ts";
 export interface PlannedOffset extends SourceOffset {
   /** The offset for the target, or undefined if the target is to keep its own. */
   readonly stored: number | undefined;
+  /** The ID of the target's log for which `stored` is valid, or 0 for any. */
+  readonly logId: number;
   /** Whether it is beyond the end of the source's partition. */
   readonly isBeyondEnd: boolean;
   /**
@@ -202,11 +204,12 @@ async function readEpochEnds(
 
 function planOffset(
   topic: CopiedTopic,
-  item: Omit<PlannedOffset, "stored" | "loss">,
+  item: Omit<PlannedOffset, "stored" | "logId" | "loss">,
 ): PlannedOffset {
   // An early consumer gets no offset, so that its problem lasts until it has stopped.
   const stored = item.isEarly ? undefined : findStored(topic, item);
-  return { ...item, stored, loss: findLoss(topic, item) };
+  const logId = topic.logIds?.[item.partition] ?? 0;
+  return { ...item, stored, logId, loss: findLoss(topic, item) };
 }
 
 /** Returns the highest offset that skips no record on the target (invariant 1). */

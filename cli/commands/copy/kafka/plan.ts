@@ -3,7 +3,6 @@ import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
-import { forecast } from "./forecast.ts";
 import type { Problem } from "./types.ts";
 
 /** The work that remains. A size is null if its cluster does not report it. */
@@ -47,7 +46,7 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   }
   await copy.readScope();
   const { sizes } = copy.scope;
-  const problems = copy.options.dryRun ? await forecast(copy) : [];
+  const problems: Problem[] = [];
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
   let neededBytes = 0;
   const topics = copy.topics.map(({ name, partitions, settings }) => {

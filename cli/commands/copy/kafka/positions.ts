@@ -17,6 +17,8 @@ export interface Position extends Reader {
   readonly skipsRecords: boolean;
   /** Whether a new copy restores it, provided that the source still has the group's offset. */
   readonly isCopied: boolean;
+  /** The offset from which the source has lost records that were copied, if it has. */
+  readonly truncatedOffset?: number | undefined;
 }
 
 /**
@@ -24,8 +26,8 @@ export interface Position extends Reader {
  * name, and identifies a partition by `toKey`.
  */
 export interface SourcePositions {
-  /** The partitions in which the groups of the source have offsets. */
-  readonly sourceOffsets: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The offsets that the groups have on the source. */
+  readonly sourceOffsets: ReadonlyMap<string, ReadonlyMap<string, number>>;
   /** The offsets that early consumers have passed on the target. */
   readonly passedOffsets: ReadonlyMap<string, ReadonlyMap<string, number>>;
 }
@@ -48,14 +50,12 @@ export async function listPositions(
   const { commonEnd, nextOffset, log, ends: { startOffset } } = partition;
   // A group that has not moved gets its offset again, but not the records that the source lacks.
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
+  const truncatedOffset = commonEnd < nextOffset ? commonEnd : undefined;
   const readers = await listReaders(target, partition, () => true);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
     const skipsRecords = resetTo > reader.offset;
-    // After a truncation, its offset on the source may be beyond records that it has not read.
-    const mayHavePassed = commonEnd < nextOffset && reader.offset >= commonEnd;
-    const isCopied = reader.isIdle && reader.offset >= idleEnd &&
-      !mayHavePassed;
+    const isCopied = reader.isIdle && reader.offset >= idleEnd;
     return {
       ...reader,
       resetTo,
@@ -63,6 +63,7 @@ export async function listPositions(
       startOffset,
       skipsRecords,
       isCopied,
+      truncatedOffset,
     };
   });
 }
@@ -94,11 +95,7 @@ export async function listForeignPositions(
       });
     }
   }
-  // The offsets of a group that has not moved are of no use in another topic.
-  const moved = new Set(
-    positions.filter(({ isIdle }) => !isIdle).map(({ name }) => name),
-  );
-  return positions.filter(({ name }) => moved.has(name));
+  return positions;
 }
 
 /**
@@ -109,10 +106,21 @@ export function selectPositions(
   positions: readonly Position[],
   { sourceOffsets, passedOffsets }: SourcePositions,
 ): Position[] {
+  const moved = new Set(
+    positions.filter(({ isIdle }) => !isIdle).map(({ name }) => name),
+  );
   return positions.flatMap((position) => {
     const { name, isGroup, isCopied, resetTo, startOffset } = position;
+    // The offsets of a group that has not moved are of no use in another topic.
+    if (resetTo === "earliest" && !moved.has(name)) return [];
     const key = toKey(position);
-    if (isCopied && sourceOffsets.get(name)?.has(key)) return [];
+    const sourceOffset = sourceOffsets.get(name)?.get(key);
+    if (isCopied && sourceOffset !== undefined) {
+      // After a truncation, its offset may be beyond records that it has not read.
+      const { offset, truncatedOffset = Infinity } = position;
+      if (Math.max(offset, sourceOffset) < truncatedOffset) return [];
+      return { ...position, resetTo: truncatedOffset };
+    }
     const passed = isGroup ? passedOffsets.get(name)?.get(key) : undefined;
     if (passed === undefined || resetTo === "earliest") return position;
     return {
@@ -131,8 +139,8 @@ export function formatMissingPositions(
   readers: readonly Position[],
   { sourceOffsets }: SourcePositions,
 ): string {
-  const names = [...sourceOffsets].filter(([name, keys]) =>
-    keys.values().some((key) => key.startsWith(`${topic}/`)) &&
+  const names = [...sourceOffsets].filter(([name, offsets]) =>
+    offsets.keys().some((key) => key.startsWith(`${topic}/`)) &&
     !readers.some((reader) => reader.isGroup && reader.name === name)
   ).map(([name]) => name);
   if (names.length === 0) return "";

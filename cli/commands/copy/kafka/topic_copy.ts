@@ -97,8 +97,8 @@ export class TopicCopy {
   #comparedConfigs = "";
   /** The total of the source's ends when the topic was found to have moved. */
   #movedTotal = Infinity;
-  /** The readers whose positions a new copy must restore, while there is a conflict. */
-  #positions: Position[] = [];
+  /** The readers whose positions a new copy must restore, if they were read during a conflict. */
+  #positions: Position[] | undefined;
   /** The readers of all partitions, if they were needed since the last `inspect`. */
   #readerNames: Promise<Set<string>> | undefined;
   /** Whether each partition without a pause had a late reader before this run copied groups. */
@@ -232,7 +232,6 @@ export class TopicCopy {
       this.#comparedConfigs = JSON.stringify(configs);
     }
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
-    await this.#findPositions();
     if (this.#compactsSooner) this.#stopAppends(COMPACTS_SOONER);
     await this.#checkOwner(readOwners);
     for (const partition of partitions) {
@@ -271,10 +270,13 @@ export class TopicCopy {
   }
 
   /** Reads the positions that the remedy of a conflict must name. */
-  async #findPositions(): Promise<void> {
+  async findPositions(): Promise<void> {
+    if (!this.partitions.some(findConflict)) {
+      this.#positions = undefined;
+      return;
+    }
     const positions: Position[] = [];
-    const hasConflict = this.partitions.some(findConflict);
-    for (const partition of hasConflict ? this.partitions : []) {
+    for (const partition of this.partitions) {
       if (partition.log === MISSING_LOG) continue;
       positions.push(...await listPositions(this.target, partition));
     }
@@ -354,18 +356,26 @@ export class TopicCopy {
         protectsIdle: !this.includes("deletions"),
       });
       if (before <= partition.log.lowestOffset) return;
-      await this.target.trim({ log: partition.log.name, before });
+      const { name: log, id: expectLogId } = partition.log;
+      await this.target.trim({ log, before, expectLogId });
       partition.log = { ...partition.log, lowestOffset: before };
     });
   }
 
-  /** Returns the offset up to which a trim to `start` deletes nothing that is unread. */
+  /**
+   * Returns the offset up to which a trim to `start` deletes nothing that is unread.
+   * `getsOffset` selects the groups to which a real run would first give an offset.
+   */
   async limitTrim(
     partition: PartitionCopy,
     start: number,
-    { protectsIdle }: { readonly protectsIdle: boolean },
+    { protectsIdle, getsOffset = () => false }: {
+      readonly protectsIdle: boolean;
+      readonly getsOffset?: (group: string) => boolean;
+    },
   ): Promise<number> {
-    if ((await this.#listUnplacedReaders(partition)).length > 0) return 0;
+    const unplaced = await this.#listUnplacedReaders(partition);
+    if (unplaced.some(({ name }) => !getsOffset(name))) return 0;
     // A group that was before the source's start at the first copy holds nothing back.
     const readers = await listReaders(
       this.target,
@@ -536,9 +546,11 @@ export class TopicCopy {
     const errors = this.partitions.flatMap((p) => [p.error, p.verdict?.error]);
     for (const error of [this.error, ...errors]) {
       if (error === undefined || (omitsOutages && isOutage(error))) continue;
-      if (error.code !== "conflict") return error.message;
+      // A remedy that omitted the readers would lose their positions.
+      const positions = this.#positions;
+      if (error.code !== "conflict" || !positions) return error.message;
       return error.message +
-        formatConflictRemedy(this, this.#positions, applications);
+        formatConflictRemedy(this, positions, applications);
     }
     if (this.phase === "switched" && this.#compactsSooner) {
       return COMPACTS_SOONER;

@@ -59,6 +59,8 @@ export interface CopiedTopic {
   readonly differing?: ReadonlySet<number>;
   /** The result of `describeLeader` for each partition when it was checked. */
   readonly leaders?: readonly string[];
+  /** The ID of each partition's log on the target when it was checked, or 0 if it had none. */
+  readonly logIds?: readonly number[];
   /** The partitions whose ends on the target have not been checked. */
   readonly unchecked?: ReadonlySet<number>;
   /** The range of source offsets that the target has deleted, by partition. */

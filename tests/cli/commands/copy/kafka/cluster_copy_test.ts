@@ -1,5 +1,6 @@
 /** Tests the topics and partitions of a copy, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
+import { forecast } from "../../../../../cli/commands/copy/kafka/forecast.ts";
 import { planCopy } from "../../../../../cli/commands/copy/kafka/plan.ts";
 import {
   judge,
@@ -426,7 +427,8 @@ Deno.test("ClusterCopy", async (t) => {
       source.configs.set("packed", { "retention.bytes": "1000000" });
       const copy = await start("packed", { include: ["deletions"] });
       copy.options.dryRun = true;
-      const { problems } = await planCopy(copy);
+      await planCopy(copy);
+      const problems = await forecast(copy);
       assert.match(
         problems.at(-1).message,
         /retention may delete records at once/,
@@ -475,12 +477,13 @@ Deno.test("ClusterCopy", async (t) => {
     assert.equal(await ends("lost-groups"), "2-4");
   });
 
-  await t.step("planCopy() foresees an old message format", async () => {
+  await t.step("forecast() foresees an old message format", async () => {
     const [partition] = source.add("magic", batches(0, 2));
     partition.batches[0][16] = 1;
     const copy = await start("magic");
     copy.options.dryRun = true;
-    const { problems: [{ message, isBlocking }] } = await planCopy(copy);
+    await planCopy(copy);
+    const [{ message, isBlocking }] = await forecast(copy);
     assert.match(message, /message formats 0 and 1/);
     assert.ok(isBlocking);
   });

@@ -14,7 +14,9 @@ Deno.test("the positions of groups in a copy", async (t) => {
     kafkaAddress: KAFKA_LOOPBACK,
   });
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
-  const { client, source, start, advance, run, write } = createFixture(cluster);
+  const { client, source, start, advance, run, ends, write } = createFixture(
+    cluster,
+  );
 
   await t.step("names every reader that a new copy affects", async () => {
     const [partition] = source.add("named", batches(0, 20));
@@ -408,6 +410,108 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.groups.delete("rewind");
     },
   );
+
+  await t.step(
+    "resets a group to a truncation, although its copied offset is older",
+    async () => {
+      const [partition] = source.add("lagging", batches(0, 20));
+      source.groups.set("lagging", new Map([["lagging/0", 5]]));
+      await run("lagging");
+      source.groups.set("lagging", new Map([["lagging/0", 15]]));
+      partition.batches.length = 10;
+      const { problems } = await runOnce({ source, client }, {
+        selection: "lagging",
+        dryRun: true,
+      });
+      assert.match(problems[0].message, /reset lagging .* --to 10`/);
+      source.groups.delete("lagging");
+    },
+  );
+
+  await t.step(
+    "names the readers if only the verification of a dry run finds a conflict",
+    async () => {
+      const [partition] = source.add("deep", batches(0, 50));
+      await run("deep");
+      await client.groups.reset("deep", { topics: ["deep"], offset: 9 });
+      partition.batches[3] = batches(3, 4, "other")[0];
+      const { problems } = await runOnce({ source, client }, {
+        selection: "deep",
+        dryRun: true,
+      });
+      assert.match(problems[0].message, /reset deep .* --to 3`/);
+    },
+  );
+
+  await t.step(
+    "foresees a trim that a group allows once its offset is copied",
+    async () => {
+      const [first] = source.add("placed", batches(0, 9), batches(0, 2));
+      await run("placed");
+      const moved = { topics: ["placed"], partitions: [1], offset: 2 };
+      await client.groups.reset("placed", moved);
+      first.startOffset = 5;
+      const plan = async () => {
+        const options = { selection: "placed", dryRun: true };
+        return JSON.stringify(await runOnce({ source, client }, options));
+      };
+      assert.doesNotMatch(await plan(), /will delete/);
+      source.groups.set("placed", new Map([["placed/0", 7]]));
+      assert.match(await plan(), /will delete up to 5 records/);
+      await run("placed");
+      assert.equal(await ends("placed"), "5-9 0-2");
+      source.groups.delete("placed");
+    },
+  );
+
+  /** Replaces a topic of the target with one that has 20 other records. */
+  const replaceTopic = async (name: string) => {
+    await client.topics.delete(name);
+    await client.topics.ensure(name, { partitionCount: 1 });
+    await client.produce(Array(20).fill("own"), { log: name });
+  };
+
+  await t.step(
+    "stores no offset in a topic that replaced the copy",
+    async () => {
+      source.add("replaced", batches(0, 20));
+      source.groups.set("replaced", new Map([["replaced/0", 15]]));
+      const copy = await start("replaced");
+      await advance(copy);
+      await replaceTopic("replaced");
+      await copy.copyExtras();
+      const cursors = client.cursors.list({ log: "replaced" });
+      assert.deepEqual(await Array.fromAsync(cursors), []);
+      source.groups.delete("replaced");
+    },
+  );
+
+  await t.step(
+    "names only the groups that lack an offset in an older topic",
+    async () => {
+      source.add("older", batches(0, 9));
+      source.groups.set("has", new Map([["older/0", 5]]));
+      await run("older");
+      source.topics.get("older").id = "newer";
+      source.groups.set("lacks", new Map([["older/0", 5]]));
+      const result = await run("older");
+      assert.match(result, /then have no offset in it.* reset lacks /);
+      assert.doesNotMatch(result, /reset has /);
+      for (const name of ["has", "lacks"]) source.groups.delete(name);
+    },
+  );
+
+  await t.step("does not trim a topic that replaced the copy", async () => {
+    const [partition] = source.add("foreign", batches(0, 20));
+    const copy = await start("foreign");
+    await advance(copy);
+    partition.startOffset = 15;
+    await copy.refresh("do");
+    await replaceTopic("foreign");
+    await copy.copyExtras();
+    assert.equal(await ends("foreign"), "0-20");
+    assert.match(await advance(copy), /^blocked\n.*with other records/);
+  });
 
   await t.step("names a copied group that the source has deleted", async () => {
     source.add("stale", batches(0, 3));

@@ -21,6 +21,9 @@ export const STILL_RUNNING =
 /** The notice of a share group. The source does not show which topics it reads. */
 export const SHARE_GROUP =
   "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, or first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";
+/** The notice of a running group without offsets. The copy does not know which topics it reads. */
+export const UNCOMMITTED =
+  "It has members on the source, but has committed no offset. If it reads one of these topics, its consumers apply auto.offset.reset on the target. With `earliest` they skip no record that the target has";
 /** The remedy for a group that the source lists, but does not describe to this user. */
 export const GRANT_GROUP =
   ". It may read any topic, so it blocks all. Grant Describe on the group";

@@ -34,6 +34,7 @@ import {
   OLD_AGENT,
   SHARE_GROUP,
   STILL_RUNNING,
+  UNCOMMITTED,
 } from "./group_messages.ts";
 import {
   type PlannedGroup,
@@ -196,7 +197,7 @@ function distrustChanges(
 /** Records the offsets of a group, and what prevents or limits its copy. */
 function addSourceGroup(
   result: CopiedGroups,
-  { name, error, type, offsets }: SourceGroup,
+  { name, error, type, state, offsets }: SourceGroup,
   copied: ReadonlyMap<string, CopiedTopic>,
 ): void {
   result.sourceOffsets.set(
@@ -213,6 +214,15 @@ function addSourceGroup(
   const isConcerned = type === "share" ||
     offsets.some(({ topic }) => copied.has(topic));
   if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
+  const isUncommitted = type === "consumer" && !error && offsets.length === 0;
+  if (isUncommitted && isRunning(state)) {
+    addProblem(result, { name, message: UNCOMMITTED });
+  }
+}
+
+/** Reports whether the state of a group shows that it has members. */
+function isRunning(state: string): boolean {
+  return state !== "" && !EMPTY_STATES.includes(state);
 }
 
 /** Imports the offsets of some groups, and adds their states and problems to the result. */
@@ -240,12 +250,11 @@ async function copyPlanned(
   for (const group of planned) {
     const { name, state } = group;
     if (group.hasState) await checkOwnState(pass, group);
-    const isRunning = state !== "" && !EMPTY_STATES.includes(state);
-    if (isRunning && !group.hasState) continue;
+    if (isRunning(state) && !group.hasState) continue;
     const staleness = movedApplications.has(name)
       ? undefined
       : await otherTopics.check(group).catch(ignoreDenial);
-    if (isRunning) awaitStop(result, group, { isStale: !!staleness });
+    if (isRunning(state)) awaitStop(result, group, { isStale: !!staleness });
     else addProblem(result, { name, message: staleness, isBlocking: true });
   }
 }
@@ -406,7 +415,7 @@ function addGroup(
 ): void {
   const { name, type, state: sourceState, planned } = group;
   const { changed, sighting } = recordSighting(history, group);
-  const hasMembers = sourceState !== "" && !sighting.isEmpty;
+  const hasMembers = isRunning(sourceState);
   // Consumers that use `assign` never join, so only their commits show them.
   const isStopped = sighting.isEmpty && type !== "" && !sighting.commitsAlone;
   const waiting = planned.filter((item) =>

@@ -16,6 +16,8 @@
  * 4. Without consent, a target that would compact sooner than the source gets no record
  *    and, until it has moved, no verdict. A pause does not stop compaction.
  * 5. It adds nothing to the changelog of a Streams application that runs on the target.
+ * 6. A deletion or a setting is copied only by a phase that was read after the source showed
+ *    it. One that follows the verdict of another run therefore needs consent too.
  */
 import { assert } from "../../../../core/assert.ts";
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
@@ -93,8 +95,6 @@ export class TopicCopy {
   /** The former number of partitions, if this run adds some after the switch. */
   grownFromCount: number | undefined;
   #sourceId = "";
-  /** The source's settings when `targetConfigs` were read. */
-  #comparedConfigs = "";
   /** The total of the source's ends when the topic was found to have moved. */
   #movedTotal = Infinity;
   /** The readers whose positions a new copy must restore, if they were read during a conflict. */
@@ -146,6 +146,14 @@ export class TopicCopy {
     const { phase } = this;
     return phase === "mirroring" ||
       (phase === "switched" && this.includes(kind));
+  }
+
+  /** Like `follows`, but also sees a verdict that another run has just given (invariant 6). */
+  async #stillFollows(kind: "settings" | "deletions"): Promise<boolean> {
+    if (!this.follows(kind)) return false;
+    if (this.includes(kind)) return true;
+    const logs = (await listLogs(this.target, this.name)).get(this.name) ?? [];
+    return !logs.some((log) => readLabels(log).isSwitched);
   }
 
   /** Returns the notices of the topic, and its first failure. */
@@ -213,7 +221,6 @@ export class TopicCopy {
       const leader = describeLeader(metadata, index);
       const known = this.partitions[index];
       if (known?.log.id === log.id) return known.update(log, leader);
-      this.#comparedConfigs = "";
       this.#gapNotice = undefined;
       this.#movedTotal = Infinity;
       return new PartitionCopy(name, index, log).update(log, leader);
@@ -225,12 +232,9 @@ export class TopicCopy {
     const { name, target, partitions, settings: { configs } } = this;
     this.#readerNames = undefined;
     const exists = partitions.some(({ log }) => log !== MISSING_LOG);
-    if (JSON.stringify(configs) !== this.#comparedConfigs) {
-      this.targetConfigs = exists
-        ? (await target.topics.describe(name)).configs
-        : configs;
-      this.#comparedConfigs = JSON.stringify(configs);
-    }
+    this.targetConfigs = exists
+      ? (await target.topics.describe(name)).configs
+      : configs;
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
     if (this.#compactsSooner) this.#stopAppends(COMPACTS_SOONER);
     await this.#checkOwner(readOwners);
@@ -287,9 +291,9 @@ export class TopicCopy {
   async maintain(): Promise<void> {
     const { name, target, partitions, settings: { configs } } = this;
     // An unchecked partition may have moved.
-    const changesSettings = this.follows("settings") &&
+    const changesSettings =
       partitions.every(({ state }) => state === "copying") &&
-      this.settingChanges.length > 0;
+      this.settingChanges.length > 0 && await this.#stillFollows("settings");
     await this.#forEach(() => true, async (partition) => {
       const { sourceId, pause } = partition.labels;
       const needsPause = sourceId === "" || changesSettings ||
@@ -348,9 +352,10 @@ export class TopicCopy {
   /** Deletes the records before the start that each partition has in `starts`, if it may. */
   async trim(starts: ReadonlyMap<PartitionCopy, number>): Promise<void> {
     const isChecked = this.partitions.every(({ state }) => state === "copying");
-    if (!isChecked || !this.follows("deletions")) return;
     const isDue = (partition: PartitionCopy): boolean =>
       (starts.get(partition) ?? 0) > partition.log.lowestOffset;
+    if (!isChecked || !this.partitions.some(isDue)) return;
+    if (!await this.#stillFollows("deletions")) return;
     await this.#forEach(isDue, async (partition) => {
       const before = await this.limitTrim(partition, starts.get(partition)!, {
         protectsIdle: !this.includes("deletions"),

@@ -12,7 +12,7 @@ import {
   type SourcePositions,
 } from "./positions.ts";
 import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
-import { hasSizeLimit } from "./topic_settings.ts";
+import { getTombstoneMs, hasSizeLimit } from "./topic_settings.ts";
 
 /** The problem of a topic that has moved, and still grows on the source. */
 export const BOTH_WRITTEN =
@@ -50,6 +50,8 @@ const DELETES_SOONER =
   "Where its retention runs, it deletes records that the source keeps";
 const KEEPS_RECORDS =
   "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
+const KEEPS_VALUES =
+  "It is compacted, and its records before the source's start may have values that the source has replaced or deleted";
 
 /** The facts about groups and Streams applications on which a remedy depends. */
 export interface Applications extends SourcePositions {
@@ -159,10 +161,15 @@ export function listNotices(
     notices.push(SIZE_LIMIT);
   }
   if (topic.hasUnprotectedReader) notices.push(READER_AT_RISK);
-  if (phase !== "switched") return notices;
   const keepsRecords = partitions.some(({ log, ends }) =>
     log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)
   );
+  const isCompacted =
+    getTombstoneMs({ configs: topic.targetConfigs }) < Infinity;
+  if (keepsRecords && isCompacted && phase !== "moved") {
+    notices.push(KEEPS_VALUES);
+  }
+  if (phase !== "switched") return notices;
   if (keepsRecords && !topic.follows("deletions")) notices.push(KEEPS_RECORDS);
   return [...notices, ...listKeptSettings(topic)];
 }

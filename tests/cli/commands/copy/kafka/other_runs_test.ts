@@ -287,3 +287,63 @@ Deno.test("a copy whose append has lost against another copy gives the verdict",
   assert.equal(loser.partitions[0].target_count, 5);
   assert.equal(await ends("raced"), "0-5");
 });
+
+Deno.test("a copy that follows, and changes by others", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client, source, start, advance, run, ends, pauseOf } = createFixture(
+    cluster,
+  );
+  const retentionOf = async (name: string) =>
+    (await client.topics.describe(name)).configs["retention.ms"];
+
+  await t.step("deletes nothing after the verdict of another run", async () => {
+    const [partition] = source.add("trimmed", batches(0, 20));
+    const follower = await start("trimmed");
+    await advance(follower);
+    await run("trimmed", "release");
+    partition.startOffset = 20;
+    // A fetch shows the new start before the next refresh shows the verdict.
+    await follower.transfer(() => true);
+    assert.equal(follower.partitions[0].ends.startOffset, 20);
+    await follower.copyExtras();
+    assert.equal(await ends("trimmed"), "0-20");
+  });
+
+  await t.step(
+    "changes no setting after the verdict of another run",
+    async () => {
+      source.add("tuned", batches(0, 2));
+      source.configs.set("tuned", { "retention.ms": "-1" });
+      const follower = await start("tuned");
+      await advance(follower);
+      // The verdict comes after the follower has listed the logs.
+      source.fetchMetadata = async () => {
+        delete source.fetchMetadata;
+        await run("tuned", "release");
+        source.configs.set("tuned", { "retention.ms": "1000" });
+        return await source.fetchMetadata();
+      };
+      await follower.refresh("do");
+      assert.equal(await retentionOf("tuned"), "-1");
+    },
+  );
+
+  await t.step("notices a shorter retention on the target", async () => {
+    const [long, short] = [7, 1].map((days) => ({
+      "retention.ms": `${days * DAY_MS}`,
+    }));
+    source.add("shortened", [keyed(0, Date.now() - 2 * DAY_MS)]);
+    source.configs.set("shortened", long);
+    const follower = await start("shortened");
+    await advance(follower);
+    await client.topics.set("shortened", { configs: short });
+    await advance(follower);
+    assert.equal(await retentionOf("shortened"), long["retention.ms"]);
+
+    await follower.forEachTopic((topic) => topic.markSwitched());
+    await client.topics.set("shortened", { configs: short });
+    assert.match(await advance(follower), /retention\.ms/);
+    await follower.forEachTopic((topic) => topic.finish("release"));
+    assert.equal(await pauseOf("shortened"), "confirmed");
+  });
+});

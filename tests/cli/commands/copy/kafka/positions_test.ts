@@ -501,6 +501,36 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step("notes a running group that has never committed", async () => {
+    source.add("uncommitted", batches(0, 9));
+    source.groups.set("silent", new Map());
+    assert.doesNotMatch(await run("uncommitted"), /silent/);
+    source.groupState = "Stable";
+    assert.match(
+      await run("uncommitted"),
+      /^can_switch\n.*silent: .*auto\.offset\.reset/s,
+    );
+    source.groupState = "Empty";
+    source.groups.delete("silent");
+  });
+
+  await t.step(
+    "notes the old values that a late group keeps in a compacted topic",
+    async () => {
+      const [partition] = source.add("outdated", batches(0, 3));
+      source.configs.set("outdated", { "cleanup.policy": "compact,delete" });
+      source.groups.set("outdated", new Map([["outdated/0", 1]]));
+      await run("outdated");
+      partition.batches.push(...batches(3, 7));
+      partition.startOffset = 7;
+      assert.match(
+        await run("outdated"),
+        /values that the source has replaced/,
+      );
+      source.groups.delete("outdated");
+    },
+  );
+
   await t.step("does not trim a topic that replaced the copy", async () => {
     const [partition] = source.add("foreign", batches(0, 20));
     const copy = await start("foreign");

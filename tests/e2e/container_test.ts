@@ -192,6 +192,7 @@ async function confluentService(createProject): Promise<void> {
   await compose.untilHealthy("kafka");
   assert.match(container.text, /ignoring Kafka variables names=KAFKA_OPTS\n/);
   assert.match(container.text, /scripts in \S+initdb.d do not run/);
+  assert.match(container.text, /MESSAGE_MAX_BYTES applies only in part/);
   assert.doesNotMatch(container.text, /secret/);
   assert.match(container.text, /neither serves nor changes Kafka's data/);
   assert.ok(existsSync(`${volume}/proglog/node`));

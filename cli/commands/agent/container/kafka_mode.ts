@@ -7,6 +7,7 @@ import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { VALIDITY_DAYS_MAX } from "../../../../certs/validation.ts";
 import { ProglogError } from "../../../../core/errors.ts";
+import { PROPOSAL_BYTES_MAX } from "../../../../core/limits.ts";
 import type { KafkaSetup } from "../../../../net/agent/agent_config.ts";
 import { configDirectory } from "../../../../net/auth/security_files.ts";
 import { parseProperties } from "../../../../net/kafka_client/properties.ts";
@@ -71,6 +72,12 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   if (translation.isLoopbackOnly) logger.warn(LOOPBACK_WARNING);
   if (ignored.length > 0) {
     logger.warn("ignoring Kafka variables", { names: ignored.join(", ") });
+  }
+  const recordLimit = settings["record-bytes-max"];
+  if (recordLimit && Number(recordLimit.text) > PROPOSAL_BYTES_MAX) {
+    logger.warn(
+      `${recordLimit.origin} applies only in part: a batch can have at most ${PROPOSAL_BYTES_MAX} bytes`,
+    );
   }
   if (!isEmpty(INIT_DIRECTORY)) logger.warn(INIT_WARNING);
   if (values.dataDir === IMAGE_DATA_DIRECTORY) {

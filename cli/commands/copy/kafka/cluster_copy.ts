@@ -36,6 +36,7 @@ import { readScope, type SourceScope } from "./scope.ts";
 import { readGroups, toKey } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
+import { formatHeldInput } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";
@@ -138,7 +139,6 @@ export class ClusterCopy {
       groups,
       problems: groupProblems,
       outages,
-      sourceOffsets,
       owners,
     } = this.groups;
     const missingGroups = outages.map(({ message }): Problem => (
@@ -148,10 +148,7 @@ export class ClusterCopy {
       owners.hasState(
         group,
         this.metadata.topics.keys(),
-        (topic) =>
-          sourceOffsets.get(group)?.keys().some((key) =>
-            key.startsWith(`${topic}/`)
-          ) ?? false,
+        (topic) => this.#hasOffsets(group, topic),
       );
     const problems = [
       ...this.scope.problems,
@@ -186,7 +183,9 @@ export class ClusterCopy {
   ): boolean {
     const isBlocked = problems.some(({ kind, name, isBlocking }) =>
       isBlocking &&
-      (kind === "group" ? name === group : owners.isStateOf(group, name))
+      (kind === "group"
+        ? name === group
+        : owners.isStateOf(group, name) || this.#hasOffsets(group, name))
     );
     return isBlocked ||
       this.topics.some(({ name, partitions }) =>
@@ -195,6 +194,12 @@ export class ClusterCopy {
           nextOffset < ends.stableOffset
         )
       );
+  }
+
+  /** Reports whether a group has offsets in a topic of the source. */
+  #hasOffsets(group: string, topic: string): boolean {
+    const keys = this.groups.sourceOffsets.get(group)?.keys();
+    return keys?.some((key) => key.startsWith(`${topic}/`)) ?? false;
   }
 
   /** Returns the time until all topics are quiet, unless producers write again. */
@@ -277,6 +282,10 @@ export class ClusterCopy {
       !this.#partitionsWithGroups.has(partition)
     );
     if (lacksGroups) await this.#copyGroups();
+    for (const topic of this.topics) {
+      const group = this.groups.heldInputs.get(topic.name);
+      if (group !== undefined) topic.stopAppends(formatHeldInput(group));
+    }
     await this.forEachTopic((topic) => topic.protectLateReaders());
     const retention = this.#hasAllGroups ? "release" : "keep";
     await this.forEachTopic((topic) => topic.recordMove(retention));

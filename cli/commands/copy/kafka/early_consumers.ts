@@ -4,7 +4,7 @@
  */
 import type { ProglogClient } from "../../../../net/client/mod.ts";
 import { readPositions } from "./readers.ts";
-import { type SourceGroup, toKey } from "./source_groups.ts";
+import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
 import { listPossibleOwners, type StateOwners } from "./state_owners.ts";
 
 /**
@@ -33,6 +33,26 @@ export async function findEarlyUse(
     uses.set(name, new Set(offsets.map(toKey)));
   }
   return uses;
+}
+
+/**
+ * Returns the topics in which a group has started on the target, although that lacks records
+ * before one of its `offsets` on the source. `moved` has those that it has committed there.
+ */
+export async function findEarlyInputs(
+  target: ProglogClient,
+  { name, offsets }: Pick<SourceGroup, "name" | "offsets">,
+  moved: ReadonlySet<SourceOffset>,
+): Promise<string[]> {
+  if (offsets.length === 0) return [];
+  const topics = await readPositions(target, name);
+  const early = offsets.filter((item) => {
+    const found = topics.find(({ topic }) => topic === item.topic)
+      ?.partitions[item.partition];
+    return found !== undefined && found.nextOffset < item.offset &&
+      (found.memberId !== undefined || moved.has(item));
+  });
+  return [...new Set(early.map(({ topic }) => topic))];
 }
 
 /** Returns the Streams application that owns a changelog, if it has members on the target. */

@@ -16,9 +16,12 @@
  * 3. It is complete for the state topics of a Streams application only if that has stopped,
  *    and for its inputs only if the target has no older copy of its other topics.
  * 4. An offset is stored only in the log that was compared, not in a new one of its name.
+ * 5. A Streams application that has started on the target gets no input that it has processed
+ *    on the source. Once it had processed that again, no offset would show it.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import { findEarlyInputs } from "./early_consumers.ts";
 import {
   COMMITS_ALONE,
   describeEarly,
@@ -51,6 +54,7 @@ import {
   formatOlderState,
   KEEP_STREAMS,
   STREAMS_DIVERGED,
+  STREAMS_EARLY,
 } from "./topic_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
@@ -79,6 +83,8 @@ export interface CopiedGroups {
   readonly owners: StateOwners;
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
+  /** The topics that must get no records, each with the application that would repeat them. */
+  readonly heldInputs: Map<string, string>;
   /** The Streams applications that have processed input which the target has since deleted. */
   readonly irreplaceable: Set<string>;
   /** The reasons why some groups could not be read. They are expected to pass. */
@@ -131,6 +137,7 @@ export function createCopiedGroups(owners = new StateOwners()): CopiedGroups {
     passedOffsets: new Map(),
     owners,
     waitingTopics: new Set(),
+    heldInputs: new Map(),
     irreplaceable: new Set(),
     outages: [],
   };
@@ -245,6 +252,7 @@ async function copyPlanned(
     addGroup(result, { group, outcome, history, hasMoved });
     if (hasMoved) await checkMoved(pass, group);
     else await checkUnmoved(pass, group);
+    if (group.hasState) await holdInputs(pass, group, outcome);
     if (group.hasState && hasMoved) movedApplications.add(group.name);
   }
   for (const group of planned) {
@@ -284,6 +292,23 @@ function awaitStop(
   const topics = [...stateTopics, ...inputs];
   for (const topic of topics) result.waitingTopics.add(topic);
   if (topics.length > 0) addProblem(result, { name, message: STILL_RUNNING });
+}
+
+/** Holds back the inputs of a Streams application that has started too early (invariant 5). */
+async function holdInputs(
+  { clusters: { target }, result }: Pass,
+  { name, planned }: PlannedGroup,
+  { moved }: Outcome,
+): Promise<void> {
+  const offsets = planned.filter(({ stored = Infinity, offset }) =>
+    stored < offset
+  );
+  const topics = await findEarlyInputs(target, { name, offsets }, moved).catch(
+    ignoreDenial,
+  ) ?? [];
+  for (const topic of topics) result.heldInputs.set(topic, name);
+  if (topics.length === 0) return;
+  addProblem(result, { name, message: STREAMS_EARLY, isBlocking: true });
 }
 
 /** Reports what the consumers of a group would meet at their first start on the target. */

@@ -43,6 +43,16 @@ interface Sample {
   readonly timeMs: number;
 }
 
+/** A conflict whose start has been located. */
+interface Difference {
+  /** The offset at which a check has found it. */
+  readonly found: number;
+  /** The first offset that differs. */
+  readonly first: number;
+  /** Whether compaction explains both offsets. */
+  readonly isCompaction: boolean;
+}
+
 /** The copy of one partition. */
 export class PartitionCopy {
   state: "unchecked" | "copying" | "moved" = "unchecked";
@@ -59,11 +69,8 @@ export class PartitionCopy {
   /** A time at which the source had no record that is not verified now. */
   verifiedMs = -Infinity;
   #sample: Sample | undefined;
-  /**
-   * The last offset at which a check has found a conflict, and the first that differs.
-   * It holds until the source may have been truncated again.
-   */
-  #difference: { readonly found: number; readonly first: number } | undefined;
+  /** The last conflict that was located. It holds until the source may have been truncated again. */
+  #difference: Difference | undefined;
   /** The result of `describeLeader` at the last refresh. */
   leader = "";
   /** Whether the tails have been found equal under that leader. */
@@ -119,6 +126,17 @@ export class PartitionCopy {
     // The difference may have begun among the records that the target has deleted.
     if (first <= deleted.endOffset) return startOffset;
     return Math.max(startOffset, Math.min(first, nextOffset));
+  }
+
+  /** The offset from which the source may have lost or replaced copied records, if any. */
+  get truncatedOffset(): number | undefined {
+    const { commonEnd, error, verdict } = this;
+    const isLocated = getDifference(error) !== undefined &&
+      this.searchEnd === undefined;
+    // A missed tombstone leaves the source's offsets valid.
+    const isCompaction = isCompactionOrNone(verdict?.error) &&
+      (isLocated ? this.#difference!.isCompaction : isCompactionOrNone(error));
+    return commonEnd < this.nextOffset && !isCompaction ? commonEnd : undefined;
   }
 
   /** Whether a check or a verification has found that the clusters differ. */
@@ -228,7 +246,8 @@ export class PartitionCopy {
     const found = this.searchEnd;
     const earlier = getDifference(error);
     if (found !== undefined && (error === undefined || earlier !== undefined)) {
-      this.#difference = { found, first: earlier ?? found };
+      const isCompaction = [this.error, error].every(isCompactionOrNone);
+      this.#difference = { found, first: earlier ?? found, isCompaction };
     }
     const offset = getDifference(this.error);
     if (offset === undefined || this.searchEnd !== undefined) return;
@@ -343,6 +362,11 @@ function getDifference(error: ProglogError | undefined): number | undefined {
     ? error.details["offset"]
     : undefined;
   return offset === undefined ? undefined : Number(offset);
+}
+
+/** Reports whether an error is absent, or is a difference that compaction has caused. */
+function isCompactionOrNone(error: ProglogError | undefined): boolean {
+  return error === undefined || error.details["cause"] === "compaction";
 }
 
 /** Adds a remedy to the error of a batch that exceeds a limit. */

@@ -17,7 +17,7 @@ export interface Position extends Reader {
   readonly skipsRecords: boolean;
   /** Whether a new copy restores it, provided that the source still has the group's offset. */
   readonly isCopied: boolean;
-  /** The offset from which the source has lost records that were copied, if it has. */
+  /** The offset from which the source may have lost or replaced copied records, if any. */
   readonly truncatedOffset?: number | undefined;
 }
 
@@ -47,10 +47,9 @@ export async function listPositions(
   target: ProglogClient,
   partition: PartitionCopy,
 ): Promise<Position[]> {
-  const { commonEnd, nextOffset, log, ends: { startOffset } } = partition;
+  const { commonEnd, truncatedOffset, log, ends: { startOffset } } = partition;
   // A group that has not moved gets its offset again, but not the records that the source lacks.
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
-  const truncatedOffset = commonEnd < nextOffset ? commonEnd : undefined;
   const readers = await listReaders(target, partition, () => true);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));

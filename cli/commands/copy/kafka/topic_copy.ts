@@ -236,7 +236,7 @@ export class TopicCopy {
       ? (await target.topics.describe(name)).configs
       : configs;
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
-    if (this.#compactsSooner) this.#stopAppends(COMPACTS_SOONER);
+    if (this.#compactsSooner) this.stopAppends(COMPACTS_SOONER);
     await this.#checkOwner(readOwners);
     for (const partition of partitions) {
       const { sourceId, pause } = partition.labels;
@@ -257,7 +257,7 @@ export class TopicCopy {
   async #checkOwner(readOwners: () => Promise<StateOwners>): Promise<void> {
     if (this.#listGrowing().length === 0) return;
     const owner = await findRunningOwner(this.target, this.name, readOwners);
-    if (owner !== undefined) this.#stopAppends(formatRunningOwner(owner));
+    if (owner !== undefined) this.stopAppends(formatRunningOwner(owner));
   }
 
   /** Returns the partitions that have records to copy. */
@@ -267,7 +267,8 @@ export class TopicCopy {
     );
   }
 
-  #stopAppends(reason: string): void {
+  /** Stops the partitions that have records to copy, until their next check. */
+  stopAppends(reason: string): void {
     for (const partition of this.#listGrowing()) {
       partition.fail(new ProglogError("invalid_argument", reason));
     }

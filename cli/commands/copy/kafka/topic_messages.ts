@@ -39,6 +39,9 @@ const RESTART_STREAMS =
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
+/** The problem of a Streams application that has started before all of its input was copied. */
+export const STREAMS_EARLY =
+  `It is a Kafka Streams application that has started on the target, but has processed more input on the source, so it would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
 const HAS_MOVED = "It has moved: producers write to the target";
 const STAYS_PAUSED =
   "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
@@ -79,6 +82,13 @@ export function formatRunningOwner(group: string): string {
   return `The Streams application ${
     formatNames([group], 1)
   } runs on the target, and would not restore the state that the copy adds. Stop it, wait until its group has no members, and copy again`;
+}
+
+/** Returns the problem of an input whose application has started on the target too early. */
+export function formatHeldInput(group: string): string {
+  return `It gets no records until the problem of the group ${
+    formatNames([group], 1)
+  } is solved`;
 }
 
 /** Returns the problem of an application whose state in some topics is newer than its offsets. */

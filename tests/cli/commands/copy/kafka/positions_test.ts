@@ -531,6 +531,49 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step(
+    "holds back the groups of a topic that has a problem",
+    async () => {
+      const [partition] = source.add("split1", batches(0, 5));
+      source.add("split2", batches(0, 5));
+      for (const name of ["split1", "split2"]) {
+        source.groups.set(name, new Map([[`${name}/0`, 2]]));
+      }
+      await run("split*");
+      partition.batches.push(...batches(5, 6));
+      await write("split1");
+      const { groups } = await runOnce({ source, client }, {
+        selection: "split*",
+      });
+      assert.deepEqual(groups.map(({ state }) => state), ["behind", "current"]);
+      for (const name of ["split1", "split2"]) source.groups.delete(name);
+    },
+  );
+
+  await t.step(
+    "resets no group of the source for an expired tombstone",
+    async () => {
+      // The differences are in the compared tail, before it, or in both.
+      for (
+        const [name, removed] of Object.entries({
+          tail: [45],
+          head: [3],
+          both: [45, 3],
+        })
+      ) {
+        const [partition] = source.add(name, batches(0, 50));
+        source.configs.set(name, { "cleanup.policy": "compact" });
+        source.groups.set(name, new Map([[`${name}/0`, 50]]));
+        await run(name);
+        for (const offset of removed) partition.batches.splice(offset, 1);
+        const result = await run(name);
+        assert.match(result, /^blocked.*removed its tombstone.*topics delete/s);
+        assert.doesNotMatch(result, /groups reset/);
+        source.groups.delete(name);
+      }
+    },
+  );
+
   await t.step("does not trim a topic that replaced the copy", async () => {
     const [partition] = source.add("foreign", batches(0, 20));
     const copy = await start("foreign");

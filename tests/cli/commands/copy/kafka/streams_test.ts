@@ -332,6 +332,39 @@ Deno.test("a copy of Streams applications", async (t) => {
     },
   );
 
+  await t.step(
+    "adds no input that a started application has processed on the source",
+    async () => {
+      const [input] = source.add("eager-in", batches(0, 4));
+      source.add("eager-s-changelog", batches(0, 2));
+      source.groups.set("eager", new Map([["eager-in/0", 4]]));
+      await run("eager-*");
+      input.batches.push(...batches(4, 9));
+      source.groups.set("eager", new Map([["eager-in/0", 8]]));
+      const problem = /^blocked\n.*eager: .* process the copied records twice/s;
+
+      // A member has started, but has yet to commit.
+      const partitions = [{ memberId: "m", committedOffset: 4, nextOffset: 4 }];
+      const groups = {
+        importOffsets: (request) => client.groups.importOffsets(request),
+        list: (filter) => client.groups.list(filter),
+        describe: () =>
+          Promise.resolve({ topics: [{ topic: "eager-in", partitions }] }),
+      };
+      assert.match(await advance(await start("eager-in", { groups })), problem);
+      assert.equal(await ends("eager-in"), "0-4");
+
+      await client.groups.reset("eager", { topics: ["eager-in"], offset: 4 });
+      assert.match(await run("eager-in"), problem);
+      assert.equal(await ends("eager-in"), "0-4");
+
+      await client.groups.delete({ names: ["eager"] });
+      assert.match(await run("eager-*"), /^can_switch/);
+      assert.equal(await ends("eager-in"), "0-9");
+      source.groups.delete("eager");
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

@@ -128,15 +128,13 @@ export class PartitionCopy {
     return Math.max(startOffset, Math.min(first, nextOffset));
   }
 
-  /** The offset from which the source may have lost or replaced copied records, if any. */
-  get truncatedOffset(): number | undefined {
-    const { commonEnd, error, verdict } = this;
+  /** Whether the clusters differ, and only because a tombstone has expired in one of them. */
+  get lacksTombstone(): boolean {
+    const { error, verdict } = this;
     const isLocated = getDifference(error) !== undefined &&
       this.searchEnd === undefined;
-    // A missed tombstone leaves the source's offsets valid.
-    const isCompaction = isCompactionOrNone(verdict?.error) &&
+    return this.hasDifference && isCompactionOrNone(verdict?.error) &&
       (isLocated ? this.#difference!.isCompaction : isCompactionOrNone(error));
-    return commonEnd < this.nextOffset && !isCompaction ? commonEnd : undefined;
   }
 
   /** Whether a check or a verification has found that the clusters differ. */

@@ -19,6 +19,8 @@ export interface Position extends Reader {
   readonly isCopied: boolean;
   /** The offset from which the source may have lost or replaced copied records, if any. */
   readonly truncatedOffset?: number | undefined;
+  /** Whether it may have read a value on the target whose tombstone has expired. */
+  readonly keepsDeletedKey?: boolean;
 }
 
 /**
@@ -47,9 +49,12 @@ export async function listPositions(
   target: ProglogClient,
   partition: PartitionCopy,
 ): Promise<Position[]> {
-  const { commonEnd, truncatedOffset, log, ends: { startOffset } } = partition;
+  const { commonEnd, nextOffset, lacksTombstone, log, ends: { startOffset } } =
+    partition;
   // A group that has not moved gets its offset again, but not the records that the source lacks.
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
+  // A missed tombstone leaves the source's offsets valid.
+  const isTruncated = commonEnd < nextOffset && !lacksTombstone;
   const readers = await listReaders(target, partition, () => true);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
@@ -62,7 +67,9 @@ export async function listPositions(
       startOffset,
       skipsRecords,
       isCopied,
-      truncatedOffset,
+      truncatedOffset: isTruncated ? commonEnd : undefined,
+      keepsDeletedKey: lacksTombstone && !reader.isIdle &&
+        reader.offset > commonEnd,
     };
   });
 }
@@ -198,6 +205,17 @@ export function formatRestoration(
     : `run ${groups.map(formatReset).join(" and ")}`;
   const others = hasOnePartition ? "" : OTHER_PARTITIONS;
   return `${cursors}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} ${resets}${others}`;
+}
+
+/** Returns the step for the readers that no new copy can tell of a deleted key. */
+export function formatMissedDeletions(readers: readonly Position[]): string {
+  const names = new Set(
+    readers.filter((it) => it.keepsDeletedKey).map(({ name }) => name),
+  );
+  if (names.size === 0) return "";
+  return `. These readers may have missed the deletion of a key, so if they keep state, discard it and build it again from the earliest offset: ${
+    formatNames([...names], names.size)
+  }`;
 }
 
 /** Formats the limit of each partition, as in "5 in partitions 0, 2; 7 in partition 1". */

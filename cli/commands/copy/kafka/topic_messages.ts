@@ -4,6 +4,7 @@ import { DEFAULT_LOG } from "../../../../core/names.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
+  formatMissedDeletions,
   formatMissingPositions,
   formatPreparation,
   formatRestoration,
@@ -137,7 +138,8 @@ export function formatConflictRemedy(
   );
   const hasOnePartition = partitions.length === 1;
   const remedy = START_AGAIN + formatPreparation(others) + DELETE_TOPIC +
-    formatRestoration(others, { hasOnePartition });
+    formatRestoration(others, { hasOnePartition }) +
+    formatMissedDeletions(others);
   if (STREAMS_TOPIC.test(topic)) return remedy + RESTART_STREAMS;
   const names = [...new Set(applications.map(({ name }) => name))];
   const restart = names.length === 0

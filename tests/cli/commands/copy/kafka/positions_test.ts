@@ -574,6 +574,23 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step(
+    "names the readers that have missed an expired tombstone",
+    async () => {
+      const [partition] = source.add("missed", batches(0, 9));
+      source.configs.set("missed", { "cleanup.policy": "compact" });
+      await run("missed");
+      for (const [name, offset] of [["unaware", 4], ["slower", 3]]) {
+        await client.groups.reset(name, { topics: ["missed"], offset });
+      }
+      partition.batches.splice(3, 1);
+      assert.match(
+        await run("missed"),
+        /build it again from the earliest offset: unaware$/,
+      );
+    },
+  );
+
   await t.step("does not trim a topic that replaced the copy", async () => {
     const [partition] = source.add("foreign", batches(0, 20));
     const copy = await start("foreign");

@@ -97,6 +97,7 @@ const STEPS = {
   "a service for Redpanda's image keeps its command and health check":
     redpandaService,
   "the start sequences of Testcontainers serve clients": testcontainers,
+  "a service that listens only on loopback has a warning": loopbackService,
   "an unusable service fails with the cause": unusableServices,
   ...IS_FULL_SIZE &&
     {
@@ -484,6 +485,13 @@ async function unusableServices(createProject): Promise<void> {
     assert.notEqual(code, 0);
     assert.match(text, message);
   }
+}
+
+async function loopbackService(createProject): Promise<void> {
+  const environment = { KAFKA_LISTENERS: "PLAINTEXT://localhost:9092" };
+  await using compose = createProject({ kafka: { environment } });
+  await compose.start("kafka");
+  await compose.untilLogged("kafka", /KAFKA_LISTENERS has only loopback/);
 }
 
 async function threeNodes(createProject): Promise<void> {

@@ -15,7 +15,7 @@ import { getAllVariables, getEnv } from "../../../../net/os/process.ts";
 import { getSystemCode } from "../../../../net/os/system_error.ts";
 import type { Logger } from "../../../../net/telemetry/logger.ts";
 import { optionSource, setOption } from "../../../options/commander.ts";
-import { applyFallback } from "../../../options/settings.ts";
+import { applyFallback, type Fallback } from "../../../options/settings.ts";
 import type { AgentCommand } from "../agent_options.ts";
 import {
   type PropertiesFile,
@@ -70,6 +70,7 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
     );
   }
   if (translation.isLoopbackOnly) logger.warn(LOOPBACK_WARNING);
+  else if (!hasListeners) warnOfLoopback(settings["kafka-addr"]!, logger);
   if (ignored.length > 0) {
     logger.warn("ignoring Kafka variables", { names: ignored.join(", ") });
   }
@@ -96,6 +97,14 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
     options: { kafkaSetup, createsTopics },
     ...isStandalone && lacksCa && await useOwnCertificates(command),
   };
+}
+
+/** Warns if all declared listeners are on loopback, which a published port does not reach. */
+function warnOfLoopback({ text, origin }: Fallback, logger: Logger): void {
+  if (!text.split(",").every((it) => /\/\/(127\.|\[::1\])/.test(it))) return;
+  logger.warn(
+    `${origin} has only loopback addresses, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, leave the host empty, as in PLAINTEXT://:9092`,
+  );
 }
 
 /**

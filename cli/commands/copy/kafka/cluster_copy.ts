@@ -133,6 +133,13 @@ export class ClusterCopy {
       );
   }
 
+  /** Whether every partition is copied up to the source's end, also beyond open transactions. */
+  get isComplete(): boolean {
+    return this.partitions.every(({ nextOffset, ends }) =>
+      nextOffset >= ends.endOffset
+    );
+  }
+
   /** Returns the groups, the changes of access and the problems. */
   listFindings({ omitsOutages = false } = {}): Findings {
     const {
@@ -173,7 +180,7 @@ export class ClusterCopy {
     };
   }
 
-  /** Reports whether a group must not move, because of a problem or of state that is not copied. */
+  /** Reports whether a group must not move, because of a problem or of its records that are not copied. */
   #isHeldBack(
     group: string,
     { problems, owners }: {
@@ -187,13 +194,10 @@ export class ClusterCopy {
         ? name === group
         : owners.isStateOf(group, name) || this.#hasOffsets(group, name))
     );
+    // Any topic may be an application's output, and an open transaction hides committed records.
     return isBlocked ||
-      this.topics.some(({ name, partitions }) =>
-        owners.isStateOf(group, name) &&
-        partitions.some(({ nextOffset, ends }) =>
-          nextOffset < ends.stableOffset
-        )
-      );
+      (this.topics.some(({ name }) => owners.isStateOf(group, name)) &&
+        !this.isComplete);
   }
 
   /** Reports whether a group has offsets in a topic of the source. */

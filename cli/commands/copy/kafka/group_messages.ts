@@ -17,7 +17,7 @@ export const IN_TRANSACTION =
   "An open transaction on the source has an offset of it. Copy again when that has ended";
 /** The notice of a Streams application whose state still changes. */
 export const STILL_RUNNING =
-  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs and its internal topics";
+  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs, outputs and internal topics until producers can switch";
 /** The notice of a share group. The source does not show which topics it reads. */
 export const SHARE_GROUP =
   "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, or first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";

@@ -222,7 +222,8 @@ export class Reporter {
     const canSwitch = event === "can_switch";
     const facts = { canSwitch, pendingTopics, partitions: toVerdictJson(rows) };
     this.#print({ event: "verdict", ...facts, ...findings }, [
-      formatVerdict(rows),
+      formatVerdict(rows) +
+      (this.copy.isComplete ? "" : ", as far as they are copied"),
       ...formatFindings(findings),
       canSwitch
         ? text

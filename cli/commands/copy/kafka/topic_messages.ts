@@ -36,7 +36,7 @@ const RESET_STREAMS =
 export const KEEP_STREAMS =
   "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
 const RESTART_STREAMS =
-  `. For Kafka Streams, that is enough unless the application has run on the target. If it has moved for good, delete nothing, and leave its topics out with \`--exclude\`. Otherwise, ${RESET_STREAMS}`;
+  `. For Kafka Streams, that is enough unless the application has run on the target. If it has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. Otherwise, ${RESET_STREAMS}`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;

@@ -1,5 +1,6 @@
 /** Tests what a copy reports about the positions of groups, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
+import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import {
   KAFKA_LOOPBACK,
@@ -590,6 +591,19 @@ Deno.test("the positions of groups in a copy", async (t) => {
       );
     },
   );
+
+  await t.step("qualifies the equality of an incomplete copy", async () => {
+    const [partition] = source.add("partial", batches(0, 5));
+    partition.openOffset = 2;
+    const copy = await start("partial");
+    await advance(copy);
+    let lines;
+    new Reporter(copy, (_, text) => lines = text).printVerdict();
+    assert.match(
+      lines[0],
+      /1 of 1 partitions are equal, as far as they are copied/,
+    );
+  });
 
   await t.step("does not trim a topic that replaced the copy", async () => {
     const [partition] = source.add("foreign", batches(0, 20));

@@ -365,6 +365,29 @@ Deno.test("a copy of Streams applications", async (t) => {
     },
   );
 
+  await t.step(
+    "holds back an application while a transaction withholds its records",
+    async () => {
+      source.add("open-in", batches(0, 4));
+      const [internal] = source.add("open-r-repartition", batches(0, 2));
+      const [output] = source.add("open-out", batches(0, 2));
+      source.groups.set("open", new Map([["open-in/0", 4]]));
+      const copy = await start("open-*");
+      const getState = async () => {
+        await advance(copy);
+        return copy.listFindings().groups[0].state;
+      };
+      for (const partition of [internal, output]) {
+        partition.batches.push(...batches(2, 5));
+        partition.openOffset = 2;
+        assert.equal(await getState(), "behind");
+        partition.openOffset = Infinity;
+        assert.equal(await getState(), "current");
+      }
+      source.groups.delete("open");
+    },
+  );
+
   await t.step("takes no reader of a changelog for its owner", async () => {
     source.add("plain-db-changelog", batches(0, 9));
     source.groups.set("plain", new Map([["plain-db-changelog/0", 8]]));

@@ -22,6 +22,8 @@ const ITEMS_MAX = 10;
 const MAY_EXPAND =
   "A compacted topic can need many times its size, because a compressed batch that compaction has thinned is stored uncompressed until it is packed";
 const BLOCKED = "Producers cannot switch until the problems are solved";
+const WRITERS_WAIT =
+  "An application that also writes records must wait until producers can switch";
 const CORRECT = "The copy is correct so far";
 
 /** The decision whether the producers can switch, and the topics that they wait for. */
@@ -169,7 +171,10 @@ export class Reporter {
     const isEarly = !this.copy.isSettled ||
       (event === "caught_up" && this.copy.partitions.some((p) => !p.verdict));
     if (Object.values(findings).flat().length > 0) {
-      this.#print({ event: "update", ...findings }, formatFindings(findings));
+      this.#print(
+        { event: "update", ...findings },
+        formatFindings(findings, event),
+      );
     }
     if (isEarly) return;
     if (event === "can_switch") {
@@ -202,7 +207,7 @@ export class Reporter {
       ...shorten(table, ITEMS_MAX + 1),
       `Space on each node, estimated from the source's sizes: ${needed} needed, ${free} free`,
       ...hasCompaction && plan.neededBytes !== 0 ? [MAY_EXPAND] : [],
-      ...formatFindings(findings),
+      ...formatFindings(findings, "plan"),
       "Nothing was changed",
     ]);
     const isBlocked = judge(this.copy, findings).event === "blocked";
@@ -224,7 +229,7 @@ export class Reporter {
     this.#print({ event: "verdict", ...facts, ...findings }, [
       formatVerdict(rows) +
       (this.copy.isComplete ? "" : ", as far as they are copied"),
-      ...formatFindings(findings),
+      ...formatFindings(findings, event),
       canSwitch
         ? text
         : `${text}. Then run the copy again${describeRetention(this.copy)}`,
@@ -264,7 +269,10 @@ function describeRetention({ topics }: ClusterCopy): string {
 }
 
 /** Formats one line for each state of a group, and for each distinct problem. */
-function formatFindings(findings: Findings): string[] {
+function formatFindings(
+  findings: Findings,
+  event: Conclusion["event"] | "plan",
+): string[] {
   const { groups, accessChanges, problems } = findings;
   const byState = Map.groupBy(
     groups,
@@ -273,6 +281,9 @@ function formatFindings(findings: Findings): string[] {
   const groupLines = [...byState].map(([state, list]) =>
     `Groups that ${state}: ${shorten(list.map(({ name }) => name)).join(", ")}`
   );
+  // The copy cannot tell which groups belong to applications that also write.
+  const canMove = groups.some((it) => it.state === "current" && !it.hasMembers);
+  if (canMove && event !== "can_switch") groupLines.push(WRITERS_WAIT);
   const sorted = problems.toSorted((a, b) => +b.isBlocking - +a.isBlocking);
   const byMessage = [...Map.groupBy(sorted, ({ message }) => message).values()];
   const problemLines = byMessage.map(formatProblem);

@@ -592,9 +592,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
-  await t.step("qualifies the equality of an incomplete copy", async () => {
+  await t.step("qualifies what it says of an incomplete copy", async () => {
     const [partition] = source.add("partial", batches(0, 5));
     partition.openOffset = 2;
+    source.groups.set("partial", new Map([["partial/0", 1]]));
     const copy = await start("partial");
     await advance(copy);
     let lines;
@@ -603,6 +604,9 @@ Deno.test("the positions of groups in a copy", async (t) => {
       lines[0],
       /1 of 1 partitions are equal, as far as they are copied/,
     );
+    assert.equal(lines[1], "Groups that can move now: partial");
+    assert.match(lines[2], /also writes records must wait/);
+    source.groups.delete("partial");
   });
 
   await t.step("does not trim a topic that replaced the copy", async () => {

@@ -62,7 +62,7 @@ const INTERNAL_TOPICS = [
   "__remote_log_metadata",
 ];
 const DELETED =
-  "The source has deleted or hidden it, and the target keeps its records";
+  "The source has deleted or hidden it, or it was renamed on the target, which keeps its records";
 const RESUME_RETENTION =
   ". `proglog topics release TOPIC` resumes its retention";
 const DELETE_COPY = ", and `proglog topics delete TOPIC` deletes it";

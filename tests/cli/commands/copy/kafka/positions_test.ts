@@ -609,6 +609,13 @@ Deno.test("the positions of groups in a copy", async (t) => {
     source.groups.delete("partial");
   });
 
+  await t.step("allows for a copy that was renamed on the target", async () => {
+    source.add("former", batches(0, 3));
+    await run("former", "release");
+    await client.logs.rename("former", "former-kept");
+    assert.match(await run("former*"), /former-kept: .* renamed on the target/);
+  });
+
   await t.step("does not trim a topic that replaced the copy", async () => {
     const [partition] = source.add("foreign", batches(0, 20));
     const copy = await start("foreign");

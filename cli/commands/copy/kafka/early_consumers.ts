@@ -3,7 +3,7 @@
  * and their state only at their start, so they would not notice what the copy adds now.
  */
 import type { ProglogClient } from "../../../../net/client/mod.ts";
-import { readPositions } from "./readers.ts";
+import { findPosition, readPositions } from "./readers.ts";
 import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
 import { listPossibleOwners, type StateOwners } from "./state_owners.ts";
 
@@ -24,8 +24,7 @@ export async function findEarlyUse(
   ) {
     const topics = memberCount > 0 ? await readPositions(target, name) : [];
     const offsets = byName.get(name)!.filter(({ topic, partition, offset }) => {
-      const found = topics.find((it) => it.topic === topic)
-        ?.partitions[partition];
+      const found = findPosition(topics, { topic, partition });
       return found?.memberId !== undefined &&
         found.committedOffset === undefined &&
         offset >= 0 && offset < found.nextOffset;
@@ -47,12 +46,30 @@ export async function findEarlyInputs(
   if (offsets.length === 0) return [];
   const topics = await readPositions(target, name);
   const early = offsets.filter((item) => {
-    const found = topics.find(({ topic }) => topic === item.topic)
-      ?.partitions[item.partition];
+    const found = findPosition(topics, item);
     return found !== undefined && found.nextOffset < item.offset &&
       (found.memberId !== undefined || moved.has(item));
   });
   return [...new Set(early.map(({ topic }) => topic))];
+}
+
+/**
+ * Returns the partitions in which a group's `moved` offset is beyond both its offset on the
+ * source and the target's end. Each has the highest offset that skips no record.
+ */
+export async function findUnreadOffsets(
+  target: ProglogClient,
+  name: string,
+  moved: ReadonlySet<SourceOffset>,
+): Promise<SourceOffset[]> {
+  if (moved.size === 0) return [];
+  const topics = await readPositions(target, name);
+  return [...moved].flatMap((item) => {
+    const { committedOffset = 0, nextOffset = 0 } =
+      findPosition(topics, item) ?? {};
+    if (committedOffset <= Math.max(nextOffset, item.offset)) return [];
+    return { ...item, offset: Math.min(nextOffset, item.offset) };
+  });
 }
 
 /** Returns the Streams application that owns a changelog, if it has members on the target. */

@@ -127,7 +127,10 @@ async function describeLateGroups(
           () => true,
         )
       ) {
-        if (isIdle && offset < partition.ends.startOffset) names.add(name);
+        const { ends, log } = partition;
+        if (isIdle && offset < Math.min(ends.startOffset, log.nextOffset)) {
+          names.add(name);
+        }
       }
     },
   );

@@ -4,7 +4,7 @@ import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PlannedGroup, PlannedOffset } from "./offset_plan.ts";
 import { formatReset } from "./positions.ts";
-import { toKey } from "./source_groups.ts";
+import { type SourceOffset, toKey } from "./source_groups.ts";
 
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
@@ -57,6 +57,20 @@ export function describeOtherTopics(
   if (otherTopics.length === 0) return undefined;
   const names = formatNames(otherTopics, otherTopics.length);
   return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
+}
+
+/** Returns a problem if a group is beyond the end of some partitions. Each has the offset to reset it to. */
+export function describeUnread(
+  name: string,
+  unread: readonly SourceOffset[],
+): string | undefined {
+  if (unread.length === 0) return undefined;
+  const commands = unread.map((item) =>
+    formatReset({ ...item, name, resetTo: item.offset })
+  );
+  return `Its offset on the target is beyond the end of a partition and beyond that on the source, so it would skip records. If it has never run on the target, delete it there with \`${
+    formatCommand("groups delete", [name], {})
+  }\`. Otherwise stop it, and run ${commands.join(" and ")}`;
 }
 
 /** Returns a problem if consumers of a group have started on the target without an offset. */

@@ -18,10 +18,11 @@
  * 4. An offset is stored only in the log that was compared, not in a new one of its name.
  * 5. A Streams application that has started on the target gets no input that it has processed
  *    on the source. Once it had processed that again, no offset would show it.
+ * 6. A topic gets no records while a moved offset beyond its end would skip some of them.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
-import { findEarlyInputs } from "./early_consumers.ts";
+import { findEarlyInputs, findUnreadOffsets } from "./early_consumers.ts";
 import {
   COMMITS_ALONE,
   describeEarly,
@@ -31,6 +32,7 @@ import {
   describePassed,
   describeTruncated,
   describeUnplaced,
+  describeUnread,
   DIVERGED,
   GRANT_GROUP,
   IN_TRANSACTION,
@@ -83,7 +85,7 @@ export interface CopiedGroups {
   readonly owners: StateOwners;
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
-  /** The topics that must get no records, each with the application that would repeat them. */
+  /** The topics that must get no records, each with the group that would repeat or skip them. */
   readonly heldInputs: Map<string, string>;
   /** The Streams applications that have processed input which the target has since deleted. */
   readonly irreplaceable: Set<string>;
@@ -252,11 +254,16 @@ async function copyPlanned(
     addGroup(result, { group, outcome, history, hasMoved });
     if (hasMoved) await checkMoved(pass, group);
     else await checkUnmoved(pass, group);
+    await holdUnread(pass, group, outcome);
     if (group.hasState) await holdInputs(pass, group, outcome);
     if (group.hasState && hasMoved) movedApplications.add(group.name);
   }
   for (const group of planned) {
     const { name, state } = group;
+    // `addGroup` has noted this for the groups with offsets in the selected topics.
+    if (group.planned.length === 0) {
+      addProblem(result, { name, message: describeOtherTopics(group) });
+    }
     if (group.hasState) await checkOwnState(pass, group);
     if (isRunning(state) && !group.hasState) continue;
     const staleness = movedApplications.has(name)
@@ -309,6 +316,22 @@ async function holdInputs(
   for (const topic of topics) result.heldInputs.set(topic, name);
   if (topics.length === 0) return;
   addProblem(result, { name, message: STREAMS_EARLY, isBlocking: true });
+}
+
+/** Holds back the topics in which a group is beyond records that are not copied (invariant 6). */
+async function holdUnread(
+  { clusters: { target }, result }: Pass,
+  { name }: PlannedGroup,
+  { moved }: Outcome,
+): Promise<void> {
+  const unread =
+    await findUnreadOffsets(target, name, moved).catch(ignoreDenial) ?? [];
+  for (const { topic } of unread) result.heldInputs.set(topic, name);
+  addProblem(result, {
+    name,
+    message: describeUnread(name, unread),
+    isBlocking: true,
+  });
 }
 
 /** Reports what the consumers of a group would meet at their first start on the target. */

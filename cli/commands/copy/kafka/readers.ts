@@ -112,11 +112,18 @@ export function ignoreDenial(error: unknown): undefined {
   if (!isProglogError(error, "permission_denied")) throw error;
 }
 
+/** Returns the position of a partition among those of a group, if it has one. */
+export function findPosition(
+  positions: GroupInfo["topics"],
+  { topic, partition }: TopicPartition,
+): GroupInfo["topics"][number]["partitions"][number] | undefined {
+  return positions.find((it) => it.topic === topic)?.partitions[partition];
+}
+
 /** Returns the committed offset of a partition among the positions of a group, if it has one. */
 export function findOffset(
   positions: GroupInfo["topics"],
-  { topic, partition }: TopicPartition,
+  partition: TopicPartition,
 ): number | undefined {
-  return positions.find((it) => it.topic === topic)?.partitions[partition]
-    ?.committedOffset;
+  return findPosition(positions, partition)?.committedOffset;
 }

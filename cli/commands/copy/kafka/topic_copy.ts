@@ -34,6 +34,7 @@ import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
 import { findRunningOwner } from "./early_consumers.ts";
+import { formatGap, TopicGaps } from "./gaps.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { describeLeader, PartitionCopy } from "./partition_copy.ts";
 import {
@@ -103,8 +104,7 @@ export class TopicCopy {
   #readerNames: Promise<Set<string>> | undefined;
   /** Whether each partition without a pause had a late reader before this run copied groups. */
   readonly #hadLateReader = new WeakMap<PartitionCopy, boolean>();
-  /** The description of the first gap of this run. */
-  #gapNotice: string | undefined;
+  readonly #gaps = new TopicGaps();
 
   constructor(
     readonly name: string,
@@ -156,14 +156,14 @@ export class TopicCopy {
     return !logs.some((log) => readLabels(log).isSwitched);
   }
 
-  /** Returns the notices of the topic, and its first failure. */
+  /** Returns the notices of the topic, and its failures. */
   listProblems(options: ProblemOptions): Problem[] {
     const { name, settings } = this;
     const notices = settings.problems.filter(({ isBlocking }) => !isBlocking);
     const failure = this.#findFailure(options);
     // A setting that the target has kept may be the cause of the failure.
     const messages = failure === undefined
-      ? listNotices(this, this.#gapNotice)
+      ? listNotices(this, this.#gaps.format())
       : [failure, ...listKeptSettings(this)];
     const toProblem = (message: string): Problem => (
       { kind: "topic", name, message, isBlocking: message === failure }
@@ -221,7 +221,7 @@ export class TopicCopy {
       const leader = describeLeader(metadata, index);
       const known = this.partitions[index];
       if (known?.log.id === log.id) return known.update(log, leader);
-      this.#gapNotice = undefined;
+      this.#gaps.delete(index);
       this.#movedTotal = Infinity;
       return new PartitionCopy(name, index, log).update(log, leader);
     });
@@ -471,19 +471,19 @@ export class TopicCopy {
     // A reader that came before the copy was promised none of the source's records.
     if (this.partitions.every(({ labels }) => labels.sourceId === "")) return;
     const { nextOffset, ends: { startOffset } } = partition;
-    const gap =
-      `In partition ${partition.partition}, the source deleted offsets ${nextOffset} to ${
-        startOffset - 1
-      } before they were copied`;
+    const gap = formatGap(
+      partition.partition,
+      `offsets ${nextOffset} to ${startOffset - 1}`,
+    );
     const loss = this.includes("deletions")
       ? undefined
       : await this.#describeLoss(partition);
     if (loss === undefined) {
-      this.#gapNotice ??= gap;
+      this.#gaps.add(partition);
       return;
     }
     const message =
-      `${gap}, so ${loss}. To accept that, and to follow the source's deletions, copy this topic alone with \`--include deletions\``;
+      `${gap}, so ${loss}. The partition is stopped, and its gap may grow. To accept that, and to follow the source's deletions, copy this topic alone with \`--include deletions\``;
     partition.fail(new ProglogError("offset_out_of_range", message));
   };
 
@@ -545,18 +545,25 @@ export class TopicCopy {
     partition.log = { ...partition.log, labels };
   }
 
-  /** Returns the message of the topic's first failure, if it has one. */
+  /** Returns the message of the topic's failures, if it has any. */
   #findFailure(
     { omitsOutages, ...applications }: ProblemOptions,
   ): string | undefined {
-    const errors = this.partitions.flatMap((p) => [p.error, p.verdict?.error]);
-    for (const error of [this.error, ...errors]) {
-      if (error === undefined || (omitsOutages && isOutage(error))) continue;
+    const counts = (error: ProglogError | undefined): error is ProglogError =>
+      error !== undefined && !(omitsOutages && isOutage(error));
+    // One remedy may give consent for all partitions, so each of their failures is named.
+    const errors = counts(this.error) ? [this.error] : this.partitions.flatMap(
+      ({ error, verdict }) => [error, verdict?.error].find(counts) ?? [],
+    );
+    if (errors.length > 0) {
+      const text = [...new Set(errors.map(({ message }) => message))].join(
+        ". ",
+      );
+      const hasConflict = errors.some(({ code }) => code === "conflict");
       // A remedy that omitted the readers would lose their positions.
       const positions = this.#positions;
-      if (error.code !== "conflict" || !positions) return error.message;
-      return error.message +
-        formatConflictRemedy(this, positions, applications);
+      if (!hasConflict || !positions) return text;
+      return text + formatConflictRemedy(this, positions, applications);
     }
     if (this.phase === "switched" && this.#compactsSooner) {
       return COMPACTS_SOONER;

@@ -85,7 +85,7 @@ export function formatRunningOwner(group: string): string {
   } runs on the target, and would not restore the state that the copy adds. Stop it, wait until its group has no members, and copy again`;
 }
 
-/** Returns the problem of an input whose application has started on the target too early. */
+/** Returns the problem of a topic whose records a group would repeat or skip. */
 export function formatHeldInput(group: string): string {
   return `It gets no records until the problem of the group ${
     formatNames([group], 1)

@@ -96,6 +96,7 @@ testGroups(
     }
     const topics = ["orders", "payments"]
       .map((name) => ({ name, nextOffsets: [10] }));
+    await target.client.produce(Array(10).fill("v"), { log: "orders" });
     await there.commit("orders", 5);
     await here.commit("orders", 6);
     await here.join("orders");

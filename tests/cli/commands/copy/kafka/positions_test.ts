@@ -616,6 +616,66 @@ Deno.test("the positions of groups in a copy", async (t) => {
     assert.match(await run("former*"), /former-kept: .* renamed on the target/);
   });
 
+  await t.step(
+    "blocks an offset that is ahead of both the target's end and the source",
+    async () => {
+      source.add("seeded", batches(0, 30));
+      await client.topics.ensure("seeded", { partitionCount: 1 });
+      for (const [name, offset] of [["ahead", 10], ["equal", 3]]) {
+        source.groups.set(name, new Map([["seeded/0", 3]]));
+        await new GroupClient(kafka, name).commit("seeded", offset);
+      }
+      const result = await run("seeded");
+      assert.match(
+        result,
+        /^blocked\n.*ahead: .*beyond the end.* reset ahead .* --to 0`/s,
+      );
+      assert.doesNotMatch(result, /reset equal/);
+      assert.equal(await ends("seeded"), "0-0");
+      await client.groups.delete({ names: ["ahead"] });
+      assert.match(await run("seeded"), /^can_switch/);
+      assert.equal(await new GroupClient(kafka, "ahead").fetch("seeded"), 3);
+      for (const name of ["ahead", "equal"]) source.groups.delete(name);
+    },
+  );
+
+  await t.step("names every gap of every partition", async () => {
+    const partitions = source.add("holes", batches(0, 5), batches(0, 5));
+    await run("holes");
+    await client.groups.reset("waiting", { topics: ["holes"], offset: 5 });
+    for (const [index, start] of [6, 9].entries()) {
+      partitions[index].batches.push(...batches(5, 10));
+      partitions[index].startOffset = start;
+    }
+    const both = /partition 0, .* 5 to 5 .*partition 1, .* 5 to 8 /;
+    assert.match(await run("holes"), both);
+    const copy = await start("holes", { include: ["deletions"] });
+    assert.match(await advance(copy), both);
+    partitions[0].batches.push(...batches(10, 21));
+    partitions[0].startOffset = 20;
+    assert.match(await advance(copy), /deleted 11 of the offsets 5 to 19 /);
+  });
+
+  await t.step(
+    "foresees no loss for a group that has read the target's records",
+    async () => {
+      const [partition] = source.add("finished", batches(0, 5));
+      source.groups.set("finished", new Map([["finished/0", 5]]));
+      await run("finished");
+      partition.batches.push(...batches(5, 8));
+      partition.startOffset = 6;
+      const options = {
+        selection: "finished",
+        include: ["deletions"],
+        dryRun: true,
+      };
+      const plan = JSON.stringify(await runOnce({ source, client }, options));
+      assert.match(plan, /will delete up to 5 records/);
+      assert.doesNotMatch(plan, /lose some/);
+      source.groups.delete("finished");
+    },
+  );
+
   await t.step("does not trim a topic that replaced the copy", async () => {
     const [partition] = source.add("foreign", batches(0, 20));
     const copy = await start("foreign");

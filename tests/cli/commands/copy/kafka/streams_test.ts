@@ -77,7 +77,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       source.groupState = "Stable";
       const whileRunning = await run("tally-*");
       source.groupState = "Empty";
-      assert.match(whileRunning, /^caught_up\ntally: .*still has members/);
+      assert.match(whileRunning, /^caught_up\n.*tally: .*still has members/s);
       state.batches.push(...batches(2, 4));
       source.groupState = "Stable";
       const withOldState = await run("input");
@@ -385,6 +385,17 @@ Deno.test("a copy of Streams applications", async (t) => {
         assert.equal(await getState(), "current");
       }
       source.groups.delete("open");
+    },
+  );
+
+  await t.step(
+    "names the inputs of an application if only its state is selected",
+    async () => {
+      source.add("feed", batches(0, 9));
+      source.add("lone-s-changelog", batches(0, 2));
+      source.groups.set("lone", new Map([["feed/0", 5]]));
+      assert.match(await run("lone-*"), /lone: It also uses feed/);
+      source.groups.delete("lone");
     },
   );
 

@@ -1,0 +1,58 @@
+/** Records the offsets that the source has deleted before a run could copy them. */
+import type { PartitionCopy } from "./partition_copy.ts";
+
+/** The gaps of one partition. */
+interface Gaps {
+  /** The start of the first gap. */
+  readonly firstOffset: number;
+  /** The number of offsets in all gaps but the last. */
+  readonly earlierCount: number;
+  /** The start of the last gap, which grows until the copy has skipped it. */
+  readonly fromOffset: number;
+  readonly endOffset: number;
+}
+
+/** The gaps that one run has found in a topic. */
+export class TopicGaps {
+  readonly #gaps = new Map<number, Gaps>();
+
+  /** Adds the gap at the end of a partition. */
+  add({ partition, nextOffset: fromOffset, ends }: PartitionCopy): void {
+    const old = this.#gaps.get(partition);
+    const closedCount = old === undefined || old.fromOffset === fromOffset
+      ? 0
+      : old.endOffset - old.fromOffset;
+    this.#gaps.set(partition, {
+      firstOffset: old?.firstOffset ?? fromOffset,
+      earlierCount: (old?.earlierCount ?? 0) + closedCount,
+      fromOffset,
+      endOffset: ends.startOffset,
+    });
+  }
+
+  /** Forgets the gaps of a partition whose log has been replaced. */
+  delete(partition: number): void {
+    this.#gaps.delete(partition);
+  }
+
+  /** Returns a sentence for each partition that has gaps. */
+  format(): string | undefined {
+    if (this.#gaps.size === 0) return undefined;
+    return [...this.#gaps].sort(([a], [b]) => a - b).map(
+      ([partition, gaps]) => {
+        const { firstOffset, earlierCount, fromOffset, endOffset } = gaps;
+        const count = earlierCount + endOffset - fromOffset;
+        const share = earlierCount === 0 ? "" : `${count} of the `;
+        return formatGap(
+          partition,
+          `${share}offsets ${firstOffset} to ${endOffset - 1}`,
+        );
+      },
+    ).join(". ");
+  }
+}
+
+/** Returns the sentence for the deleted offsets of a partition. */
+export function formatGap(partition: number, offsets: string): string {
+  return `In partition ${partition}, the source deleted ${offsets} before they were copied`;
+}

@@ -36,7 +36,7 @@ import { readScope, type SourceScope } from "./scope.ts";
 import { readGroups, toKey } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
-import { formatHeldInput } from "./topic_messages.ts";
+import { formatHeldTopic } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";
@@ -180,7 +180,7 @@ export class ClusterCopy {
     };
   }
 
-  /** Reports whether a group must not move, because of a problem or of its records that are not copied. */
+  /** Reports whether a group must not move, because of a problem or an incomplete copy. */
   #isHeldBack(
     group: string,
     { problems, owners }: {
@@ -287,8 +287,8 @@ export class ClusterCopy {
     );
     if (lacksGroups) await this.#copyGroups();
     for (const topic of this.topics) {
-      const group = this.groups.heldInputs.get(topic.name);
-      if (group !== undefined) topic.stopAppends(formatHeldInput(group));
+      const group = this.groups.heldTopics.get(topic.name);
+      if (group !== undefined) topic.stopAppends(formatHeldTopic(group));
     }
     await this.forEachTopic((topic) => topic.protectLateReaders());
     const retention = this.#hasAllGroups ? "release" : "keep";

@@ -35,8 +35,8 @@ export async function findEarlyUse(
 }
 
 /**
- * Returns the topics in which a group has started on the target, although that lacks records
- * before one of its `offsets` on the source. `moved` has those that it has committed there.
+ * Returns the topics that a group has started to read on the target before the copy has
+ * reached its `offsets` on the source. `moved` has the offsets that have moved.
  */
 export async function findEarlyInputs(
   target: ProglogClient,
@@ -57,7 +57,7 @@ export async function findEarlyInputs(
  * Returns the partitions in which a group's `moved` offset is beyond both its offset on the
  * source and the target's end. Each has the highest offset that skips no record.
  */
-export async function findUnreadOffsets(
+export async function findOffsetsBeyondEnd(
   target: ProglogClient,
   name: string,
   moved: ReadonlySet<SourceOffset>,

@@ -60,7 +60,7 @@ export function describeOtherTopics(
 }
 
 /** Returns a problem if a group is beyond the end of some partitions. Each has the offset to reset it to. */
-export function describeUnread(
+export function describeSkipping(
   name: string,
   unread: readonly SourceOffset[],
 ): string | undefined {

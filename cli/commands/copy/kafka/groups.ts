@@ -17,12 +17,12 @@
  *    and for its inputs only if the target has no older copy of its other topics.
  * 4. An offset is stored only in the log that was compared, not in a new one of its name.
  * 5. A Streams application that has started on the target gets no input that it has processed
- *    on the source. Once it had processed that again, no offset would show it.
+ *    on the source. Its offsets could not show later that it has processed that input twice.
  * 6. A topic gets no records while a moved offset beyond its end would skip some of them.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
-import { findEarlyInputs, findUnreadOffsets } from "./early_consumers.ts";
+import { findEarlyInputs, findOffsetsBeyondEnd } from "./early_consumers.ts";
 import {
   COMMITS_ALONE,
   describeEarly,
@@ -30,9 +30,9 @@ import {
   describeOtherTopics,
   describeOvertaken,
   describePassed,
+  describeSkipping,
   describeTruncated,
   describeUnplaced,
-  describeUnread,
   DIVERGED,
   GRANT_GROUP,
   IN_TRANSACTION,
@@ -86,7 +86,7 @@ export interface CopiedGroups {
   /** The topics in which an offset is behind. */
   readonly waitingTopics: Set<string>;
   /** The topics that must get no records, each with the group that would repeat or skip them. */
-  readonly heldInputs: Map<string, string>;
+  readonly heldTopics: Map<string, string>;
   /** The Streams applications that have processed input which the target has since deleted. */
   readonly irreplaceable: Set<string>;
   /** The reasons why some groups could not be read. They are expected to pass. */
@@ -139,7 +139,7 @@ export function createCopiedGroups(owners = new StateOwners()): CopiedGroups {
     passedOffsets: new Map(),
     owners,
     waitingTopics: new Set(),
-    heldInputs: new Map(),
+    heldTopics: new Map(),
     irreplaceable: new Set(),
     outages: [],
   };
@@ -254,7 +254,7 @@ async function copyPlanned(
     addGroup(result, { group, outcome, history, hasMoved });
     if (hasMoved) await checkMoved(pass, group);
     else await checkUnmoved(pass, group);
-    await holdUnread(pass, group, outcome);
+    await holdSkippedTopics(pass, group, outcome);
     if (group.hasState) await holdInputs(pass, group, outcome);
     if (group.hasState && hasMoved) movedApplications.add(group.name);
   }
@@ -313,23 +313,23 @@ async function holdInputs(
   const topics = await findEarlyInputs(target, { name, offsets }, moved).catch(
     ignoreDenial,
   ) ?? [];
-  for (const topic of topics) result.heldInputs.set(topic, name);
+  for (const topic of topics) result.heldTopics.set(topic, name);
   if (topics.length === 0) return;
   addProblem(result, { name, message: STREAMS_EARLY, isBlocking: true });
 }
 
 /** Holds back the topics in which a group is beyond records that are not copied (invariant 6). */
-async function holdUnread(
+async function holdSkippedTopics(
   { clusters: { target }, result }: Pass,
   { name }: PlannedGroup,
   { moved }: Outcome,
 ): Promise<void> {
   const unread =
-    await findUnreadOffsets(target, name, moved).catch(ignoreDenial) ?? [];
-  for (const { topic } of unread) result.heldInputs.set(topic, name);
+    await findOffsetsBeyondEnd(target, name, moved).catch(ignoreDenial) ?? [];
+  for (const { topic } of unread) result.heldTopics.set(topic, name);
   addProblem(result, {
     name,
-    message: describeUnread(name, unread),
+    message: describeSkipping(name, unread),
     isBlocking: true,
   });
 }

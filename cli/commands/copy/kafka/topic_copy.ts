@@ -16,8 +16,8 @@
  * 4. Without consent, a target that would compact sooner than the source gets no record
  *    and, until it has moved, no verdict. A pause does not stop compaction.
  * 5. It adds nothing to the changelog of a Streams application that runs on the target.
- * 6. A deletion or a setting is copied only by a phase that was read after the source showed
- *    it. One that follows the verdict of another run therefore needs consent too.
+ * 6. The phase is read again before a deletion or a setting is copied. A change that the
+ *    source makes after another run's verdict therefore needs consent too.
  */
 import { assert } from "../../../../core/assert.ts";
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
@@ -545,16 +545,20 @@ export class TopicCopy {
     partition.log = { ...partition.log, labels };
   }
 
-  /** Returns the message of the topic's failures, if it has any. */
+  /** Returns one message for all failures of the topic, or undefined without a failure. */
   #findFailure(
     { omitsOutages, ...applications }: ProblemOptions,
   ): string | undefined {
-    const counts = (error: ProglogError | undefined): error is ProglogError =>
+    const isReported = (
+      error: ProglogError | undefined,
+    ): error is ProglogError =>
       error !== undefined && !(omitsOutages && isOutage(error));
     // One remedy may give consent for all partitions, so each of their failures is named.
-    const errors = counts(this.error) ? [this.error] : this.partitions.flatMap(
-      ({ error, verdict }) => [error, verdict?.error].find(counts) ?? [],
-    );
+    const errors = isReported(this.error)
+      ? [this.error]
+      : this.partitions.flatMap(
+        ({ error, verdict }) => [error, verdict?.error].find(isReported) ?? [],
+      );
     if (errors.length > 0) {
       const text = [...new Set(errors.map(({ message }) => message))].join(
         ". ",

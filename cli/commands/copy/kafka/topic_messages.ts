@@ -86,7 +86,7 @@ export function formatRunningOwner(group: string): string {
 }
 
 /** Returns the problem of a topic whose records a group would repeat or skip. */
-export function formatHeldInput(group: string): string {
+export function formatHeldTopic(group: string): string {
   return `It gets no records until the problem of the group ${
     formatNames([group], 1)
   } is solved`;

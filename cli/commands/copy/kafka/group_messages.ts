@@ -1,10 +1,9 @@
 /** Formats the problems and the notices of one group of a copy from Kafka. */
-import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
 import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PlannedGroup, PlannedOffset } from "./offset_plan.ts";
 import { formatReset } from "./positions.ts";
-import { type SourceOffset, toKey } from "./source_groups.ts";
+import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
 
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
@@ -21,8 +20,8 @@ export const STILL_RUNNING =
 /** The notice of a share group. The source does not show which topics it reads. */
 export const SHARE_GROUP =
   "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, or first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";
-/** The notice of a running group without offsets. The copy does not know which topics it reads. */
-export const UNCOMMITTED =
+/** The notice of a running group that shows neither offsets nor subscriptions. */
+const UNCOMMITTED =
   "It has members on the source, but has committed no offset. If it reads one of these topics, its consumers apply auto.offset.reset on the target. With `earliest` they skip no record that the target has";
 /** The remedy for a group that the source lists, but does not describe to this user. */
 export const GRANT_GROUP =
@@ -31,12 +30,25 @@ export const GRANT_GROUP =
 export const OLD_AGENT =
   "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
 
-/** Returns a notice if a group's consumers may skip records of some partitions at their start. */
+/** Returns a notice if a running group may read a selected topic in which it has no offset. */
+export function describeUncommitted(
+  { offsets, subscribedTopics }: SourceGroup,
+  selected: ReadonlyMap<string, unknown>,
+): string | undefined {
+  if (offsets.length + subscribedTopics.length === 0) return UNCOMMITTED;
+  const committed = new Set(offsets.map(({ topic }) => topic));
+  return describeUnplaced(
+    subscribedTopics.filter((it) => selected.has(it) && !committed.has(it))
+      .sort(),
+  );
+}
+
+/** Returns a notice if a group's consumers may skip records of some topics or partitions at their start. */
 export function describeUnplaced(
-  unplaced: readonly TopicPartition[],
+  unplaced: readonly string[],
 ): string | undefined {
   if (unplaced.length === 0) return undefined;
-  const names = formatNames(unplaced.map(toKey), unplaced.length);
+  const names = formatNames(unplaced, unplaced.length);
   return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
 }
 

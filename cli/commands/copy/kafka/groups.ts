@@ -32,6 +32,7 @@ import {
   describePassed,
   describeSkipping,
   describeTruncated,
+  describeUncommitted,
   describeUnplaced,
   DIVERGED,
   GRANT_GROUP,
@@ -39,7 +40,6 @@ import {
   OLD_AGENT,
   SHARE_GROUP,
   STILL_RUNNING,
-  UNCOMMITTED,
 } from "./group_messages.ts";
 import {
   type PlannedGroup,
@@ -49,7 +49,12 @@ import {
 import { OtherTopics } from "./other_topics.ts";
 import { describeLeader } from "./partition_copy.ts";
 import { findOffset, ignoreDenial, readPositions } from "./readers.ts";
-import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
+import {
+  isEmptyState,
+  readGroups,
+  type SourceGroup,
+  toKey,
+} from "./source_groups.ts";
 import { StateOwners } from "./state_owners.ts";
 import {
   formatNewerState,
@@ -128,7 +133,6 @@ const NOTICES = new Map([
   ["share", SHARE_GROUP],
   ["streams", "On the target, the application needs group.protocol=classic"],
 ]);
-const EMPTY_STATES = ["Empty", "Dead"];
 
 /** Returns the result of a copy that has found no groups. */
 export function createCopiedGroups(owners = new StateOwners()): CopiedGroups {
@@ -206,9 +210,10 @@ function distrustChanges(
 /** Records the offsets of a group, and what prevents or limits its copy. */
 function addSourceGroup(
   result: CopiedGroups,
-  { name, error, type, state, offsets }: SourceGroup,
+  group: SourceGroup,
   copied: ReadonlyMap<string, CopiedTopic>,
 ): void {
+  const { name, error, type, state, offsets } = group;
   result.sourceOffsets.set(
     name,
     new Map(offsets.map((it) => [toKey(it), it.offset])),
@@ -223,15 +228,14 @@ function addSourceGroup(
   const isConcerned = type === "share" ||
     offsets.some(({ topic }) => copied.has(topic));
   if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
-  const isUncommitted = type === "consumer" && !error && offsets.length === 0;
-  if (isUncommitted && isRunning(state)) {
-    addProblem(result, { name, message: UNCOMMITTED });
+  if (type === "consumer" && !error && isRunning(state)) {
+    addProblem(result, { name, message: describeUncommitted(group, copied) });
   }
 }
 
 /** Reports whether the state of a group shows that it has members. */
 function isRunning(state: string): boolean {
-  return state !== "" && !EMPTY_STATES.includes(state);
+  return state !== "" && !isEmptyState(state);
 }
 
 /** Imports the offsets of some groups, and adds their states and problems to the result. */
@@ -340,7 +344,10 @@ async function checkUnmoved(
   group: PlannedGroup,
 ): Promise<void> {
   const { name } = group;
-  addProblem(result, { name, message: describeUnplaced(group.unplaced) });
+  addProblem(result, {
+    name,
+    message: describeUnplaced(group.unplaced.map(toKey)),
+  });
   addProblem(result, { name, message: describeExceeded(group) });
   const message = await otherTopics.checkObsoleteState(name);
   addProblem(result, { name, message, isBlocking: true });
@@ -356,7 +363,7 @@ async function checkMoved(
   const missing = unplaced.filter((it) =>
     findOffset(positions, it) === undefined
   );
-  addProblem(result, { name, message: describeUnplaced(missing) });
+  addProblem(result, { name, message: describeUnplaced(missing.map(toKey)) });
 }
 
 /** Reports an application whose state and offsets on the target are from different times. */
@@ -529,7 +536,7 @@ function recordSighting(
   const changed = planned.filter((item) =>
     (previous?.offsets.get(toKey(item)) ?? item.offset) !== item.offset
   );
-  const isEmpty = EMPTY_STATES.includes(state);
+  const isEmpty = isEmptyState(state);
   const wasAlone = isEmpty && previous?.isEmpty === true;
   const sighting = {
     offsets: new Map(planned.map((item) => [toKey(item), item.offset])),

@@ -56,7 +56,7 @@ export interface PlannedGroup extends SourceGroup {
   readonly hasState: boolean;
   /** The selected topics that hold its state. */
   readonly stateTopics: readonly string[];
-  /** The partitions with records in which it has no offset, or one before the source's start. */
+  /** The partitions in which it has no offset, or one before the source's start. */
   readonly unplaced: readonly TopicPartition[];
 }
 
@@ -267,12 +267,12 @@ function listUnplaced(
   const byKey = new Map(offsets.map((item) => [toKey(item), item]));
   return [...new Set(offsets.map(({ topic }) => topic))].flatMap((topic) => {
     const { nextOffsets, deleted } = copied.get(topic)!;
-    return nextOffsets.flatMap((end, partition) => {
+    return nextOffsets.flatMap((_, partition) => {
       const start = deleted?.[partition]?.fromOffset;
       const key = toKey({ topic, partition });
       const { offset = -1, isStable = true } = byKey.get(key) ?? {};
-      const isUnplaced = start !== undefined && isStable && offset < start &&
-        start < end;
+      // An empty partition counts, because it may get records before the consumers start.
+      const isUnplaced = start !== undefined && isStable && offset < start;
       return isUnplaced ? [{ topic, partition }] : [];
     });
   });

@@ -1,11 +1,13 @@
 /** Reads the consumer groups of a Kafka cluster, with their offsets. */
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { decodeSubscription } from "../../../../core/kafka/consumer_protocol.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type {
   ClusterMetadata,
   TopicPartition,
 } from "../../../../net/kafka_client/types.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
+import { CONSUMER_GROUP_DESCRIBE } from "../../../../net/protocol/kafka/messages/consumer_groups.ts";
 import {
   DESCRIBE_GROUPS,
   LIST_GROUPS,
@@ -31,6 +33,8 @@ export interface SourceGroup {
   readonly type: string;
   /** The state, such as "Empty", or "" if the broker does not report it. */
   readonly state: string;
+  /** The topics to which its members subscribe. The source shows none during a rebalance. */
+  readonly subscribedTopics: readonly string[];
   readonly offsets: readonly SourceOffset[];
   /** The reason why its offsets cannot be read, if they cannot. */
   readonly error: string | undefined;
@@ -41,11 +45,26 @@ interface Coordinator extends Pick<Clusters, "source" | "signal"> {
   readonly brokerId: number;
 }
 
+/** An element of the response to ListGroups. Old brokers report no state and no type. */
+interface ListedGroup {
+  readonly groupId: string;
+  readonly protocolType: string;
+  readonly groupState: string;
+  readonly groupType: string;
+}
+
+type Members = Pick<SourceGroup, "state" | "subscribedTopics">;
 type Offsets = Pick<SourceGroup, "offsets" | "error">;
 
 const GROUPS_PER_REQUEST = 50;
 /** The topic whose leaders coordinate the groups. */
 const OFFSETS_TOPIC = "__consumer_offsets";
+const EMPTY_STATES = ["Empty", "Dead"];
+
+/** Reports whether the state of a group shows that it has no members. */
+export function isEmptyState(state: string): boolean {
+  return EMPTY_STATES.includes(state);
+}
 
 /**
  * Yields the groups in pages. It yields an `unavailable` error for each part of them that is
@@ -90,31 +109,71 @@ async function* readCoordinated(
   for (let start = 0; start < groups.length; start += GROUPS_PER_REQUEST) {
     const page = groups.slice(start, start + GROUPS_PER_REQUEST);
     // The state comes first: the offsets of a group that has stopped are then final.
-    const states = await describeStates(
-      coordinator,
-      page.filter(({ groupState }) => !groupState).map((it) => it.groupId),
-    );
+    const members = await describeMembers(coordinator, page);
     const offsets = await readOffsets(
       coordinator,
       page.map((it) => it.groupId),
     );
     yield page.map(({ groupId: name, groupState, protocolType: type }) => {
-      const state = groupState || (states.get(name) ?? "");
-      return { name, type, state, ...offsets.get(name)! };
+      const { state = "", subscribedTopics = [] } = members.get(name) ?? {};
+      return {
+        name,
+        type,
+        state: groupState || state,
+        subscribedTopics,
+        ...offsets.get(name)!,
+      };
     });
   }
 }
 
-/** Returns the states of groups. Before Kafka 2.6, the listing lacks them. */
-async function describeStates(
+/** Describes the groups that may have members. Before Kafka 2.6, the listing lacks their states. */
+async function describeMembers(
+  coordinator: Coordinator,
+  groups: readonly ListedGroup[],
+): Promise<Map<string, Members>> {
+  const running = groups.filter(({ groupState }) => !isEmptyState(groupState));
+  const select = (...types: string[]): string[] =>
+    running.filter(({ groupType }) => types.includes(groupType.toLowerCase()))
+      .map(({ groupId }) => groupId);
+  return new Map([
+    ...await describeClassicGroups(coordinator, select("", "classic")),
+    ...await describeConsumerGroups(coordinator, select("consumer")),
+  ]);
+}
+
+async function describeClassicGroups(
   { source, ...options }: Coordinator,
   groupIds: string[],
-): Promise<Map<string, string>> {
-  if (groupIds.length === 0) return new Map();
+): Promise<[string, Members][]> {
+  if (groupIds.length === 0) return [];
   const { groups } = await source.send(DESCRIBE_GROUPS, { groupIds }, options);
-  return new Map(
-    groups.map(({ groupId, groupState }) => [groupId, groupState]),
+  return groups.map(({ groupId, groupState: state, members }) => {
+    const topics = members.flatMap(({ metadata }) =>
+      decodeSubscription(metadata)?.topics ?? []
+    );
+    return [groupId, { state, subscribedTopics: [...new Set(topics)] }];
+  });
+}
+
+async function describeConsumerGroups(
+  { source, ...options }: Coordinator,
+  groupIds: string[],
+): Promise<[string, Members][]> {
+  if (groupIds.length === 0) return [];
+  const { groups } = await source.send(
+    CONSUMER_GROUP_DESCRIBE,
+    { groupIds },
+    options,
   );
+  return groups.map(({ groupId, groupState: state, members }) => {
+    // Only the assignment shows the topics that a pattern matches.
+    const topics = members.flatMap(({ subscribedTopicNames, assignment }) => [
+      ...subscribedTopicNames,
+      ...assignment.topicPartitions.map(({ topicName }) => topicName),
+    ]);
+    return [groupId, { state, subscribedTopics: [...new Set(topics)] }];
+  });
 }
 
 /** Returns the offsets of groups. One that is not stable has its last committed value. */

@@ -1,4 +1,5 @@
 /** A model of a Kafka broker for a copy. It also has settings, groups and hidden topics. */
+import { encodeSubscription } from "../../../../../core/kafka/consumer_protocol.ts";
 import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
 import { KafkaSource } from "../../../../support/kafka_source.ts";
 
@@ -20,7 +21,11 @@ export class ModelSource extends KafkaSource {
   readonly deniedGroups = new Set<string>();
   /** The groups that have yet to commit for the first time, and so are not listed. */
   readonly futureGroups = new Set<string>();
+  /** The topics to which the members of each group subscribe. */
+  readonly subscriptions = new Map<string, string[]>();
   groupType = "consumer";
+  /** The protocol of all groups: "classic" or "consumer". */
+  groupProtocol = "classic";
   groupState = "Empty";
   describesBrokers = true;
   partitionBytes = 0;
@@ -40,11 +45,19 @@ export class ModelSource extends KafkaSource {
       case "ListGroups": {
         const groups = [...this.groups.keys()].filter((it) =>
           !this.futureGroups.has(it)
-        ).map((groupId) => (
-          { groupId, protocolType: this.groupType, groupState: this.groupState }
-        ));
+        ).map((groupId) => ({
+          groupId,
+          protocolType: this.groupType,
+          groupState: this.groupState,
+          groupType: this.groupProtocol,
+        }));
         return { errorCode: 0, groups };
       }
+      case "DescribeGroups":
+      case "ConsumerGroupDescribe":
+        return {
+          groups: request.groupIds.map((it) => this.#describeGroup(api, it)),
+        };
       case "OffsetFetch":
         return { groups: request.groups.map((it) => this.#listOffsets(it)) };
       case "OffsetForLeaderEpoch":
@@ -83,6 +96,20 @@ export class ModelSource extends KafkaSource {
       )),
     }));
     return { logDir: "/var/lib/kafka", topics };
+  }
+
+  /** Each protocol of groups has its own request. */
+  #describeGroup(api, groupId) {
+    const isClassic = this.groupProtocol === "classic";
+    if (isClassic !== (api.name === "DescribeGroups")) {
+      return { groupId, groupState: "Dead", members: [] };
+    }
+    const topics = this.subscriptions.get(groupId) ?? [];
+    const topicPartitions = topics.map((topicName) => ({ topicName }));
+    const member = isClassic
+      ? { metadata: encodeSubscription({ topics }) }
+      : { subscribedTopicNames: [], assignment: { topicPartitions } };
+    return { groupId, groupState: this.groupState, members: [member] };
   }
 
   #listOffsets({ groupId }) {

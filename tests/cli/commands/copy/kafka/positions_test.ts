@@ -84,17 +84,42 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.groups.set("resets", new Map([["reset/0", 3]]));
       assert.match(
         await run("reset"),
-        /^can_switch\nresets: .* in reset\/0, reset\/1, /,
+        /^can_switch\nresets: .* in reset\/0, reset\/1, reset\/2, so /,
       );
       const moved = { topics: ["reset"], partitions: [0], offset: 9 };
       await client.groups.reset("resets", moved);
       assert.match(
         await run("reset"),
-        /^can_switch\nresets: .* in reset\/1, so /,
+        /^can_switch\nresets: .* in reset\/1, reset\/2, so /,
       );
       source.groups.delete("resets");
     },
   );
+
+  for (const protocol of ["classic", "consumer"]) {
+    await t.step(
+      `notes a subscribed topic without an offset, with the ${protocol} protocol`,
+      async () => {
+        const [busy, rare] = [`${protocol}-busy`, `${protocol}-rare`];
+        for (const name of [busy, rare]) source.add(name, batches(0, 5));
+        source.groups.set(protocol, new Map([[`${busy}/0`, 2]]));
+        source.subscriptions.set(protocol, [busy, rare]);
+        source.groupState = "Stable";
+        source.groupProtocol = protocol;
+        try {
+          assert.match(
+            await run(rare),
+            RegExp(`no offset .* in ${rare}, so .* auto.offset.reset`),
+          );
+          assert.equal(await run(busy), "can_switch");
+        } finally {
+          source.groupState = "Empty";
+          source.groupProtocol = "classic";
+          source.groups.delete(protocol);
+        }
+      },
+    );
+  }
 
   await t.step(
     "blocks a group that has lost its offsets in another copied topic",

@@ -97,7 +97,8 @@ const STEPS = {
   "a service for Redpanda's image keeps its command and health check":
     redpandaService,
   "the start sequences of Testcontainers serve clients": testcontainers,
-  "a service that listens only on loopback has a warning": loopbackService,
+  "a listener that a published port may miss has a warning":
+    unreachableServices,
   "an unusable service fails with the cause": unusableServices,
   ...IS_FULL_SIZE &&
     {
@@ -487,11 +488,23 @@ async function unusableServices(createProject): Promise<void> {
   }
 }
 
-async function loopbackService(createProject): Promise<void> {
-  const environment = { KAFKA_LISTENERS: "PLAINTEXT://localhost:9092" };
-  await using compose = createProject({ kafka: { environment } });
-  await compose.start("kafka");
-  await compose.untilLogged("kafka", /KAFKA_LISTENERS has only loopback/);
+async function unreachableServices(createProject): Promise<void> {
+  for (
+    const [environment, warning] of [
+      [
+        { KAFKA_LISTENERS: "PLAINTEXT://localhost:9092" },
+        /KAFKA_LISTENERS has only loopback/,
+      ],
+      [
+        { KAFKA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9095" },
+        /not on 9092: .* set KAFKA_LISTENERS/,
+      ],
+    ]
+  ) {
+    await using compose = createProject({ kafka: { environment } });
+    await compose.start("kafka");
+    await compose.untilLogged("kafka", warning);
+  }
 }
 
 async function threeNodes(createProject): Promise<void> {

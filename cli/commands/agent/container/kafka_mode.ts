@@ -70,7 +70,7 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
     );
   }
   if (translation.isLoopbackOnly) logger.warn(LOOPBACK_WARNING);
-  else if (!hasListeners) warnOfLoopback(settings["kafka-addr"]!, logger);
+  else if (!hasListeners) warnOfListeners(settings["kafka-addr"]!, logger);
   if (ignored.length > 0) {
     logger.warn("ignoring Kafka variables", { names: ignored.join(", ") });
   }
@@ -99,12 +99,20 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   };
 }
 
-/** Warns if all declared listeners are on loopback, which a published port does not reach. */
-function warnOfLoopback({ text, origin }: Fallback, logger: Logger): void {
-  if (!text.split(",").every((it) => /\/\/(127\.|\[::1\])/.test(it))) return;
-  logger.warn(
-    `${origin} has only loopback addresses, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, leave the host empty, as in PLAINTEXT://:9092`,
-  );
+/** Warns of declared listeners that a published port may not reach. */
+function warnOfListeners({ text, origin }: Fallback, logger: Logger): void {
+  const listeners = text.split(",");
+  if (listeners.every((it) => /\/\/(127\.|\[::1\])/.test(it))) {
+    logger.warn(
+      `${origin} has only loopback addresses, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, leave the host empty, as in PLAINTEXT://:9092`,
+    );
+  }
+  const isAdvertisedOnly = origin === "KAFKA_ADVERTISED_LISTENERS";
+  if (isAdvertisedOnly && !listeners.some((it) => it.endsWith(":9092"))) {
+    logger.warn(
+      `without KAFKA_LISTENERS, the node listens on the ports of ${origin}, and not on 9092: if a published port leads to 9092, set KAFKA_LISTENERS, as in PLAINTEXT://:9092`,
+    );
+  }
 }
 
 /**

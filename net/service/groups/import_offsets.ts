@@ -14,6 +14,11 @@ import type { RaftGroup } from "../raft_group.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
 
+interface Partition {
+  readonly topic: string;
+  readonly partition: number;
+}
+
 /** Maximum number of groups in a request. */
 const GROUPS_MAX = 100;
 
@@ -61,8 +66,9 @@ async function importGroup(
       failure = wrongLogIdError(topic, expectLogId);
       return undefined;
     }
+    if (next.failure !== resolver.notFound) failure = next.failure;
     // A dry run precedes the creation of the topics.
-    if (!dryRun || next.failure !== resolver.notFound) failure = next.failure;
+    else if (!dryRun) failure = missingPartitionError(offset);
     if (offset.metadata.length > COMMIT_METADATA_LENGTH_MAX) {
       failure = metadataError(offset);
     }
@@ -131,9 +137,14 @@ async function importGroup(
   };
 }
 
-function metadataError(
-  { topic, partition }: { readonly topic: string; readonly partition: number },
-): ProglogError {
+function missingPartitionError({ topic, partition }: Partition): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Cannot store its offset in ${topic}/${partition}: the partition does not exist`,
+  );
+}
+
+function metadataError({ topic, partition }: Partition): ProglogError {
   return new ProglogError(
     "too_large",
     `Cannot store its offset in ${topic}/${partition}: the metadata exceeds ${COMMIT_METADATA_LENGTH_MAX} characters. Reset the group to that offset on the source, which removes the metadata`,

@@ -512,6 +512,17 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step("names a partition that the target has deleted", async () => {
+    source.add("gone", batches(0, 20));
+    source.groups.set("gone", new Map([["gone/0", 15]]));
+    const copy = await start("gone");
+    await advance(copy);
+    await client.topics.delete("gone");
+    await copy.copyExtras();
+    assert.match(copy.groups.problems[0].message, /its offset in gone\/0: /);
+    source.groups.delete("gone");
+  });
+
   await t.step(
     "names only the groups that lack an offset in an older topic",
     async () => {

@@ -30,6 +30,7 @@ const READ_ONLY_KEYS = [
   36, // SaslAuthenticate
   48, // DescribeClientQuotas
   50, // DescribeUserScramCredentials
+  69, // ConsumerGroupDescribe
 ];
 /** Maximum size of a response. The first bytes of TLS, HTTP and SSH announce more. */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { copyGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
+import { HeartbeatMember } from "../../../../support/heartbeat_member.ts";
 import { withSecuredTarget, withSides } from "./sides.ts";
 
 /** Defines a test with the topic "orders", which has 10 records on the source. */
@@ -244,6 +245,29 @@ Deno.test("copyGroups() reports a denied group, and copies the others without an
       assert.equal((await nobody.groups.describe("g")).owner, undefined);
     })
   ));
+
+for (
+  const [protocol, join] of Object.entries({
+    classic: ({ there }) => there.join("orders"),
+    consumer: ({ source }) =>
+      new HeartbeatMember(source.kafka, {
+        groupId: "g",
+        memberId: "m",
+        subscribedTopicNames: ["orders"],
+      }).heartbeat(),
+  })
+) {
+  testGroups(
+    `copyGroups() reads the subscriptions of the ${protocol} protocol`,
+    async (context) => {
+      await join(context);
+      assert.match(
+        (await context.copy()).join("\n"),
+        /^g: It has no offset within the source's records in orders, /,
+      );
+    },
+  );
+}
 
 testGroups(
   "copyGroups() reads a broker with the protocol of Kafka 1.0",

@@ -9,7 +9,7 @@ import { formatNames } from "../../../text/names.ts";
 import { formatRecordCount } from "../../../text/units.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { listReaders } from "./readers.ts";
+import { listLateGroups } from "./readers.ts";
 import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
@@ -120,18 +120,9 @@ async function describeLateGroups(
     CONCURRENCY,
     async (partition) => {
       if (await countTrimmed(copy, topic, partition) === 0) return;
-      for (
-        const { name, isIdle, offset } of await listReaders(
-          topic.target,
-          partition,
-          () => true,
-        )
-      ) {
-        const { ends, log } = partition;
-        if (isIdle && offset < Math.min(ends.startOffset, log.nextOffset)) {
-          names.add(name);
-        }
-      }
+      const { startOffset } = partition.ends;
+      const late = await listLateGroups(topic.target, partition, startOffset);
+      for (const name of late) names.add(name);
     },
   );
   if (names.size === 0) return [];

@@ -24,6 +24,8 @@ const MAY_EXPAND =
 const BLOCKED = "Producers cannot switch until the problems are solved";
 const WRITERS_WAIT =
   "An application that also writes records must wait until producers can switch";
+const READERS_WAIT =
+  "A group that moves gets new records only while a copy runs. Use `--follow`, so that the source does not delete them first";
 const CORRECT = "The copy is correct so far";
 
 /** The decision whether the producers can switch, and the topics that they wait for. */
@@ -230,6 +232,9 @@ export class Reporter {
       formatVerdict(rows) +
       (this.copy.isComplete ? "" : ", as far as they are copied"),
       ...formatFindings(findings, event),
+      ...event === "caught_up" && findings.groups.length > 0
+        ? [READERS_WAIT]
+        : [],
       canSwitch
         ? text
         : `${text}. Then run the copy again${describeRetention(this.copy)}`,

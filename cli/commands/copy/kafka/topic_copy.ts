@@ -42,14 +42,21 @@ import {
   listPositions,
   type Position,
 } from "./positions.ts";
-import { listReaders, listUncommittedGroups } from "./readers.ts";
+import {
+  listLateGroups,
+  listReaders,
+  listUncommittedGroups,
+} from "./readers.ts";
 import { canResumeRetention, hasLateReader } from "./retention.ts";
 import type { StateOwners } from "./state_owners.ts";
 import {
   type Applications,
   BOTH_WRITTEN,
   COMPACTS_SOONER,
+  type Deletions,
   formatConflictRemedy,
+  formatDeletions,
+  formatGapRemedy,
   formatRunningOwner,
   listKeptSettings,
   listNotices,
@@ -105,6 +112,9 @@ export class TopicCopy {
   /** Whether each partition without a pause had a late reader before this run copied groups. */
   readonly #hadLateReader = new WeakMap<PartitionCopy, boolean>();
   readonly #gaps = new TopicGaps();
+  /** The remedy for the partitions that a gap has stopped at the last `inspect`, if any. */
+  #gapRemedy = "";
+  readonly #deletions: Deletions = { offsetCount: 0, lateGroups: new Set() };
 
   constructor(
     readonly name: string,
@@ -163,7 +173,10 @@ export class TopicCopy {
     const failure = this.#findFailure(options);
     // A setting that the target has kept may be the cause of the failure.
     const messages = failure === undefined
-      ? listNotices(this, this.#gaps.format())
+      ? listNotices(this, [
+        this.#gaps.format(),
+        formatDeletions(this.#deletions),
+      ])
       : [failure, ...listKeptSettings(this)];
     const toProblem = (message: string): Problem => (
       { kind: "topic", name, message, isBlocking: message === failure }
@@ -236,6 +249,9 @@ export class TopicCopy {
       ? (await target.topics.describe(name)).configs
       : configs;
     await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
+    this.#gapRemedy = partitions.some(({ error }) => isGap(error))
+      ? formatGapRemedy(await this.#listLateGroups())
+      : "";
     if (this.#compactsSooner) this.stopAppends(COMPACTS_SOONER);
     await this.#checkOwner(readOwners);
     for (const partition of partitions) {
@@ -245,6 +261,17 @@ export class TopicCopy {
       ) continue;
       this.#hadLateReader.set(partition, await hasLateReader(this, partition));
     }
+  }
+
+  /** Returns the copied groups that lose records if the target follows the source's deletions. */
+  async #listLateGroups(): Promise<string[]> {
+    const names = new Set<string>();
+    for (const partition of this.partitions) {
+      const { startOffset } = partition.ends;
+      const late = await listLateGroups(this.target, partition, startOffset);
+      for (const name of late) names.add(name);
+    }
+    return [...names].sort();
   }
 
   /** Whether the target compacts sooner than the source, without consent (invariant 4). */
@@ -362,8 +389,13 @@ export class TopicCopy {
         protectsIdle: !this.includes("deletions"),
       });
       if (before <= partition.log.lowestOffset) return;
-      const { name: log, id: expectLogId } = partition.log;
+      const { name: log, id: expectLogId, lowestOffset } = partition.log;
+      const late = this.includes("deletions")
+        ? await listLateGroups(this.target, partition, before)
+        : [];
       await this.target.trim({ log, before, expectLogId });
+      this.#deletions.offsetCount += before - lowestOffset;
+      for (const name of late) this.#deletions.lateGroups.add(name);
       partition.log = { ...partition.log, lowestOffset: before };
     });
   }
@@ -482,8 +514,7 @@ export class TopicCopy {
       this.#gaps.add(partition);
       return;
     }
-    const message =
-      `${gap}, so ${loss}. The partition is stopped, and its gap may grow. To accept that, and to follow the source's deletions, copy this topic alone with \`--include deletions\``;
+    const message = `${gap}, so ${loss}`;
     partition.fail(new ProglogError("offset_out_of_range", message));
   };
 
@@ -562,7 +593,7 @@ export class TopicCopy {
     if (errors.length > 0) {
       const text = [...new Set(errors.map(({ message }) => message))].join(
         ". ",
-      );
+      ) + (errors.some(isGap) ? this.#gapRemedy : "");
       const hasConflict = errors.some(({ code }) => code === "conflict");
       // A remedy that omitted the readers would lose their positions.
       const positions = this.#positions;
@@ -598,4 +629,9 @@ function findConflict(
   { error, verdict }: PartitionCopy,
 ): ProglogError | undefined {
   return [error, verdict?.error].find((it) => it?.code === "conflict");
+}
+
+/** Reports whether an error is that of a partition which a gap has stopped. */
+function isGap(error: ProglogError | undefined): boolean {
+  return error?.code === "offset_out_of_range";
 }

@@ -26,12 +26,12 @@ const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN = ". To start again, take these steps in order";
 const DELETE_TOPIC =
-  ". If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open, because an application that has moved does not write them again. Run `proglog topics delete TOPIC` on the target";
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open, because an application that has moved does not write them again. Run `proglog topics delete TOPIC` on the target";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
-  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop the readers that `proglog topics delete --dry-run` lists for it. Those that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
+  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
 /** The remedy for a Streams application whose state cannot be built again. */
 export const KEEP_STREAMS =
   "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
@@ -53,7 +53,7 @@ const READER_AT_RISK =
 const DELETES_SOONER =
   "Where its retention runs, it deletes records that the source keeps";
 const KEEPS_RECORDS =
-  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too";
+  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too, and with `--dry-run` names the groups that have not read them";
 const KEEPS_VALUES =
   "It is compacted, and its records before the source's start may have values that the source has replaced or deleted";
 
@@ -66,6 +66,13 @@ export interface Applications extends SourcePositions {
   readonly irreplaceable: ReadonlySet<string>;
 }
 
+/** What one run has deleted in a topic. */
+export interface Deletions {
+  offsetCount: number;
+  /** The copied groups that had yet to read some of it. */
+  readonly lateGroups: Set<string>;
+}
+
 /** The state of a topic from which its notices follow. */
 export interface NoticedTopic {
   readonly phase: "mirroring" | "switched" | "moved";
@@ -76,6 +83,25 @@ export interface NoticedTopic {
   readonly deletesSooner: boolean;
   readonly grownFromCount: number | undefined;
   follows(kind: "settings" | "deletions"): boolean;
+}
+
+/** Returns the remedy for the gaps that have stopped partitions. `lateGroups` lose by its consent. */
+export function formatGapRemedy(lateGroups: readonly string[]): string {
+  const remedy =
+    ". A partition with such a gap is stopped, so the gap may grow. To accept that, and to follow the source's deletions, copy this topic alone with `--include deletions`";
+  if (lateGroups.length === 0) return remedy;
+  const names = formatNames(lateGroups, lateGroups.length);
+  return `${remedy}. That also deletes records which only the target has, and which these groups have not read, unless they first move and read them: ${names}`;
+}
+
+/** Returns the notice of a run that has deleted records with the operator's consent. */
+export function formatDeletions(
+  { offsetCount, lateGroups }: Deletions,
+): string | undefined {
+  if (lateGroups.size === 0) return undefined;
+  const noun = offsetCount === 1 ? "offset" : "offsets";
+  const names = formatNames([...lateGroups].sort(), lateGroups.size);
+  return `The copy has deleted ${offsetCount} ${noun}, as the source has. These groups had not read all of them: ${names}`;
 }
 
 /** Returns the problem of a changelog whose application has started on the target too early. */
@@ -154,14 +180,14 @@ export function formatConflictRemedy(
 /** Returns the ways in which the target no longer follows the source. */
 export function listNotices(
   topic: NoticedTopic,
-  gapNotice: string | undefined,
+  losses: readonly (string | undefined)[],
 ): string[] {
   const { partitions, phase } = topic;
   const notices = phase === "moved" ? [HAS_MOVED] : [];
   const staysPaused = partitions.some(({ labels }) =>
     labels.pause === pauses.CONFIRMED
   );
-  if (gapNotice !== undefined) notices.push(gapNotice);
+  notices.push(...losses.filter((notice) => notice !== undefined));
   if (topic.grownFromCount !== undefined) {
     notices.push(
       `It grows from ${topic.grownFromCount} to ${partitions.length} partitions, as on the source, which changes the partitions of keys for producers on the target`,

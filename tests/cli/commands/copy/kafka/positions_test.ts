@@ -513,14 +513,14 @@ Deno.test("the positions of groups in a copy", async (t) => {
   );
 
   await t.step("names a partition that the target has deleted", async () => {
-    source.add("gone", batches(0, 20));
-    source.groups.set("gone", new Map([["gone/0", 15]]));
-    const copy = await start("gone");
+    source.add("absent", batches(0, 20));
+    source.groups.set("absent", new Map([["absent/0", 15]]));
+    const copy = await start("absent");
     await advance(copy);
-    await client.topics.delete("gone");
+    await client.topics.delete("absent");
     await copy.copyExtras();
-    assert.match(copy.groups.problems[0].message, /its offset in gone\/0: /);
-    source.groups.delete("gone");
+    assert.match(copy.groups.problems[0].message, /its offset in absent\/0: /);
+    source.groups.delete("absent");
   });
 
   await t.step(
@@ -642,6 +642,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
     );
     assert.equal(lines[1], "Groups that can move now: partial");
     assert.match(lines[2], /also writes records must wait/);
+    assert.match(lines[3], /only while a copy runs.*--follow/);
     source.groups.delete("partial");
   });
 
@@ -672,6 +673,41 @@ Deno.test("the positions of groups in a copy", async (t) => {
       assert.match(await run("seeded"), /^can_switch/);
       assert.equal(await new GroupClient(kafka, "ahead").fetch("seeded"), 3);
       for (const name of ["ahead", "equal"]) source.groups.delete(name);
+    },
+  );
+
+  await t.step(
+    "stops the target's producers before it saves a topic",
+    async () => {
+      const [partition] = source.add("busy", batches(0, 5));
+      await run("busy", "release");
+      partition.batches.push(...batches(5, 6));
+      await write("busy");
+      assert.match(
+        await run("busy"),
+        /in order\. Stop its producers on the target.* save them .* topics delete/,
+      );
+    },
+  );
+
+  await t.step(
+    "names the groups that lose by the consent to a gap",
+    async () => {
+      const [partition] = source.add("consent", batches(0, 10));
+      source.groups.set("late", new Map([["consent/0", 2]]));
+      await run("consent", "release");
+      await client.groups.reset("reading", { topics: ["consent"], offset: 10 });
+      partition.batches.push(...batches(10, 30));
+      partition.startOffset = 20;
+      assert.match(
+        await run("consent"),
+        /get them: reading\..*--include deletions`.*have not read.*: late$/m,
+      );
+      assert.match(
+        await run("consent", "keep", ["deletions"]),
+        /^consent: The copy has deleted 10 offsets, .*had not read.*: late$/m,
+      );
+      source.groups.delete("late");
     },
   );
 

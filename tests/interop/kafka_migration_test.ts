@@ -18,6 +18,7 @@ import {
   compareSides,
   copyUnderLoad,
   fillAndPreview,
+  noteSubscriptions,
   reportConflicts,
   switchClients,
 } from "./migration/live_copy.ts";
@@ -38,6 +39,7 @@ const LIVE_STEPS = {
   "both sides are equal": compareSides,
   "clients continue on proglog": switchClients,
   "conflicts are reported, and stop no other topic": reportConflicts,
+  "a subscription without an offset has a note": noteSubscriptions,
 };
 
 /**

@@ -206,6 +206,17 @@ class Broker:
         consumer.close()
         return values
 
+    def join(self, group, topic, protocol):
+        """Joins a group as a static member, which stays in it until its session expires."""
+        consumer = self.consumer(group, {
+            "auto.offset.reset": "latest",
+            "group.protocol": protocol,
+            "group.instance.id": "member",
+        })
+        consumer.subscribe([topic])
+        until(f"{group} has an assignment", lambda: consumer.poll(0.1) or consumer.assignment())
+        consumer.close()
+
     def topics(self):
         """Returns the number of partitions of each topic."""
         topics = self.admin.list_topics(timeout=TIMEOUT_SECONDS).topics

@@ -51,6 +51,22 @@ export async function fillAndPreview(migration: Migration): Promise<void> {
   assert.deepEqual(await target.groups(), {});
 }
 
+/** Asserts that a copy reads the subscriptions of running groups, in both protocols. */
+export async function noteSubscriptions(migration: Migration): Promise<void> {
+  const topic = "subscribed";
+  await migration.source.call("create", { topic });
+  for (const protocol of ["classic", "consumer"]) {
+    await migration.source.call("join", { group: protocol, topic, protocol });
+  }
+  const options = { flags: ["--dry-run"], pattern: topic };
+  const { problems } = await migration.copy(0, options);
+  assert.deepEqual(
+    problems.filter(({ message }) => message.includes(`records in ${topic},`))
+      .map(({ name }) => name).sort(),
+    ["classic", "consumer"],
+  );
+}
+
 /** Follows the source through faults and changes, until its producers have stopped. */
 export async function copyUnderLoad(migration: Migration): Promise<void> {
   const { source, target, cluster } = migration;

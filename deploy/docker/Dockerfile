@@ -12,7 +12,8 @@ COPY deploy/docker/proglog-entrypoint /usr/local/bin/proglog-entrypoint
 COPY deploy/docker/kafka-start /usr/local/bin/kafka-start
 COPY deploy/docker/kafka-probe /usr/local/bin/kafka-probe
 RUN cd /usr/local/bin \
-    && for name in kafka-topics kafka-broker-api-versions kafka-cluster; do \
+    && for name in kafka-topics kafka-broker-api-versions kafka-cluster \
+      kafka-acls kafka-configs kafka-console-consumer kafka-console-producer kafka-consumer-groups; do \
       ln -s kafka-probe $name && ln -s kafka-probe $name.sh; \
     done \
     && for name in kafka-server-start kafka-storage zookeeper-server-start; do \

@@ -256,6 +256,10 @@ async function confluentService(createProject): Promise<void> {
     (await shell(compose, "kafka-topics --alter --topic a").exited).text,
     /no Kafka tools, and does not support the option --alter/,
   );
+  assert.match(
+    (await shell(compose, "kafka-configs.sh --alter").exited).text,
+    /no Kafka tools, .* run the tool from a Kafka image/,
+  );
   await compose.remove("kafka", "SIGKILL");
 
   Object.assign(kafka, { user: "1000", volumes: ["new:/bitnami/kafka"] });

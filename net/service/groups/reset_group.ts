@@ -2,6 +2,7 @@
  * Moves the offsets of a consumer group on the leader. Positions are resolved as for
  * cursors, and are stored like the commit of a Kafka client that is not a member. A
  * shift moves the group's cursors instead, on the condition that they are unchanged.
+ * A share group can be reset only where it has no queue, which sets the start of a new one.
  */
 import type { GroupIdentity } from "../../../core/cluster/groups/consumer_group_types.ts";
 import {
@@ -40,6 +41,7 @@ import {
 import { leaderContext } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { alterOffsets } from "../share_groups/share_offsets.ts";
 import { checkTopicName } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import {
@@ -194,15 +196,8 @@ function findTargets(
   request: Pick<Request, "name" | "topics" | "partitions">,
 ): Target[] {
   const { name, topics, partitions } = request;
-  if (raftGroup.coordinator.isShareGroup(name)) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot reset share group ${
-        quoteName(name)
-      } as a consumer group: reset its queue with \`proglog groups reset ${
-        toCursorName(name)
-      } --kind queue --topic TOPIC\``,
-    );
+  if (topics.length === 0 && raftGroup.coordinator.isShareGroup(name)) {
+    throw shareGroupError(name);
   }
   if (partitions.length > 0 && topics.length !== 1) {
     throw new ProglogError(
@@ -283,7 +278,7 @@ function findLogName({ replica }: RaftGroup, { topic, logId }: Target): string {
 
 /** Returns a group's offset in a log, if any. Throws `conflict` if it may not commit one. */
 function findResumeOffset(
-  { replica: { consumerGroups, cursors } }: RaftGroup,
+  { replica: { consumerGroups, cursors }, coordinator }: RaftGroup,
   identity: GroupIdentity,
   { name: log, state: { id: logId } }: OpenedLog,
 ): number | undefined {
@@ -291,11 +286,24 @@ function findResumeOffset(
   if (offset !== undefined) return offset < 0 ? undefined : offset;
   const { id, cursorName: name } = identity;
   if (cursors.get({ logId, name }) === undefined) return undefined;
+  if (coordinator.isShareGroup(id)) throw shareGroupError(id);
   throw new ProglogError(
     "conflict",
     `Cannot reset consumer group ${
       quoteName(id)
     }: cursor "${name}" of log "${log}" belongs to another reader or to a work queue`,
+  );
+}
+
+/** Returns the error of a reset that concerns the queues of a share group. */
+function shareGroupError(name: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot reset share group ${
+      quoteName(name)
+    } as a consumer group: reset its queue with \`proglog groups reset ${
+      toCursorName(name)
+    } --kind queue --topic TOPIC --to POSITION\``,
   );
 }
 
@@ -352,7 +360,9 @@ async function commitMoves(
     return { topic, partition, offset, metadata: "" };
   });
   const commit = { groupId, claim: NO_MEMBER, offsets };
-  const results = await commitOffsets(raftGroup, call, commit);
+  const results = raftGroup.coordinator.isShareGroup(groupId)
+    ? await createShareQueues(raftGroup, call, { groupId, moves })
+    : await commitOffsets(raftGroup, call, commit);
   const failures = results.filter((result) => result !== undefined);
   const [cause] = failures;
   if (cause === undefined) return;
@@ -371,6 +381,22 @@ async function commitMoves(
     } of ${moves.length} partitions were reset`,
     { cause, outcome: "unknown" },
   );
+}
+
+/** Creates the queues of a share group at the new offsets, and returns the failure of each. */
+async function createShareQueues(
+  raftGroup: RaftGroup,
+  call: Call,
+  { groupId, moves }: {
+    readonly groupId: string;
+    readonly moves: readonly Move[];
+  },
+): Promise<(ProglogError | undefined)[]> {
+  const topics = moves.map(({ topic: name, partition, toOffset }) => (
+    { name, partitions: [{ partition, startOffset: toOffset }] }
+  ));
+  const results = await alterOffsets(raftGroup, call, { groupId, topics });
+  return results.map(({ partitions }) => partitions![0]!.error);
 }
 
 /** Stores shifted offsets. If only some are stored, the error says how many. */

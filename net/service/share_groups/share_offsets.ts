@@ -96,7 +96,7 @@ async function describeOffsets(
  * `planDroppedJobs`. Throws like `ensureShareGroup`, and
  * `conflict` if the group has members.
  */
-async function alterOffsets(
+export async function alterOffsets(
   raftGroup: RaftGroup,
   call: Call,
   { groupId, topics }: ShareOffsetsRequest,

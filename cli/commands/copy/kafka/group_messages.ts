@@ -19,7 +19,7 @@ export const STILL_RUNNING =
   "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs, outputs and internal topics until producers can switch";
 /** The notice of a share group. The source does not show which topics it reads. */
 export const SHARE_GROUP =
-  "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, or first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";
+  "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";
 /** The notice of a running group that shows neither offsets nor subscriptions. */
 const UNCOMMITTED =
   "It has members on the source, but has committed no offset. If it reads one of these topics, its consumers apply auto.offset.reset on the target. With `earliest` they skip no record that the target has";

@@ -3,7 +3,7 @@ import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { listReaders, type Reader } from "./readers.ts";
+import { listRestorableReaders, type Reader } from "./readers.ts";
 import { toKey } from "./source_groups.ts";
 
 /** A reader, with the position from which it continues in a new copy. */
@@ -55,7 +55,7 @@ export async function listPositions(
   const idleEnd = log.lowestOffset < startOffset ? startOffset : 0;
   // A missed tombstone leaves the source's offsets valid.
   const isTruncated = commonEnd < nextOffset && !lacksTombstone;
-  const readers = await listReaders(target, partition, () => true);
+  const readers = await listRestorableReaders(target, partition);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
     const skipsRecords = resetTo > reader.offset;
@@ -82,13 +82,12 @@ export async function listForeignPositions(
 ): Promise<Position[]> {
   const positions: Position[] = [];
   for (const [partition, log] of logs.entries()) {
-    for (
-      const reader of await listReaders(
-        target,
-        { topic, partition, log },
-        () => true,
-      )
-    ) {
+    const readers = await listRestorableReaders(target, {
+      topic,
+      partition,
+      log,
+    });
+    for (const reader of readers) {
       const skipsRecords = reader.offset < log.nextOffset;
       const resetTo = "earliest";
       positions.push({

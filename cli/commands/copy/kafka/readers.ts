@@ -16,6 +16,7 @@ import type { PartitionCopy } from "./partition_copy.ts";
 export interface Reader {
   readonly name: string;
   readonly isGroup: boolean;
+  readonly isShareGroup: boolean;
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -50,8 +51,29 @@ export async function listReaders(
     const isIdle = isImported(info) && !known?.memberCount;
     if (isIdle && !includesIdle?.(info)) return [];
     const [name, isGroup] = [group ?? cursor, group !== undefined];
-    return { name, isGroup, topic, partition, offset: nextOffset, isIdle };
+    const isShareGroup = known?.type === "share";
+    const offset = nextOffset;
+    return { name, isGroup, isShareGroup, topic, partition, offset, isIdle };
   });
+}
+
+/**
+ * Returns all readers of a partition, each with the offset from which it skips nothing. The
+ * cursor of a share group may have passed records that wait for a later delivery.
+ */
+export async function listRestorableReaders(
+  target: ProglogClient,
+  partition: TargetPartition,
+): Promise<Reader[]> {
+  const readers: Reader[] = [];
+  for (const reader of await listReaders(target, partition, () => true)) {
+    const positions = reader.isShareGroup
+      ? await readPositions(target, reader.name)
+      : [];
+    const offset = findOffset(positions, partition) ?? reader.offset;
+    readers.push({ ...reader, offset });
+  }
+  return readers;
 }
 
 /** Returns the copied groups that have not started, and lose records by a trim to an offset. */

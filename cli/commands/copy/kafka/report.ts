@@ -25,7 +25,7 @@ const BLOCKED = "Producers cannot switch until the problems are solved";
 const WRITERS_WAIT =
   "An application that also writes records must wait until producers can switch";
 const READERS_WAIT =
-  "A group that moves gets new records only while a copy runs. Use `--follow`, so that the source does not delete them first";
+  "A group that moves gets new records only while a copy runs. Use `--follow`, so that the source does not delete or compact them first";
 const CORRECT = "The copy is correct so far";
 
 /** The decision whether the producers can switch, and the topics that they wait for. */

@@ -140,6 +140,13 @@ export class TopicCopy {
     return listChanges(this.targetConfigs, this.settings.configs);
   }
 
+  /** Whether the settings of the target remove records sooner than those of the source. */
+  get keepsLess(): boolean {
+    const { targetConfigs, settings: { configs } } = this;
+    return retainsLess(targetConfigs, configs) ||
+      compactsSooner(targetConfigs, configs);
+  }
+
   /** Whether retention runs on the target, and deletes records sooner than on the source. */
   get deletesSooner(): boolean {
     return this.partitions.some(({ labels }) => labels.pause === "") &&

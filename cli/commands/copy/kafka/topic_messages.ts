@@ -26,7 +26,7 @@ const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN = ". To start again, take these steps in order";
 const DELETE_TOPIC =
-  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open, because an application that has moved does not write them again. Run `proglog topics delete TOPIC` on the target";
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has moved does not write them again, so produce them to the new copy after its verdict. Run `proglog topics delete TOPIC` on the target";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
@@ -80,8 +80,10 @@ export interface NoticedTopic {
   readonly targetConfigs: Readonly<Record<string, string>>;
   readonly settingChanges: readonly string[];
   readonly hasUnprotectedReader: boolean;
+  readonly keepsLess: boolean;
   readonly deletesSooner: boolean;
   readonly grownFromCount: number | undefined;
+  includes(kind: "settings" | "deletions"): boolean;
   follows(kind: "settings" | "deletions"): boolean;
 }
 
@@ -207,19 +209,24 @@ export function listNotices(
   if (keepsRecords && isCompacted && phase !== "moved") {
     notices.push(KEEPS_VALUES);
   }
-  if (phase !== "switched") return notices;
-  if (keepsRecords && !topic.follows("deletions")) notices.push(KEEPS_RECORDS);
+  if (phase === "switched" && keepsRecords && !topic.follows("deletions")) {
+    notices.push(KEEPS_RECORDS);
+  }
   return [...notices, ...listKeptSettings(topic)];
 }
 
-/** Returns the notices of a switched topic whose settings differ from the source's. */
+/** Returns the notices of a topic that keeps other settings than the source has. */
 export function listKeptSettings(topic: NoticedTopic): string[] {
   const changes = topic.settingChanges.join(", ");
-  if (topic.phase !== "switched" || topic.follows("settings")) return [];
-  if (changes === "") return [];
+  if (changes === "" || topic.follows("settings")) return [];
+  // After the move, a difference is normal. It matters only if it costs records.
+  const isNormal = !topic.keepsLess && !topic.includes("settings");
+  if (topic.phase === "moved" && isNormal) return [];
   return [
     ...topic.deletesSooner ? [DELETES_SOONER] : [],
-    `The target keeps its settings; \`--include settings\` changes ${changes}`,
+    topic.phase === "moved"
+      ? `The copy no longer changes its settings. For those of the source, use \`proglog topics set TOPIC\` to change ${changes}`
+      : `The target keeps its settings; \`--include settings\` changes ${changes}`,
   ];
 }
 

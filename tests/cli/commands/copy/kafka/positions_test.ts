@@ -1,6 +1,7 @@
 /** Tests what a copy reports about the positions of groups, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
 import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
+import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../../net/protocol/kafka/messages/share_groups.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import {
   KAFKA_LOOPBACK,
@@ -710,6 +711,46 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.groups.delete("late");
     },
   );
+
+  await t.step(
+    "restores the position of a share group in a new copy",
+    async () => {
+      const [partition] = source.add("shared", batches(0, 10));
+      await run("shared", "release");
+      await kafka.request(ALTER_SHARE_GROUP_OFFSETS, 0, {
+        groupId: "packers",
+        topics: [{ name: "shared", partitions: [{ startOffset: 4 }] }],
+      });
+      partition.batches.push(...batches(10, 12));
+      await write("shared");
+      const [, command] = /`proglog (groups reset packers [^`]*)`/.exec(
+        await run("shared"),
+      );
+      await client.topics.delete("shared");
+      await run("shared");
+      const reset = () => cluster.run(command.split(" "));
+      assert.equal((await reset()).code, 0);
+      const { type, topics } = await client.groups.describe("packers");
+      assert.deepEqual(
+        [type, topics[0].partitions[0].committedOffset],
+        ["share", 4],
+      );
+      // The reset of an existing queue has a plan of its own, which names the lost jobs.
+      assert.match((await reset()).err, /--kind queue --topic TOPIC --to /);
+    },
+  );
+
+  await t.step("names the settings that differ in a moved topic", async () => {
+    source.add("raised", batches(0, 3));
+    source.configs.set("raised", { "retention.ms": "604800000" });
+    await run("raised", "release");
+    await write("raised");
+    source.configs.delete("raised");
+    assert.match(
+      await run("raised"),
+      /no longer changes its settings.*topics set TOPIC.*retention\.ms/,
+    );
+  });
 
   await t.step("names every gap of every partition", async () => {
     const partitions = source.add("holes", batches(0, 5), batches(0, 5));

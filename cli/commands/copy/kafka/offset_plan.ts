@@ -238,7 +238,8 @@ function findLoss(
   { partition, offset }: SourceOffset,
 ): Loss | undefined {
   const { fromOffset = 0, endOffset = 0 } = deleted?.[partition] ?? {};
-  if (offset >= fromOffset && offset < endOffset) {
+  // A group before the source's start could still read them there.
+  if (offset >= 0 && Math.max(offset, fromOffset) < endOffset) {
     return {
       records: `the source's records before ${endOffset}`,
       resetTo: "earliest",

@@ -752,6 +752,26 @@ Deno.test("the positions of groups in a copy", async (t) => {
     );
   });
 
+  await t.step(
+    "blocks a group before the source's start if the target starts later",
+    async () => {
+      const [partition] = source.add("outrun", batches(0, 100));
+      source.groups.set("outrun", new Map([["outrun/0", 10]]));
+      await run("outrun", "release");
+      partition.startOffset = 20;
+      await client.trim({ log: "outrun", before: 20 });
+      assert.match(await run("outrun"), /^can_switch/);
+      await client.trim({ log: "outrun", before: 60 });
+      assert.match(
+        await run("outrun"),
+        /^blocked\n.*outrun: It is at offset 10 .* source's records before 60/s,
+      );
+      await client.groups.reset("outrun", { topics: ["outrun"], offset: 60 });
+      assert.match(await run("outrun"), /^can_switch/);
+      source.groups.delete("outrun");
+    },
+  );
+
   await t.step("names every gap of every partition", async () => {
     const partitions = source.add("holes", batches(0, 5), batches(0, 5));
     await run("holes");

@@ -17,9 +17,9 @@ export const IN_TRANSACTION =
 /** The notice of a Streams application whose state still changes. */
 export const STILL_RUNNING =
   "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs, outputs and internal topics until producers can switch";
-/** The notice of a share group. The source does not show which topics it reads. */
-export const SHARE_GROUP =
-  "The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. If it reads one of these topics, let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, first run `proglog groups set NAME share.auto.offset.reset=earliest`, which repeats all records";
+/** The notice of a group with the protocol "streams", which the target lacks. */
+export const STREAMS_PROTOCOL =
+  "On the target, the application needs group.protocol=classic";
 /** The notice of a running group that shows neither offsets nor subscriptions. */
 const UNCOMMITTED =
   "It has members on the source, but has committed no offset. If it reads one of these topics, its consumers apply auto.offset.reset on the target. With `earliest` they skip no record that the target has";
@@ -29,6 +29,21 @@ export const GRANT_GROUP =
 /** The problem of a used group whose missing offsets an agent before 0.9.0 refuses. */
 export const OLD_AGENT =
   "Cannot add offsets to a group that is in use: upgrade the agents to 0.9.0, or set the offsets with `proglog groups reset`";
+
+/** Returns a notice if a share group may read a selected topic. */
+export function describeShareGroup(
+  { name, subscribedTopics: topics }: SourceGroup,
+  selected: ReadonlyMap<string, unknown>,
+): string | undefined {
+  if (topics.length > 0 && !topics.some((it) => selected.has(it))) {
+    return undefined;
+  }
+  const command = formatCommand("groups set", [
+    name,
+    "share.auto.offset.reset=earliest",
+  ], {});
+  return `The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. Let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, first run \`${command}\`, which repeats all records`;
+}
 
 /** Returns a notice if a running group may read a selected topic in which it has no offset. */
 export function describeUncommitted(

@@ -30,6 +30,7 @@ import {
   describeOtherTopics,
   describeOvertaken,
   describePassed,
+  describeShareGroup,
   describeSkipping,
   describeTruncated,
   describeUncommitted,
@@ -38,8 +39,8 @@ import {
   GRANT_GROUP,
   IN_TRANSACTION,
   OLD_AGENT,
-  SHARE_GROUP,
   STILL_RUNNING,
+  STREAMS_PROTOCOL,
 } from "./group_messages.ts";
 import {
   type PlannedGroup,
@@ -127,12 +128,6 @@ interface Outcome {
   readonly wasBehind: boolean;
   readonly error: string;
 }
-
-/** The notices for the groups of a protocol type. */
-const NOTICES = new Map([
-  ["share", SHARE_GROUP],
-  ["streams", "On the target, the application needs group.protocol=classic"],
-]);
 
 /** Returns the result of a copy that has found no groups. */
 export function createCopiedGroups(owners = new StateOwners()): CopiedGroups {
@@ -224,10 +219,12 @@ function addSourceGroup(
     message: error && error + remedy,
     isBlocking: true,
   });
-  // A share group shows no offsets, so it may read any topic.
-  const isConcerned = type === "share" ||
-    offsets.some(({ topic }) => copied.has(topic));
-  if (isConcerned) addProblem(result, { name, message: NOTICES.get(type) });
+  if (type === "share") {
+    addProblem(result, { name, message: describeShareGroup(group, copied) });
+  }
+  if (type === "streams" && offsets.some(({ topic }) => copied.has(topic))) {
+    addProblem(result, { name, message: STREAMS_PROTOCOL });
+  }
   if (type === "consumer" && !error && isRunning(state)) {
     addProblem(result, { name, message: describeUncommitted(group, copied) });
   }

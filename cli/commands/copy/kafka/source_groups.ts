@@ -13,6 +13,7 @@ import {
   LIST_GROUPS,
 } from "../../../../net/protocol/kafka/messages/groups.ts";
 import { OFFSET_FETCH } from "../../../../net/protocol/kafka/messages/offsets.ts";
+import { DESCRIBE_SHARE_GROUP_OFFSETS } from "../../../../net/protocol/kafka/messages/share_groups.ts";
 import type { Clusters } from "./types.ts";
 
 /** The offset that a group has committed on the source. */
@@ -33,7 +34,10 @@ export interface SourceGroup {
   readonly type: string;
   /** The state, such as "Empty", or "" if the broker does not report it. */
   readonly state: string;
-  /** The topics to which its members subscribe. The source shows none during a rebalance. */
+  /**
+   * The topics to which its members subscribe, or in which a share group has progress. It is
+   * empty if the source does not show them, as during a rebalance.
+   */
   readonly subscribedTopics: readonly string[];
   readonly offsets: readonly SourceOffset[];
   /** The reason why its offsets cannot be read, if they cannot. */
@@ -139,6 +143,10 @@ async function describeMembers(
   return new Map([
     ...await describeClassicGroups(coordinator, select("", "classic")),
     ...await describeConsumerGroups(coordinator, select("consumer")),
+    ...await describeShareGroups(
+      coordinator,
+      groups.filter(({ protocolType }) => protocolType === "share"),
+    ),
   ]);
 }
 
@@ -174,6 +182,31 @@ async function describeConsumerGroups(
     ]);
     return [groupId, { state, subscribedTopics: [...new Set(topics)] }];
   });
+}
+
+async function describeShareGroups(
+  { source, ...options }: Coordinator,
+  listed: readonly ListedGroup[],
+): Promise<[string, Members][]> {
+  if (listed.length === 0) return [];
+  const request = {
+    groups: listed.map(({ groupId }) => ({ groupId, topics: null })),
+  };
+  try {
+    const { groups } = await source.send(
+      DESCRIBE_SHARE_GROUP_OFFSETS,
+      request,
+      options,
+    );
+    return groups.map(({ groupId, topics }) => [
+      groupId,
+      { state: "", subscribedTopics: topics.map(({ name }) => name) },
+    ]);
+  } catch (error) {
+    // Kafka 4.0 has share groups, but not this request.
+    if (isProglogError(error, "invalid_argument")) return [];
+    throw error;
+  }
 }
 
 /** Returns the offsets of groups. One that is not stable has its last committed value. */

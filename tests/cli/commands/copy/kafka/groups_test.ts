@@ -1,6 +1,7 @@
 /** Tests the copy of consumer groups, with an agent as the Kafka source. */
 import assert from "node:assert/strict";
 import { copyGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
+import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../../net/protocol/kafka/messages/share_groups.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import { HeartbeatMember } from "../../../../support/heartbeat_member.ts";
 import { withSecuredTarget, withSides } from "./sides.ts";
@@ -268,6 +269,20 @@ for (
     },
   );
 }
+
+testGroups(
+  "copyGroups() notes a share group only with its topics",
+  async ({ copy, source }) => {
+    await source.client.topics.create("other", { partitionCount: 1 });
+    for (const name of ["orders", "other"]) {
+      await source.kafka.request(ALTER_SHARE_GROUP_OFFSETS, 0, {
+        groupId: `of-${name}`,
+        topics: [{ name, partitions: [{ startOffset: 0 }] }],
+      });
+    }
+    assert.match((await copy()).join("\n"), /^of-orders: The progress .*$/);
+  },
+);
 
 testGroups(
   "copyGroups() reads a broker with the protocol of Kafka 1.0",

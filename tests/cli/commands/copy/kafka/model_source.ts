@@ -58,6 +58,13 @@ export class ModelSource extends KafkaSource {
         return {
           groups: request.groupIds.map((it) => this.#describeGroup(api, it)),
         };
+      case "DescribeShareGroupOffsets":
+        return {
+          groups: request.groups.map(({ groupId }) => {
+            const names = this.subscriptions.get(groupId) ?? [];
+            return { groupId, topics: names.map((name) => ({ name })) };
+          }),
+        };
       case "OffsetFetch":
         return { groups: request.groups.map((it) => this.#listOffsets(it)) };
       case "OffsetForLeaderEpoch":

@@ -26,7 +26,7 @@ const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN = ". To start again, take these steps in order";
 const DELETE_TOPIC =
-  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has moved does not write them again, so produce them to the new copy after its verdict. Run `proglog topics delete TOPIC` on the target";
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has written to the target does not write again, so add its saved records to the new copy after the verdict. Run `proglog topics delete TOPIC` on the target";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
@@ -35,15 +35,17 @@ const RESET_STREAMS =
 /** The remedy for a Streams application whose state cannot be built again. */
 export const KEEP_STREAMS =
   "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
+/** The remedy for a topic of Kafka Streams. It precedes the steps for other topics, which delete. */
 const RESTART_STREAMS =
-  `. For Kafka Streams, that is enough unless the application has run on the target. If it has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. Otherwise, ${RESET_STREAMS}`;
+  `. If its Streams application has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. If it has only been tried on the target, ${RESET_STREAMS}. The remaining steps apply only if it has never run there`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 /** The problem of a Streams application that has started before all of its input was copied. */
 export const STREAMS_EARLY =
   `It is a Kafka Streams application that has started on the target, but has processed more input on the source, so it would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
-const HAS_MOVED = "It has moved: producers write to the target";
+/** The notice of a moved topic. After a killed copy, a truncated source looks the same. */
+const HAS_MOVED = "It has moved: the target has newer records than the source";
 const STAYS_PAUSED =
   "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
 const SIZE_LIMIT =
@@ -168,7 +170,7 @@ export function formatConflictRemedy(
   const remedy = START_AGAIN + formatPreparation(others) + DELETE_TOPIC +
     formatRestoration(others, { hasOnePartition }) +
     formatMissedDeletions(others);
-  if (STREAMS_TOPIC.test(topic)) return remedy + RESTART_STREAMS;
+  if (STREAMS_TOPIC.test(topic)) return RESTART_STREAMS + remedy;
   const names = [...new Set(applications.map(({ name }) => name))];
   const restart = names.length === 0
     ? ""

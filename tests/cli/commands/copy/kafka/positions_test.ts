@@ -772,6 +772,21 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step(
+    "states the exception for Streams before the deletion",
+    async () => {
+      const [partition] = source.add("early-x-repartition", batches(0, 3));
+      await run("early-x-repartition", "release");
+      partition.batches.push(...batches(3, 4));
+      await write("early-x-repartition");
+      assert.match(
+        await run("early-x-repartition"),
+        /delete nothing.*topics delete TOPIC/,
+      );
+      source.topics.delete("early-x-repartition");
+    },
+  );
+
   await t.step("names every gap of every partition", async () => {
     const partitions = source.add("holes", batches(0, 5), batches(0, 5));
     await run("holes");

@@ -181,14 +181,18 @@ function checkSecurity(variables: Variables): void {
     BUILT_IN_AUTHORIZER.test(variables.use("AUTHORIZER_CLASS_NAME").join()) &&
     /^true$/i.test(variables.use("ALLOW_EVERYONE_IF_NO_ACL_FOUND").join());
   if (allowsEveryone) variables.use("SUPER_USERS");
-  for (const [key, { text }] of variables) {
+  const [first, ...others] = [...variables].filter(([key, { text }]) => {
     // The node has no connections to ZooKeeper or a controller to protect.
-    if (/ZOOKEEPER|CONTROLLER/.test(key) || !SECURITY_KEY.test(key)) continue;
-    if (allowsEveryone && /^(AUTHORIZER_CLASS_NAME|SUPER_USERS)$/.test(key)) {
-      continue;
+    if (/ZOOKEEPER|CONTROLLER/.test(key) || !SECURITY_KEY.test(key)) {
+      return false;
     }
-    if (!isOff(text)) variables.reject(key, SECURITY_REASON);
-  }
+    const isAuthorizer = /^(AUTHORIZER_CLASS_NAME|SUPER_USERS)$/.test(key);
+    return !(allowsEveryone && isAuthorizer) && !isOff(text);
+  });
+  if (first === undefined) return;
+  const names = others.map(([, { origin }]) => origin).join(", ");
+  const rest = names === "" ? "" : `. The same applies to ${names}`;
+  variables.reject(first[0], SECURITY_REASON + rest);
 }
 
 /** Parses KAFKA_CREATE_TOPICS. The replicas have no effect: each node stores every topic. */

@@ -276,6 +276,13 @@ Deno.test("translateKafkaVariables() opens no more than loopback unless plaintex
   assert.throws(() => translate("CLIENT_USERS=a", node), /asks for security/);
 });
 
+Deno.test("translateKafkaVariables() names all variables that ask for security", () => {
+  assert.throws(
+    () => translate(`${PLAIN} CLIENT_USERS=a CLIENT_PASSWORDS=b`),
+    /KAFKA_CLIENT_USERS asks for security.* applies to KAFKA_CLIENT_PASSWORDS/,
+  );
+});
+
 Deno.test("translateKafkaVariables() returns the declared topics", () => {
   const read = (variables) =>
     translateKafkaVariables(

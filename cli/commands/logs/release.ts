@@ -16,6 +16,7 @@ import {
 } from "../../options/options.ts";
 import { prefixOption } from "../../shared/topic_option.ts";
 import { addPlanOptions, localPlan, runPlan } from "../../shared/plan.ts";
+import { formatNames } from "../../text/names.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
 /** Maximum number of requests in flight. */
@@ -65,7 +66,8 @@ async function release(
   selection: Selection,
   mode: Mode,
 ): Promise<Plan & { readonly logs: readonly string[] }> {
-  const changes = selectChanges(await Array.fromAsync(logs.list()), selection);
+  const all = await Array.fromAsync(logs.list());
+  const changes = selectChanges(all, selection);
   const plans: (Plan & { readonly log: string })[] = [];
   await forEachConcurrently(changes, REQUESTS_IN_FLIGHT_MAX, async (change) => {
     const { name, label } = change;
@@ -85,6 +87,7 @@ async function release(
   if (plans.length > LISTED_MAX) {
     remarks.push(`and ${plans.length - LISTED_MAX} more logs`);
   }
+  remarks.push(...describeOmitted(all, selection, changes));
   const count = plans.some(({ log }) => log === "*") ? "all" : plans.length;
   const change = `release ${count} paused ${count === 1 ? "log" : "logs"}`;
   return {
@@ -95,6 +98,24 @@ async function release(
     cursorCount: sum("cursorCount"),
     logs: plans.map(({ log }) => log),
   };
+}
+
+/** Returns a remark if --all or --prefix leaves out paused logs. */
+function describeOmitted(
+  logs: readonly LogInfo[],
+  { names, prefix = "" }: Selection,
+  changes: readonly { readonly name: string }[],
+): string[] {
+  if (names.length > 0) return [];
+  const released = new Set(changes.map(({ name }) => name));
+  const omitted = logs.filter(({ name, labels }) =>
+    PAUSE_LABEL in labels && name.startsWith(prefix) && !released.has(name)
+  ).map(({ name }) => name);
+  if (omitted.length === 0) return [];
+  const list = formatNames(omitted.slice(0, LISTED_MAX), omitted.length);
+  return [
+    `retention stays paused in ${list}, where a copy or a restore has not finished; release those by name`,
+  ];
 }
 
 /** Returns the labels to remove. Throws if a named log is missing or cannot be released alone. */

@@ -787,6 +787,13 @@ Deno.test("the positions of groups in a copy", async (t) => {
     },
   );
 
+  await t.step("a release names the logs of an unfinished copy", async () => {
+    source.add("unfinished", batches(0, 3));
+    await run("unfinished");
+    const args = ["topics", "release", "--prefix", "unfinished"];
+    assert.match((await cluster.run(args)).out, /stays paused in unfinished, /);
+  });
+
   await t.step("names every gap of every partition", async () => {
     const partitions = source.add("holes", batches(0, 5), batches(0, 5));
     await run("holes");

@@ -363,6 +363,7 @@ async function runLogCopy(run: CopyRun): Promise<Report> {
   const advice = {
     log: source.log,
     command: `proglog copy --topic ${from} --to ${to}`,
+    purpose: "to copy all of them from their starts",
   };
   const next = await withTopicWarning(source.client, advice, () =>
     copyLog({
@@ -390,7 +391,7 @@ function formatNothingCopied(
 ): string {
   return tally.withheldCount > 0 || signal.aborted
     ? `Nothing was copied from ${from}`
-    : `Nothing new: ${to} has all of ${from}`;
+    : `Nothing new: ${from} has no further records for ${to}`;
 }
 
 /** Returns the value of --offset, or undefined if it is not set. */

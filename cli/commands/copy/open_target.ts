@@ -56,7 +56,10 @@ export async function openTarget(
     source === identity.source
   );
   if (storedPosition !== undefined) {
-    return await CopyTarget.resume(target, { ...storedPosition, createdMs });
+    const position = { ...storedPosition, createdMs };
+    const resumed = await CopyTarget.resume(target, position);
+    warnOfIgnoredStart(options, resumed.nextSourceOffset);
+    return resumed;
   }
   const restoredOffset = await findRestoredPosition(source, target).catch(
     (error) => {
@@ -72,6 +75,7 @@ export async function openTarget(
       `${target.log} has records from another source log; those of ${source.log} follow them`,
     );
   }
+  if (restoredOffset !== undefined) warnOfIgnoredStart(options, restoredOffset);
   const next = restoredOffset ?? await resolveStart(source, start);
   const labels = streamLabels(source.info.labels, next);
   if (info.nextOffset === 0 && Object.keys(labels).length > 0) {
@@ -90,6 +94,17 @@ export async function openTarget(
     nextSourceOffset: next,
     keepsOffsets,
   });
+}
+
+/** Warns if the user chose a start for a copy that resumes at an offset. */
+function warnOfIgnoredStart(
+  { source, target, start, onWarning }: OpenTargetOptions,
+  offset: number,
+): void {
+  if (start === undefined) return;
+  onWarning(
+    `the start position is ignored, because the copy of ${source.log} to ${target.log} resumes at offset ${offset}; any earlier records that it left out need a copy through another log`,
+  );
 }
 
 /** Describes the target, after giving a new one the settings of its source. */

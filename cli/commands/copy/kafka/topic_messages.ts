@@ -26,7 +26,7 @@ const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN = ". To start again, take these steps in order";
 const DELETE_TOPIC =
-  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has written to the target does not write again, so add its saved records to the new copy after the verdict. Run `proglog topics delete TOPIC` on the target";
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has written to the target does not write again, so after the verdict, add its saved records to each partition of the new copy, with `proglog copy --from OTHER/1 --to TOPIC/1 --offset FIRST` for partition 1. Run `proglog topics delete TOPIC` on the target";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */

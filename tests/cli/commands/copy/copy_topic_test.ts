@@ -101,6 +101,19 @@ Deno.test("copy --topic", async (t) => {
     assert.deepEqual(await read("d2"), [["1"], ["2"], ["3"]]);
   });
 
+  await t.step("says that a resumed copy ignores --offset", async () => {
+    await create("late", ["0", "1", "2"], []);
+    const from = (offset: string) =>
+      cluster.run(["copy", "--from", "late", "--to", "rest", "-o", offset]);
+    const first = await from("2");
+    assert.doesNotMatch(first.err, /ignored/);
+    assert.match(first.err, /to copy all of them from their starts/);
+    const { out, err } = await from("0");
+    assert.match(err, /start position is ignored.* at offset 3/);
+    assert.doesNotMatch(out, /has all/);
+    assert.deepEqual(await cluster.values("rest"), ["2"]);
+  });
+
   await t.step("does not grow a topic with other records", async () => {
     await create("e", ["1"], ["2"]);
     await create("e2", ["other"]);

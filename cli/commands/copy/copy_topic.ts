@@ -217,7 +217,12 @@ class TopicCopy {
     const positions = readPositions(
       await target.client.logs.describe(target.topic),
     );
-    if (positions.some((position) => position.source === sourceId)) return;
+    if (positions.some((position) => position.source === sourceId)) {
+      this.#options.onWarning?.(
+        `the start position is ignored, because the copy to ${target.topic} resumes where it stopped`,
+      );
+      return;
+    }
     for (const group of [this.#partitions.slice(1), [this.#partitions[0]!]]) {
       await this.#forEach(group, ({ copy }) => copy.open(start));
     }

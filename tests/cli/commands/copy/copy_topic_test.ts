@@ -97,7 +97,8 @@ Deno.test("copy --topic", async (t) => {
     await copy("d", "--offset", "latest");
     await client.topics.grow("d", 3);
     await add("d", ["1"], ["2"], ["3"]);
-    await copy("d", "--offset", "latest");
+    const { err } = await copy("d", "--offset", "latest");
+    assert.match(err, /start position is ignored/);
     assert.deepEqual(await read("d2"), [["1"], ["2"], ["3"]]);
   });
 

@@ -74,14 +74,15 @@ export async function listPositions(
   });
 }
 
-/** Returns the positions of the readers of a topic that has no record in common with the source. */
+/** Returns the positions of the readers of partitions that have no record in common with the source. */
 export async function listForeignPositions(
   target: ProglogClient,
   topic: string,
   logs: readonly LogInfo[],
+  { firstPartition = 0 } = {},
 ): Promise<Position[]> {
   const positions: Position[] = [];
-  for (const [partition, log] of logs.entries()) {
+  for (const [partition, log] of logs.entries().drop(firstPartition)) {
     const readers = await listRestorableReaders(target, {
       topic,
       partition,

@@ -102,6 +102,10 @@ export class TopicCopy {
   hasUnprotectedReader = false;
   /** The former number of partitions, if this run adds some after the switch. */
   grownFromCount: number | undefined;
+  /** The number of partitions of the target, if it has more than the source. */
+  grownToCount: number | undefined;
+  /** The logs of the target, in the order of their partitions. */
+  #logs: readonly LogInfo[] = [];
   #sourceId = "";
   /** The total of the source's ends when the topic was found to have moved. */
   #movedTotal = Infinity;
@@ -138,6 +142,11 @@ export class TopicCopy {
   /** The changes that would give the target the settings of the source. */
   get settingChanges(): string[] {
     return listChanges(this.targetConfigs, this.settings.configs);
+  }
+
+  /** The changes that would give a new copy the settings of the target. */
+  get ownSettings(): string[] {
+    return listChanges(this.settings.configs, this.targetConfigs);
   }
 
   /** Whether the settings of the target remove records sooner than those of the source. */
@@ -211,13 +220,11 @@ export class TopicCopy {
     if (errorCode !== 0) throw toSourceError(errorCode, "describe the topic");
     const problem = problems.find(({ isBlocking }) => isBlocking);
     if (problem) throw new ProglogError("invalid_argument", problem.message);
+    this.#logs = logs;
+    this.grownToCount = logs.length > partitionCount ? logs.length : undefined;
     const conflict = findOtherOwner(logs, { sourceId, partitionCount });
     if (conflict !== undefined) {
-      this.#positions = await listForeignPositions(
-        target,
-        name,
-        logs.slice(0, partitionCount),
-      );
+      this.#positions = await listForeignPositions(target, name, logs);
       throw new ProglogError("conflict", conflict);
     }
     if (logs.length < partitionCount) {
@@ -319,7 +326,12 @@ export class TopicCopy {
       if (partition.log === MISSING_LOG) continue;
       positions.push(...await listPositions(this.target, partition));
     }
-    this.#positions = positions;
+    // The source has no record of a partition that was added on the target.
+    const { target, name, partitions: { length: firstPartition } } = this;
+    const added = await listForeignPositions(target, name, this.#logs, {
+      firstPartition,
+    });
+    this.#positions = [...positions, ...added];
   }
 
   /** Prepares the checked partitions for appends, and follows the source's settings. */

@@ -27,6 +27,8 @@ const EXCLUDE =
 const START_AGAIN = ". To start again, take these steps in order";
 const DELETE_TOPIC =
   ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has written to the target does not write again, so after the verdict, add its saved records to each partition of the new copy, with `proglog copy --from OTHER/1 --to TOPIC/1 --offset FIRST` for partition 1. Run `proglog topics delete TOPIC` on the target";
+const OMIT_COPIED =
+  ". Do not add saved records that came from the source, such as the one that differs, because that would restore a deleted key";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
@@ -55,7 +57,7 @@ const READER_AT_RISK =
 const DELETES_SOONER =
   "Where its retention runs, it deletes records that the source keeps";
 const KEEPS_RECORDS =
-  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too, and with `--dry-run` names the groups that have not read them";
+  "The target starts before the source, and keeps records that the source has deleted, if it had them; `--include deletions` deletes them too, as far as the readers that have run on the target have read them. With `--dry-run`, it names the other groups that would lose some";
 const KEEPS_VALUES =
   "It is compacted, and its records before the source's start may have values that the source has replaced or deleted";
 
@@ -66,6 +68,14 @@ export interface Applications extends SourcePositions {
   readonly hasState: (group: string) => boolean;
   /** The applications that have processed input which the target has since deleted. */
   readonly irreplaceable: ReadonlySet<string>;
+}
+
+/** The state of a topic from which the remedy for its conflict follows. */
+export interface ConflictingTopic
+  extends Pick<NoticedTopic, "phase" | "partitions"> {
+  readonly name: string;
+  readonly grownToCount: number | undefined;
+  readonly ownSettings: readonly string[];
 }
 
 /** What one run has deleted in a topic. */
@@ -142,12 +152,11 @@ export function formatOlderState(
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
-  { name: topic, phase, partitions }:
-    & { readonly name: string }
-    & Pick<NoticedTopic, "phase" | "partitions">,
+  conflicting: ConflictingTopic,
   readers: readonly Position[],
   { owners, hasState, irreplaceable, ...source }: Applications,
 ): string {
+  const { name: topic, phase, partitions, grownToCount } = conflicting;
   if (topic === DEFAULT_LOG) return KEEP_DEFAULT;
   const positions = selectPositions(readers, source);
   const isNeeded = irreplaceable.values().some((group) =>
@@ -166,8 +175,9 @@ export function formatConflictRemedy(
     ({ name, isGroup }) =>
       isGroup && hasState(name) ? "applications" : "others",
   );
-  const hasOnePartition = partitions.length === 1;
+  const hasOnePartition = (grownToCount ?? partitions.length) === 1;
   const remedy = START_AGAIN + formatPreparation(others) + DELETE_TOPIC +
+    formatOwnChanges(conflicting) +
     formatRestoration(others, { hasOnePartition }) +
     formatMissedDeletions(others);
   if (STREAMS_TOPIC.test(topic)) return RESTART_STREAMS + remedy;
@@ -179,6 +189,32 @@ export function formatConflictRemedy(
     } depends on these records, so ${RESET_STREAMS}`;
   return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy +
     restart;
+}
+
+/** Returns the steps that give a new copy what was changed on the target, and no deleted key. */
+function formatOwnChanges(
+  { phase, partitions, grownToCount, ownSettings }: ConflictingTopic,
+): string {
+  const steps: string[] = [];
+  if (grownToCount !== undefined) {
+    steps.push(
+      `run \`proglog topics grow TOPIC --partitions ${grownToCount}\``,
+    );
+  }
+  if (phase !== "mirroring" && ownSettings.length > 0) {
+    steps.push(
+      `to keep the target's settings, use \`proglog topics set TOPIC\` to change ${
+        ownSettings.join(", ")
+      }`,
+    );
+  }
+  const changes = steps.length === 0
+    ? ""
+    : `. After the new copy, but before you reset a group or add saved records, ${
+      steps.join(", and ")
+    }`;
+  const lacksTombstone = partitions.some((it) => it.lacksTombstone);
+  return changes + (lacksTombstone ? OMIT_COPIED : "");
 }
 
 /** Returns the ways in which the target no longer follows the source. */

@@ -624,7 +624,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       partition.batches.splice(3, 1);
       assert.match(
         await run("missed"),
-        /build it again from the earliest offset: unaware$/,
+        /would restore a deleted key.*build it again from the earliest offset: unaware$/,
       );
     },
   );
@@ -793,6 +793,32 @@ Deno.test("the positions of groups in a copy", async (t) => {
     const args = ["topics", "release", "--prefix", "unfinished"];
     assert.match((await cluster.run(args)).out, /stays paused in unfinished, /);
   });
+
+  await t.step(
+    "restores the partitions and settings that the target has added",
+    async () => {
+      const [partition] = source.add("enlarged", batches(0, 3));
+      await run("enlarged", "release");
+      await client.topics.grow("enlarged", 2);
+      await client.topics.set("enlarged", {
+        configs: { "max.message.bytes": "9000" },
+      });
+      await client.produce(["a", "b"], { log: "enlarged/1" });
+      await client.groups.reset("broad", { topics: ["enlarged"], offset: 1 });
+      partition.batches.push(...batches(3, 4));
+      await write("enlarged");
+      const steps =
+        /topics delete .* grow TOPIC --partitions 2`.* reset broad --topic enlarged --partition 1 --to earliest/;
+      const result = await run("enlarged");
+      assert.match(result, steps);
+      assert.match(
+        result,
+        /topics set TOPIC` to change max.message.bytes from the default to 9000/,
+      );
+      source.topics.get("enlarged").id = "recreated";
+      assert.match(await run("enlarged"), steps);
+    },
+  );
 
   await t.step("names every gap of every partition", async () => {
     const partitions = source.add("holes", batches(0, 5), batches(0, 5));

@@ -78,7 +78,7 @@ export interface ConflictingTopic
   readonly ownSettings: readonly string[];
 }
 
-/** What one run has deleted in a topic. */
+/** The totals of the deletions that one run has made in a topic. */
 export interface Deletions {
   offsetCount: number;
   /** The copied groups that had yet to read some of it. */

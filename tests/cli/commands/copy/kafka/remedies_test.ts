@@ -1,0 +1,160 @@
+/** Tests that the remedies of a copy name all that they could lose, with a model of Kafka as its source. */
+import assert from "node:assert/strict";
+import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../../net/protocol/kafka/messages/share_groups.ts";
+import {
+  KAFKA_LOOPBACK,
+  KafkaClient,
+} from "../../../../support/kafka_client.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
+
+Deno.test("the remedies of a copy", async (t) => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const { client, source, run, write } = createFixture(cluster);
+
+  await t.step(
+    "stops the target's producers before it saves a topic",
+    async () => {
+      const [partition] = source.add("busy", batches(0, 5));
+      await run("busy", "release");
+      partition.batches.push(...batches(5, 6));
+      await write("busy");
+      assert.match(
+        await run("busy"),
+        /in order\. Stop its producers on the target.* save them .* topics delete/,
+      );
+    },
+  );
+
+  await t.step(
+    "names the groups that lose by the consent to a gap",
+    async () => {
+      const [partition] = source.add("consent", batches(0, 10));
+      source.groups.set("late", new Map([["consent/0", 2]]));
+      await run("consent", "release");
+      await client.groups.reset("reading", { topics: ["consent"], offset: 10 });
+      partition.batches.push(...batches(10, 30));
+      partition.startOffset = 20;
+      assert.match(
+        await run("consent"),
+        /get them: reading\..*--include deletions`.*have not read.*: late$/m,
+      );
+      assert.match(
+        await run("consent", "keep", ["deletions"]),
+        /^consent: The copy has deleted 10 offsets, .*had not read.*: late$/m,
+      );
+      source.groups.delete("late");
+    },
+  );
+
+  await t.step(
+    "restores the position of a share group in a new copy",
+    async () => {
+      const [partition] = source.add("shared", batches(0, 10));
+      await run("shared", "release");
+      await kafka.request(ALTER_SHARE_GROUP_OFFSETS, 0, {
+        groupId: "packers",
+        topics: [{ name: "shared", partitions: [{ startOffset: 4 }] }],
+      });
+      partition.batches.push(...batches(10, 12));
+      await write("shared");
+      const [, command] = /`proglog (groups reset packers [^`]*)`/.exec(
+        await run("shared"),
+      );
+      await client.topics.delete("shared");
+      await run("shared");
+      const reset = () => cluster.run(command.split(" "));
+      assert.equal((await reset()).code, 0);
+      const { type, topics } = await client.groups.describe("packers");
+      assert.deepEqual(
+        [type, topics[0].partitions[0].committedOffset],
+        ["share", 4],
+      );
+      // The reset of an existing queue has a plan of its own, which names the lost jobs.
+      assert.match((await reset()).err, /--kind queue --topic TOPIC --to /);
+    },
+  );
+
+  await t.step("names the settings that differ in a moved topic", async () => {
+    source.add("raised", batches(0, 3));
+    source.configs.set("raised", { "retention.ms": "604800000" });
+    await run("raised", "release");
+    await write("raised");
+    source.configs.delete("raised");
+    assert.match(
+      await run("raised"),
+      /no longer changes its settings.*topics set TOPIC.*retention\.ms/,
+    );
+  });
+
+  await t.step(
+    "blocks a group before the source's start if the target starts later",
+    async () => {
+      const [partition] = source.add("outrun", batches(0, 100));
+      source.groups.set("outrun", new Map([["outrun/0", 10]]));
+      await run("outrun", "release");
+      partition.startOffset = 20;
+      await client.trim({ log: "outrun", before: 20 });
+      assert.match(await run("outrun"), /^can_switch/);
+      await client.trim({ log: "outrun", before: 60 });
+      assert.match(
+        await run("outrun"),
+        /^blocked\n.*outrun: It is at offset 10 .* source's records before 60/s,
+      );
+      await client.groups.reset("outrun", { topics: ["outrun"], offset: 60 });
+      assert.match(await run("outrun"), /^can_switch/);
+      source.groups.delete("outrun");
+    },
+  );
+
+  await t.step(
+    "states the exception for Streams before the deletion",
+    async () => {
+      const [partition] = source.add("early-x-repartition", batches(0, 3));
+      await run("early-x-repartition", "release");
+      partition.batches.push(...batches(3, 4));
+      await write("early-x-repartition");
+      assert.match(
+        await run("early-x-repartition"),
+        /delete nothing.*topics delete TOPIC/,
+      );
+      source.topics.delete("early-x-repartition");
+    },
+  );
+
+  await t.step("a release names the logs of an unfinished copy", async () => {
+    source.add("unfinished", batches(0, 3));
+    await run("unfinished");
+    const args = ["topics", "release", "--prefix", "unfinished"];
+    assert.match((await cluster.run(args)).out, /stays paused in unfinished, /);
+  });
+
+  await t.step(
+    "restores the partitions and settings that the target has added",
+    async () => {
+      const [partition] = source.add("enlarged", batches(0, 3));
+      await run("enlarged", "release");
+      await client.topics.grow("enlarged", 2);
+      await client.topics.set("enlarged", {
+        configs: { "max.message.bytes": "9000" },
+      });
+      await client.produce(["a", "b"], { log: "enlarged/1" });
+      await client.groups.reset("broad", { topics: ["enlarged"], offset: 1 });
+      partition.batches.push(...batches(3, 4));
+      await write("enlarged");
+      const steps =
+        /topics delete .* grow TOPIC --partitions 2`.* reset broad --topic enlarged --partition 1 --to earliest/;
+      const result = await run("enlarged");
+      assert.match(result, steps);
+      assert.match(
+        result,
+        /topics set TOPIC` to change max.message.bytes from the default to 9000/,
+      );
+      source.topics.get("enlarged").id = "recreated";
+      assert.match(await run("enlarged"), steps);
+    },
+  );
+});

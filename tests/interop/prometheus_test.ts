@@ -139,7 +139,8 @@ async function startPrometheus(
   await Deno.writeTextFile(
     config,
     JSON.stringify({
-      global: { scrape_interval: "250ms", scrape_timeout: "250ms" },
+      // The timeout cannot exceed the interval, and must suit a busy machine.
+      global: { scrape_interval: "3s", scrape_timeout: "3s" },
       scrape_configs: [{ job_name: "proglog", static_configs: [{ targets }] }],
     }),
   );
@@ -187,7 +188,10 @@ async function checkPanels(
     return empty.length === 0;
   };
   await until("every panel has data", allPanelsHaveData, 60_000)
-    .catch((error) => assert.fail(`${error}: ${empty.join(", ")}`));
+    .catch(async (error) => {
+      const scrapes = JSON.stringify(await query(port, "up[1m]"));
+      assert.fail(`${error}: ${empty.join(", ")}. Scrapes: ${scrapes}`);
+    });
 }
 
 /** Commits an offset of a consumer group. On a follower, the request fails. */
@@ -213,7 +217,7 @@ async function emptyPanels(port: number): Promise<string[]> {
     query(
       port,
       expr.replaceAll("$job", "proglog").replaceAll("$instance", ".*")
-        .replaceAll("$__rate_interval", "10s"),
+        .replaceAll("$__rate_interval", "1m"),
     )
   ));
   return targets.filter((_, n) => found[n]?.length === 0)

@@ -182,8 +182,18 @@ function ignoreMissing<T>(operation: () => T): T | undefined {
 
 /** Creates a directory if necessary, and restricts it to its owner. */
 export function makePrivateDirectory(directory: string): void {
-  fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
-  fs.chmodSync(directory, 0o700);
+  withWriteErrors(directory, () => {
+    fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+    try {
+      fs.chmodSync(directory, 0o700);
+    } catch (error) {
+      if (getSystemCode(error) !== "EPERM") throw error;
+      throw writeError(
+        directory,
+        "it must be private, but belongs to another user. Run the command as that user, or choose another directory",
+      );
+    }
+  });
 }
 
 /**

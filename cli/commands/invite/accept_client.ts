@@ -14,7 +14,6 @@ import {
   type TextFile,
   writeAtomically,
 } from "../../../net/os/files.ts";
-import { withWriteErrors } from "../../../net/os/replacement.ts";
 import type { ConfigValues } from "../../../net/settings/config_file.ts";
 import {
   changeContexts,
@@ -66,9 +65,7 @@ export async function acceptClient(
   let isDefault = false;
   await changeContexts(configFile, ({ values, contexts }) => {
     checkReplaceable(invitation, { name, paths, context: contexts.get(name) });
-    if (!pathExists(directory)) {
-      withWriteErrors(directory, () => makePrivateDirectory(directory));
-    }
+    if (!pathExists(directory)) makePrivateDirectory(directory);
     writeAtomically(...planFiles(invitation, paths));
     const hasCluster =
       ["context", "addr", "as", "tls-cert-file", "insecure"].some((key) =>

@@ -18,7 +18,6 @@ import {
   pathExists,
   writeAtomically,
 } from "../../../net/os/files.ts";
-import { withWriteErrors } from "../../../net/os/replacement.ts";
 import { findSourceAddress } from "../../../net/os/routes.ts";
 import {
   changeContexts,
@@ -184,9 +183,7 @@ export function readSavedSeeds(path: string): string[] {
 }
 
 function writeFiles({ files }: NodeInvitation, directory: string): void {
-  if (!pathExists(directory)) {
-    withWriteErrors(directory, () => makePrivateDirectory(directory));
-  }
+  if (!pathExists(directory)) makePrivateDirectory(directory);
   writeAtomically(...BUNDLE_FILES.flatMap(({ name, mode }) => {
     const path = join(directory, name);
     if (isPolicyFile(name) && pathExists(path)) return [];

@@ -33,6 +33,15 @@ function certificate(directory: string, file: string): X509Certificate {
   return new X509Certificate(Deno.readTextFileSync(join(directory, file)));
 }
 
+Deno.test("initSecurityFiles() names a directory that it cannot prepare", () =>
+  withDirectory((path) => {
+    Deno.writeTextFileSync(path, "");
+    assert.throws(() => initSecurityFiles({ directory: join(path, "certs") }), {
+      code: "disk_failed",
+      message: /^Cannot write .*certs: /,
+    });
+  }));
+
 Deno.test("initSecurityFiles() writes all security files", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });

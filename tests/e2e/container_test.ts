@@ -429,10 +429,13 @@ async function unusableServices(createProject): Promise<void> {
         { environment: { ...environment, KAFKA_SUPER_USERS: "User:a" } },
         /KAFKA_SUPER_USERS asks for security/,
       ],
-      [{
-        environment: { ...environment, KAFKA_LOG_DIRS: "/data" },
-        volumes: ["root:/data"],
-      }, /Cannot create \/data\/proglog.*set `user:`/],
+      [
+        {
+          environment: { ...environment, KAFKA_LOG_DIRS: "/data" },
+          volumes: ["root:/data"],
+        },
+        /Cannot create \/data\/proglog.*set `user:` to "\d+", the owner of \/data\b/,
+      ],
       [
         { environment, command: ["kafka-server-start", "/missing.properties"] },
         /Cannot read \/missing.properties/,

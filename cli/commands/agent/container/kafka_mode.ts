@@ -2,7 +2,13 @@
  * `proglog agent --kafka-env`: configures an agent to take the place of a Kafka
  * container. Flags, PROGLOG_ variables and the config file override all that it sets.
  */
-import { existsSync, readdirSync, readFileSync, renameSync } from "node:fs";
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+} from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { VALIDITY_DAYS_MAX } from "../../../../certs/validation.ts";
@@ -139,6 +145,12 @@ function isEmpty(directory: string): boolean {
   }
 }
 
+/** Names the owner of a path, or else of its closest ancestor that this process can see. */
+function describeOwner(path: string): string {
+  if (!existsSync(path)) return describeOwner(dirname(path));
+  return `"${statSync(path).uid}", the owner of ${path}`;
+}
+
 function readPropertiesFile(path: string): PropertiesFile {
   try {
     return { path, properties: parseProperties(readFileSync(path)) };
@@ -163,7 +175,9 @@ async function useOwnCertificates(command: AgentCommand) {
       renameSync(files.directory, own);
     } catch (cause) {
       const message =
-        `Cannot create ${own}: use a named volume, or set \`user:\` to the volume's owner, which is "0" for a directory that Docker has created`;
+        `Cannot create ${own}: use a named volume, or set \`user:\` to ${
+          describeOwner(dirname(own))
+        }`;
       throw new ProglogError("disk_failed", message, { cause });
     }
   }

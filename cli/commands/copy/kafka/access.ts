@@ -33,7 +33,8 @@ const REJECTIONS = ["invalid_argument", "permission_denied", "conflict"];
 /** The filter that matches every ACL. */
 // deno-fmt-ignore
 const ALL_ACLS = { resourceType: 1, patternType: 1, operation: 1, permissionType: 1 };
-const NAME_TAKEN = "the name means another subject on the target";
+const NAME_TAKEN =
+  "on the target, the name is that of a default certificate or an administrator. With --insecure, every name is an administrator, so start the agents with certificates";
 const NO_AUTHORIZER =
   "The source has no authorizer, so its clients need grants on the target";
 const OPEN_GROUPS =

@@ -69,7 +69,9 @@ Deno.test("copyAccess() never widens a rule", (t) =>
       });
       assert.deepEqual(changes, []);
       assert.equal(
-        problems.filter(({ message }) => /another subject/.test(message))
+        problems.filter(({ message }) =>
+          /default certificate or an administrator/.test(message)
+        )
           .length,
         5,
       );

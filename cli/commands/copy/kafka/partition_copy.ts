@@ -128,6 +128,18 @@ export class PartitionCopy {
     return Math.max(startOffset, Math.min(first, nextOffset));
   }
 
+  /** The offset before which no other writer has added a record to the target. */
+  get ownOffset(): number {
+    const { error, labels, deleted } = this;
+    const nextOffset = Math.max(this.nextOffset, labels.offset);
+    const isLocated = getDifference(error) !== undefined &&
+      this.searchEnd === undefined;
+    if (labels.isClosed || !isLocated) return nextOffset;
+    // A killed copy has added more than its label shows, but only compared records prove that.
+    const { first } = this.#difference!;
+    return first > deleted.endOffset ? Math.max(first, nextOffset) : nextOffset;
+  }
+
   /** Whether the clusters differ, and only because a tombstone has expired in one of them. */
   get lacksTombstone(): boolean {
     const { error, verdict } = this;
@@ -190,12 +202,10 @@ export class PartitionCopy {
     const tailEnd = Math.min(end, ends.stableOffset);
     if (tailEnd > ends.startOffset) return tailEnd;
     // The source has deleted the tail, so only the label can vouch for it.
-    const hasUnknownTail =
-      tailEnd > Math.max(copied, this.log.lowestOffset ?? 0);
-    if (hasUnknownTail && !this.#mayResumeUnseen) {
-      const reason = `the target has records from offset ${
-        Math.max(copied, this.log.lowestOffset ?? 0)
-      } that another writer or a killed copy has added, and the source has deleted its own, so they cannot be compared`;
+    const knownEnd = Math.max(copied, this.labels.offset);
+    if (tailEnd > knownEnd && !this.#mayResumeUnseen) {
+      const reason =
+        `another writer or a killed copy has added records to the target from offset ${knownEnd} on, and the source has deleted its own, so they cannot be compared`;
       return this.#diverge(reason, copied);
     }
     this.#resumeAt(tailEnd);

@@ -36,8 +36,6 @@ export interface SourcePositions {
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 8;
-/** The advice that precedes the resets. With consent, retention could overtake a group before its reset. */
-const COPY_AGAIN = "Copy again without `--include deletions`, and then";
 /** The advice for the offsets that a running consumer commits after the remedy was printed. */
 const OTHER_PARTITIONS =
   ". In any other partition that a group has read on the target, reset it to `earliest`";
@@ -204,7 +202,7 @@ export function formatRestoration(
     }`
     : `run ${groups.map(formatReset).join(" and ")}`;
   const others = hasOnePartition ? "" : OTHER_PARTITIONS;
-  return `${cursors}. No group may be beyond the offsets that are known to be equal. ${COPY_AGAIN} ${resets}${others}`;
+  return `${cursors}. No group may be beyond the offsets that are known to be equal, so ${resets}${others}`;
 }
 
 /** Returns the step for the readers that no new copy can tell of a deleted key. */

@@ -12,6 +12,7 @@ import { formatTable } from "../../../text/table.ts";
 import type { ClusterCopy, Findings } from "./cluster_copy.ts";
 import { IN_TRANSACTION } from "./group_messages.ts";
 import type { CopiedGroup } from "./groups.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
@@ -21,6 +22,8 @@ import { formatVerdict, toVerdictJson } from "./verify.ts";
 const ITEMS_MAX = 10;
 const MAY_EXPAND =
   "A compacted topic can need many times its size, because a compressed batch that compaction has thinned is stored uncompressed until it is packed";
+const LAGGING =
+  "The copy has fallen behind the source. Producers cannot switch until it has caught up";
 const BLOCKED = "Producers cannot switch until the problems are solved";
 const WRITERS_WAIT =
   "An application that also writes records must wait until producers can switch";
@@ -127,6 +130,8 @@ export class Reporter {
   readonly #status = new StatusLine();
   /** The last announcement about each subject. */
   readonly #announced = new Map<string, string>();
+  /** The source's stable offsets at the last announcement. */
+  #stableOffsets = new Map<PartitionCopy, number>();
 
   /** Creates the output of a copy. `output` replaces the terminal. */
   constructor(
@@ -162,15 +167,17 @@ export class Reporter {
       // A busy group alternates between "behind" and "current".
       groups: all.groups.filter((group) =>
         group.state !== "behind" &&
-        isNew(`group ${group.name}`, describeGroup(group, all.problems))
+        isNew(`group ${group.name}`, describeGroup(group, all.problems, event))
       ),
       accessChanges: all.accessChanges.filter((line) => isNew(line)),
       problems: all.problems.filter(({ name, message }) =>
         isNew(`${name} ${message.replace(/\d+/g, "")}`)
       ),
     };
+    const isLagging = this.#observeLag() && event === "caught_up";
     // Producers should not stop before the first verification, which is the long one.
     const isEarly = !this.copy.isSettled ||
+      (isLagging && !this.#announced.has("event")) ||
       (event === "caught_up" && this.copy.partitions.some((p) => !p.verdict));
     if (Object.values(findings).flat().length > 0) {
       this.#print(
@@ -185,9 +192,23 @@ export class Reporter {
     }
     // An earlier announcement does not cover a topic that has appeared since.
     const names = this.copy.topics.map(({ name }) => name);
-    if (!isNew("event", `${event} ${names}`)) return;
+    if (!isNew("event", `${event} ${isLagging} ${names}`)) return;
+    if (isLagging) {
+      return this.#print({ event, pendingTopics, isLagging }, [LAGGING]);
+    }
     const line = event === "blocked" ? text : `Caught up. ${text}`;
     this.#print({ event, pendingTopics }, [line]);
+  }
+
+  /** Reports whether the copy has an outage, or lacks records that the last call has seen. */
+  #observeLag(): boolean {
+    const { outage, partitions } = this.copy;
+    const previous = this.#stableOffsets;
+    this.#stableOffsets = new Map(
+      partitions.map((it) => [it, it.ends.stableOffset]),
+    );
+    return outage !== undefined ||
+      partitions.some((it) => it.nextOffset < (previous.get(it) ?? 0));
   }
 
   /** Prints the largest topics and the space that all need. Returns the exit code. */
@@ -281,7 +302,7 @@ function formatFindings(
   const { groups, accessChanges, problems } = findings;
   const byState = Map.groupBy(
     groups,
-    (group) => describeGroup(group, problems),
+    (group) => describeGroup(group, problems, event),
   );
   const groupLines = [...byState].map(([state, list]) =>
     `Groups that ${state}: ${shorten(list.map(({ name }) => name)).join(", ")}`
@@ -299,6 +320,7 @@ function formatFindings(
 function describeGroup(
   { name, state, hasMembers, isStopped, otherTopics }: CopiedGroup,
   problems: readonly Problem[],
+  event: Conclusion["event"] | "plan",
 ): string {
   if (state === "moved") return "have moved";
   if (hasMembers) {
@@ -309,6 +331,9 @@ function describeGroup(
       it.isBlocking || (it.name === name && it.message === IN_TRANSACTION)
     );
     return hasOtherCause ? "cannot move yet" : "wait for their records";
+  }
+  if (event === "plan") {
+    return "can move only after a real run has stored their offsets";
   }
   if (otherTopics.length > 0) {
     return "can move if their other topics are copied too";

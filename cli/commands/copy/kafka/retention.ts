@@ -8,7 +8,7 @@
 import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
 import type { LogChanges, ProglogClient } from "../../../../net/client/mod.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { listUncommittedGroups } from "./readers.ts";
+import { isImported, listUncommittedGroups } from "./readers.ts";
 import {
   expiresEarly,
   getSafeLagBytes,
@@ -56,21 +56,24 @@ export async function canResumeRetention(
   return plan.records === 0;
 }
 
-/** Reports whether a partition has a late reader. */
+/** Reports whether a partition has a late reader. "copied" omits those that run on the target. */
 export async function hasLateReader(
   { target, targetConfigs }: RetainedTopic,
   partition: PartitionCopy,
+  readers: "all" | "copied" = "all",
 ): Promise<boolean> {
   const lagMsMax = getSafeLagMs(targetConfigs);
   const lagBytesMax = getSafeLagBytes(targetConfigs);
   if (lagMsMax === Infinity && lagBytesMax === Infinity) return false;
   const cursors = target.cursors.list({ log: partition.log.name });
   const isLate = (await Array.fromAsync(cursors)).some((it) =>
-    it.lagRecords > 0 && (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
+    (readers === "all" || isImported(it)) && it.lagRecords > 0 &&
+    (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
   );
   if (isLate) return true;
   const groups = await listUncommittedGroups(target, partition);
-  return groups.some(({ topics }) => {
+  return groups.some(({ topics, memberCount }) => {
+    if (readers === "copied" && memberCount > 0) return false;
     const lag = topics.find(({ topic }) => topic === partition.topic)
       ?.uncommittedLag;
     return lag !== undefined && lag.records > 0 && lag.ageMs >= lagMsMax;

@@ -36,6 +36,7 @@ import { growTarget } from "../topic_target.ts";
 import { findRunningOwner } from "./early_consumers.ts";
 import { formatGap, TopicGaps } from "./gaps.ts";
 import { formatLabels, readLabels } from "./labels.ts";
+import { findOwnRecords, type OwnRecords } from "./own_records.ts";
 import { describeLeader, PartitionCopy } from "./partition_copy.ts";
 import {
   listForeignPositions,
@@ -64,6 +65,7 @@ import {
 import {
   compactsSooner,
   getTombstoneMs,
+  keepsLess,
   listChanges,
   retainsLess,
   type TopicSettings,
@@ -113,7 +115,7 @@ export class TopicCopy {
   #positions: Position[] | undefined;
   /** The readers of all partitions, if they were needed since the last `inspect`. */
   #readerNames: Promise<Set<string>> | undefined;
-  /** Whether each partition without a pause had a late reader before this run copied groups. */
+  /** Whether each partition without a pause had a late copied group before this run copied any. */
   readonly #hadLateReader = new WeakMap<PartitionCopy, boolean>();
   readonly #gaps = new TopicGaps();
   /** The remedy for the partitions that a gap has stopped at the last `inspect`, if any. */
@@ -144,16 +146,14 @@ export class TopicCopy {
     return listChanges(this.targetConfigs, this.settings.configs);
   }
 
-  /** The changes that would give a new copy the settings of the target. */
-  get ownSettings(): string[] {
-    return listChanges(this.settings.configs, this.targetConfigs);
+  /** The records that producers have written to the target. */
+  get ownRecords(): OwnRecords {
+    return findOwnRecords(this.#logs, this.error ? [] : this.partitions);
   }
 
   /** Whether the settings of the target remove records sooner than those of the source. */
   get keepsLess(): boolean {
-    const { targetConfigs, settings: { configs } } = this;
-    return retainsLess(targetConfigs, configs) ||
-      compactsSooner(targetConfigs, configs);
+    return keepsLess(this.targetConfigs, this.settings.configs);
   }
 
   /** Whether retention runs on the target, and deletes records sooner than on the source. */
@@ -273,7 +273,8 @@ export class TopicCopy {
       if (
         sourceId === "" || pause !== "" || this.#hadLateReader.has(partition)
       ) continue;
-      this.#hadLateReader.set(partition, await hasLateReader(this, partition));
+      const isLate = await hasLateReader(this, partition, "copied");
+      this.#hadLateReader.set(partition, isLate);
     }
   }
 
@@ -382,8 +383,12 @@ export class TopicCopy {
         if (sourceId === "" || pause !== "") return;
         if (!await hasLateReader(this, partition)) return;
         // The operator may have ended the pause despite an earlier one, so the copy only warns.
-        if (this.#hadLateReader.get(partition) !== false) isUnprotected = true;
-        else await this.#label(partition, pauses.CONFIRMED, { offset });
+        const isAdded = this.#hadLateReader.get(partition) === false &&
+          await hasLateReader(this, partition, "copied");
+        if (isAdded) {
+          await this.#label(partition, pauses.CONFIRMED, { offset });
+          this.#hadLateReader.set(partition, true);
+        } else isUnprotected = true;
       },
     );
     this.hasUnprotectedReader = isUnprotected;
@@ -412,6 +417,10 @@ export class TopicCopy {
       const late = this.includes("deletions")
         ? await listLateGroups(this.target, partition, before)
         : [];
+      // After a kill, only the label can vouch for the end of an empty log.
+      if (before === partition.nextOffset) {
+        await this.#label(partition, partition.labels.pause, {});
+      }
       await this.target.trim({ log, before, expectLogId });
       this.#deletions.offsetCount += before - lowestOffset;
       for (const name of late) this.#deletions.lateGroups.add(name);

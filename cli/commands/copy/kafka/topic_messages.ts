@@ -2,6 +2,7 @@
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { DEFAULT_LOG } from "../../../../core/names.ts";
 import { formatNames } from "../../../text/names.ts";
+import { formatAdding, formatSaving, type OwnRecords } from "./own_records.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
   formatMissedDeletions,
@@ -13,7 +14,12 @@ import {
   type SourcePositions,
 } from "./positions.ts";
 import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
-import { getTombstoneMs, hasSizeLimit } from "./topic_settings.ts";
+import {
+  getTombstoneMs,
+  hasSizeLimit,
+  splitChanges,
+  type TopicSettings,
+} from "./topic_settings.ts";
 
 /** The problem of a topic that has moved, and still grows on the source. */
 export const BOTH_WRITTEN =
@@ -25,10 +31,11 @@ export const COMPACTS_SOONER =
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 const START_AGAIN = ". To start again, take these steps in order";
+const SAVE_TOPIC =
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed. If only the target has some records, back them up in a new topic with `proglog copy --topic TOPIC --to BACKUP` once no transaction is open";
+/** With consent to deletions, retention could overtake a group before its reset. */
 const DELETE_TOPIC =
-  ". Stop its producers on the target, and keep them stopped until producers can switch. If only the target has some records, save them with `proglog copy --topic TOPIC --to OTHER` once no transaction is open. An application that has written to the target does not write again, so after the verdict, add its saved records to each partition of the new copy, with `proglog copy --from OTHER/1 --to TOPIC/1 --offset FIRST` for partition 1. Run `proglog topics delete TOPIC` on the target";
-const OMIT_COPIED =
-  ". Do not add saved records that came from the source, such as the one that differs, because that would restore a deleted key";
+  ". Run `proglog topics delete TOPIC` on the target, and copy again without `--include deletions`";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The steps that give a Streams application the state, output and offsets of the source. */
@@ -72,10 +79,11 @@ export interface Applications extends SourcePositions {
 
 /** The state of a topic from which the remedy for its conflict follows. */
 export interface ConflictingTopic
-  extends Pick<NoticedTopic, "phase" | "partitions"> {
+  extends Pick<NoticedTopic, "phase" | "partitions" | "targetConfigs"> {
   readonly name: string;
   readonly grownToCount: number | undefined;
-  readonly ownSettings: readonly string[];
+  readonly settings: TopicSettings;
+  readonly ownRecords: OwnRecords;
 }
 
 /** The totals of the deletions that one run has made in a topic. */
@@ -176,10 +184,21 @@ export function formatConflictRemedy(
       isGroup && hasState(name) ? "applications" : "others",
   );
   const hasOnePartition = (grownToCount ?? partitions.length) === 1;
-  const remedy = START_AGAIN + formatPreparation(others) + DELETE_TOPIC +
-    formatOwnChanges(conflicting) +
-    formatRestoration(others, { hasOnePartition }) +
-    formatMissedDeletions(others);
+  const { ownRecords, settings } = conflicting;
+  const isCompacted = getTombstoneMs(settings) < Infinity;
+  const ownChanges = formatOwnChanges(conflicting);
+  const remedy = [
+    START_AGAIN,
+    formatPreparation(others),
+    SAVE_TOPIC,
+    formatSaving(ownRecords),
+    DELETE_TOPIC,
+    ownChanges.first,
+    formatRestoration(others, { hasOnePartition }),
+    formatAdding(ownRecords, { isCompacted }),
+    formatMissedDeletions(others),
+    ownChanges.last,
+  ].join("");
   if (STREAMS_TOPIC.test(topic)) return RESTART_STREAMS + remedy;
   const names = [...new Set(applications.map(({ name }) => name))];
   const restart = names.length === 0
@@ -191,30 +210,33 @@ export function formatConflictRemedy(
     restart;
 }
 
-/** Returns the steps that give a new copy what was changed on the target, and no deleted key. */
+/**
+ * Returns the steps that give a new copy what was changed on the target. The `last` one
+ * removes records, so it must follow the readers.
+ */
 function formatOwnChanges(
-  { phase, partitions, grownToCount, ownSettings }: ConflictingTopic,
-): string {
-  const steps: string[] = [];
-  if (grownToCount !== undefined) {
-    steps.push(
-      `run \`proglog topics grow TOPIC --partitions ${grownToCount}\``,
-    );
-  }
-  if (phase !== "mirroring" && ownSettings.length > 0) {
-    steps.push(
-      `to keep the target's settings, use \`proglog topics set TOPIC\` to change ${
-        ownSettings.join(", ")
-      }`,
-    );
-  }
-  const changes = steps.length === 0
+  { phase, grownToCount, settings, targetConfigs }: ConflictingTopic,
+): Record<"first" | "last", string> {
+  const { harmless, removing } = splitChanges(
+    settings.configs,
+    phase === "mirroring" ? settings.configs : targetConfigs,
+  );
+  const formatStep = (start: string, changes: readonly string[]): string =>
+    changes.length === 0
+      ? ""
+      : `. ${start} use \`proglog topics set TOPIC\` to change ${
+        changes.join(", ")
+      }`;
+  const grow = grownToCount === undefined
     ? ""
-    : `. After the new copy, but before you reset a group or add saved records, ${
-      steps.join(", and ")
-    }`;
-  const lacksTombstone = partitions.some((it) => it.lacksTombstone);
-  return changes + (lacksTombstone ? OMIT_COPIED : "");
+    : `. Run \`proglog topics grow TOPIC --partitions ${grownToCount}\``;
+  return {
+    first: grow + formatStep("To keep the target's settings,", harmless),
+    last: formatStep(
+      "The target's settings remove records sooner than the source's, so wait until all readers have caught up before you",
+      removing,
+    ),
+  };
 }
 
 /** Returns the ways in which the target no longer follows the source. */

@@ -130,6 +130,30 @@ export function compactsSooner(
     getTombstoneMs({ configs }) < getTombstoneMs({ configs: other });
 }
 
+/** Reports whether retention or compaction removes records earlier in one topic than in another. */
+export function keepsLess(
+  configs: Record<string, string>,
+  other: Record<string, string>,
+): boolean {
+  return retainsLess(configs, other) || compactsSooner(configs, other);
+}
+
+/** Like `listChanges`, but separates the changes that remove records earlier. */
+export function splitChanges(
+  from: Readonly<Record<string, string>>,
+  to: Readonly<Record<string, string>>,
+): Record<"harmless" | "removing", string[]> {
+  const between = { ...from };
+  for (const key of Object.keys({ ...from, ...to })) {
+    const changed = { ...from, [key]: to[key]! };
+    if (!keepsLess(changed, from)) between[key] = to[key]!;
+  }
+  return {
+    harmless: listChanges(from, between),
+    removing: listChanges(between, to),
+  };
+}
+
 function select(description: Description): TopicSettings {
   const { resourceName: name, errorCode, configs: items } = description;
   const { configs, problems }: TopicSettings = { configs: {}, problems: [] };

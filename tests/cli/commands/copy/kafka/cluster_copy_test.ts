@@ -138,7 +138,7 @@ Deno.test("ClusterCopy", async (t) => {
         partition.batches.push(...batches(5, 9));
         partition.startOffset = 7;
       },
-      message: /from offset 5 that another writer or a killed copy has added/,
+      message: /another writer or a killed copy has added .* from offset 5 on/,
       ends: "0-6",
     },
     "a truncated source": {
@@ -196,6 +196,32 @@ Deno.test("ClusterCopy", async (t) => {
       assert.equal(await ends("gap-read"), "0-9");
     },
   );
+
+  await t.step("does not claim to have caught up while it lags", async () => {
+    const [partition] = source.add("lagging", batches(0, 3));
+    let isFull = false;
+    const copy = await start("lagging", {
+      importBatches: (request) =>
+        isFull
+          ? Promise.reject(new ProglogError("disk_full", "No space"))
+          : client.importBatches(request),
+    });
+    const lines = [];
+    const reporter = new Reporter(copy, (_, [line]) => lines.push(line));
+    for (const hasSpace of [true, false, false, true]) {
+      isFull = !hasSpace;
+      if (isFull && partition.batches.length === 3) {
+        partition.batches.push(...batches(3, 9));
+      }
+      await advance(copy);
+      await reporter.announce();
+    }
+    assert.deepEqual(lines.map((line) => line.split(".")[0]), [
+      "Caught up",
+      "The copy has fallen behind the source",
+      "Caught up",
+    ]);
+  });
 
   await t.step("announces the verdict again for a new topic", async () => {
     const copy = await start("later-*");
@@ -304,7 +330,7 @@ Deno.test("ClusterCopy", async (t) => {
       partition.startOffset = 6;
       assert.match(
         await run("again"),
-        /unread by late.*reset late .* --to 6`$/,
+        /unread by late.*reset late .* --to 6`\. An application/,
       );
     },
   );
@@ -554,7 +580,10 @@ Deno.test("ClusterCopy", async (t) => {
     for (const [from, end] of [[20, 50], [50, 120], [120, 121]]) {
       append(from, end);
       for (const result of [await run("cut"), await advance(copy)]) {
-        assert.match(result, /first difference is at offset 20\. .* --to 20`$/);
+        assert.match(
+          result,
+          /first difference is at offset 20\. .* --to 20`$/,
+        );
       }
     }
     // The source loses more, and the running copy sees only a new leader or a lower end.
@@ -562,7 +591,10 @@ Deno.test("ClusterCopy", async (t) => {
       partition.batches = batches(0, from);
       partition.leaderId = leaderId;
       append(from, end);
-      assert.match(await advance(copy), new RegExp(`--to ${from}\`$`));
+      assert.match(
+        await advance(copy),
+        new RegExp(`--to ${from}\`$`),
+      );
     }
   });
 

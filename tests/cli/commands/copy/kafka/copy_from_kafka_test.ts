@@ -82,6 +82,9 @@ Deno.test("copy from Kafka", async (t) => {
     assert.deepEqual(await target.values("orders"), ["a", "b", "c"]);
     const { labels } = await target.client.logs.describe("orders");
     assert.deepEqual(Object.keys(labels), ["copy.kafka"]);
+    // A dry run stores no offset, so it lets no group move.
+    const plan = await copy("/orders", "--dry-run");
+    assert.match(plan.out, /^Groups that can move only after a real run/m);
   });
 
   await t.step(

@@ -53,7 +53,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await write("many");
       assert.match(
         await run("many"),
-        /not beyond 5 in partition 0; 7 in partition 1\. In any other partition .* `earliest`$/,
+        /not beyond 5 in partition 0; 7 in partition 1\. In any other partition .* `earliest`\. An application/,
       );
     },
   );
@@ -623,7 +623,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       partition.batches.splice(3, 1);
       assert.match(
         await run("missed"),
-        /would restore a deleted key.*build it again from the earliest offset: unaware$/,
+        /^(?!.*--to OTHER).*build it again from the earliest offset: unaware$/s,
       );
     },
   );

@@ -13,7 +13,8 @@ Deno.test("the remedies of a copy", async (t) => {
     kafkaAddress: KAFKA_LOOPBACK,
   });
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
-  const { client, source, run, write } = createFixture(cluster);
+  const { client, source, start, advance, run, ends, pauseOf, write } =
+    createFixture(cluster);
 
   await t.step(
     "stops the target's producers before it saves a topic",
@@ -24,7 +25,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await write("busy");
       assert.match(
         await run("busy"),
-        /in order\. Stop its producers on the target.* save them .* topics delete/,
+        /in order\. Stop its producers on the target.* back them up .* topics delete/,
       );
     },
   );
@@ -155,6 +156,119 @@ Deno.test("the remedies of a copy", async (t) => {
       );
       source.topics.get("enlarged").id = "recreated";
       assert.match(await run("enlarged"), steps);
+    },
+  );
+
+  await t.step(
+    "restores a shorter retention only after the readers have caught up",
+    async () => {
+      const [partition] = source.add("brief", batches(0, 3));
+      await run("brief", "release");
+      await client.groups.reset("slow", { topics: ["brief"], offset: 3 });
+      await client.topics.set("brief", {
+        configs: { "retention.ms": "86400000", "max.message.bytes": "9000" },
+      });
+      partition.batches.push(...batches(3, 4));
+      await write("brief");
+      const steps = [
+        "in a new topic",
+        "topics delete TOPIC",
+        "copy again",
+        "change max.message.bytes from the default to 9000\\.",
+        "groups reset slow",
+        "copy --topic OTHER --to TOPIC",
+        "caught up.* change retention.ms",
+      ];
+      assert.match(await run("brief"), new RegExp(steps.join(".*")));
+    },
+  );
+
+  await t.step("carries exactly the target's own records over", async () => {
+    const partitions = source.add(
+      "carried",
+      ...[1, 2, 3].map(() => batches(0, 10)),
+    );
+    await run("carried", "release");
+    await client.trim({ log: "carried", before: 5 });
+    await client.produce(["a", "b", "c"], { log: "carried" });
+    await client.produce(["d"], { log: "carried/2" });
+    partitions[0].batches.push(...batches(10, 12, "late"));
+    const [, steps] = (await run("carried")).split("in order");
+    for (const [, command] of steps.matchAll(/`proglog ([^`]*)`/g)) {
+      const text = command.replaceAll("TOPIC", "carried");
+      const isDeletion = text.startsWith("topics delete");
+      const args = [...text.split(" "), ...isDeletion ? ["--yes"] : []];
+      const { code, err } = await cluster.run(args);
+      assert.equal(code, 0, err);
+      if (isDeletion) await run("carried", "release");
+    }
+    const tail = async (log) => (await cluster.values(log)).slice(10).join();
+    assert.deepEqual(
+      [await tail("carried"), await tail("carried/1"), await tail("carried/2")],
+      ["late,late,a,b,c", "", "d"],
+    );
+  });
+
+  await t.step("finds the own records after a killed copy", async () => {
+    const [partition] = source.add("cutoff", batches(0, 10));
+    source.configs.set("cutoff", { "cleanup.policy": "compact" });
+    const killed = await start("cutoff");
+    await killed.refresh("do");
+    await killed.transfer(() => true);
+    await client.produce([{ key: "own", value: "a" }], { log: "cutoff" });
+    partition.batches.push(...batches(10, 12));
+    assert.match(
+      await run("cutoff"),
+      /--to OTHER --offset 10`.*become the latest values/,
+    );
+  });
+
+  await t.step(
+    "reports late records whose offsets both clusters have deleted",
+    async () => {
+      const [partition] = source.add("vanished", batches(0, 10));
+      await run("vanished", "release");
+      await client.produce([..."abcdefghij"], { log: "vanished" });
+      partition.batches.push(...batches(10, 13));
+      partition.startOffset = 13;
+      await client.trim({ log: "vanished", before: 15 });
+      assert.match(
+        await run("vanished"),
+        /^blocked\n.*from offset 10 .* the source has deleted its own/,
+      );
+    },
+  );
+
+  await t.step(
+    "resumes a killed copy that has deleted all of the target's records",
+    async () => {
+      const [partition] = source.add("emptied", batches(0, 10));
+      const killed = await start("emptied");
+      await killed.refresh("do");
+      await killed.transfer(() => true);
+      partition.batches.push(...batches(10, 20));
+      partition.startOffset = 10;
+      await killed.refresh("do");
+      await killed.copyExtras();
+      assert.equal(await ends("emptied"), "10-10");
+      assert.match(await run("emptied"), /^can_switch/);
+    },
+  );
+
+  await t.step(
+    "keeps a release while a consumer on the target lags",
+    async () => {
+      source.add("lively", batches(0, 3));
+      source.configs.set("lively", { "retention.ms": "3600000" });
+      await run("lively", "release");
+      await write("lively");
+      await client.groups.reset("live", { topics: ["lively"], offset: 4 });
+      await cluster.run(["topics", "release", "lively"]);
+      const copy = await start("lively");
+      await advance(copy);
+      await write("lively");
+      await advance(copy);
+      assert.equal(await pauseOf("lively"), undefined);
     },
   );
 });

@@ -1,0 +1,67 @@
+/**
+ * Finds the records that producers have written to the target, and tells how to carry them
+ * into a new copy. A saved topic has other offsets, so they are selected before it is saved.
+ */
+import { partitionLogName } from "../../../../core/cluster/topics/topic_rules.ts";
+import type { LogInfo } from "../../../../net/client/mod.ts";
+import { readLabels } from "./labels.ts";
+import type { PartitionCopy } from "./partition_copy.ts";
+
+/** The records of a topic that no run is known to have copied. */
+export interface OwnRecords {
+  /** The number of partitions of the target. */
+  readonly partitionCount: number;
+  /** The position of the first such record, for each partition that has some. */
+  readonly starts: ReadonlyMap<number, number | "earliest">;
+}
+
+/** Maximum number of commands that a remedy lists. */
+const COMMANDS_MAX = 4;
+const ADD_SAVED =
+  ". An application that has written to the target does not write again, so after the verdict, add its records with `proglog copy --topic OTHER --to TOPIC`";
+const REPLACES_VALUES =
+  ". They become the latest values of their keys, even if the source has newer ones";
+
+/** Returns the own records of a topic's logs. A log without a partition has only its label. */
+export function findOwnRecords(
+  logs: readonly LogInfo[],
+  partitions: readonly PartitionCopy[],
+): OwnRecords {
+  const starts = new Map<number, number | "earliest">();
+  for (const [index, log] of logs.entries()) {
+    const offset = partitions[index]?.ownOffset ?? readLabels(log).offset;
+    if (Math.max(offset, log.lowestOffset) >= log.nextOffset) continue;
+    starts.set(index, offset <= log.lowestOffset ? "earliest" : offset);
+  }
+  return { partitionCount: logs.length, starts };
+}
+
+/** Returns the steps that save the own records in a topic OTHER. */
+export function formatSaving({ partitionCount, starts }: OwnRecords): string {
+  if (starts.size === 0) return "";
+  const entries = [...starts];
+  const commands = entries.slice(0, COMMANDS_MAX).map(([partition, start]) => {
+    const [from, to] = ["TOPIC", "OTHER"].map((name) =>
+      partitionLogName(name, partition)
+    );
+    return `\`proglog copy --from ${from} --to ${to} --offset ${start}\``;
+  });
+  const others = entries.slice(COMMANDS_MAX).map(([partition, start]) =>
+    `${start} in partition ${partition}`
+  );
+  const rest = others.length === 0
+    ? ""
+    : `, and do the same from offset ${others.join(", ")}`;
+  return `. To set aside those that were written to the target, run \`proglog topics create OTHER --partitions ${partitionCount}\` and ${
+    commands.join(" and ")
+  }${rest}`;
+}
+
+/** Returns the step that adds the saved records to a new copy. */
+export function formatAdding(
+  { starts }: OwnRecords,
+  { isCompacted }: { readonly isCompacted: boolean },
+): string {
+  if (starts.size === 0) return "";
+  return ADD_SAVED + (isCompacted ? REPLACES_VALUES : "");
+}

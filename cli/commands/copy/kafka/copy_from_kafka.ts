@@ -104,6 +104,10 @@ class CopyRun {
   readonly #stop = new AbortController();
   readonly #copy: ClusterCopy;
   readonly #reporter: Reporter;
+  /** Whether the last refresh has succeeded, so that an outage concerns only some partitions. */
+  #isRefreshed = false;
+  /** Whether an outage has used up the time limit, so that no later step waits again. */
+  #hasTimedOut = false;
 
   constructor(copy: ClusterCopy, reporter: Reporter) {
     this.#copy = copy;
@@ -148,7 +152,9 @@ class CopyRun {
         throw cannotVerify(error.cause as ProglogError);
       }
       // The verdict names the partitions that are unavailable.
-      if (copy.options.follow || !isOutage(error)) throw error;
+      const isPartial = isOutage(error) && this.#isRefreshed;
+      if (copy.options.follow || !isPartial) throw error;
+      this.#hasTimedOut = true;
     }
   }
 
@@ -181,9 +187,8 @@ class CopyRun {
   /** Retries a step that Ctrl-C does not end, so its wait has a limit. */
   retryToEnd<T>(step: () => Promise<T>): Promise<T> {
     const { clusters: { signal }, options: { outageMsMax } } = this.#copy;
-    const reconnectTimeoutMs = outageMsMax < Infinity
-      ? outageMsMax
-      : OUTAGE_MS_MAX;
+    const limitMs = outageMsMax < Infinity ? outageMsMax : OUTAGE_MS_MAX;
+    const reconnectTimeoutMs = this.#hasTimedOut ? 0 : limitMs;
     const { onWait } = this;
     return retryDuringOutage(step, { signal, onWait, reconnectTimeoutMs });
   }
@@ -234,7 +239,9 @@ class CopyRun {
   /** Refreshes the state, and copies records until the next refresh is due. */
   async #advance(): Promise<void> {
     const [copy, reporter] = [this.#copy, this.#reporter];
+    this.#isRefreshed = false;
     await copy.refresh("do");
+    this.#isRefreshed = true;
     if (copy.options.follow) await reporter.announce();
     const dueMs = performance.now() + REFRESH_MS;
     const bytes = copy.copiedBytes;

@@ -30,6 +30,8 @@ interface Task extends TopicPartition, Pick<CopiedTopic, "isCompacted"> {
 const CONCURRENCY = 4;
 /** The delays before consecutive attempts that complete no partition. */
 const DELAYS_MS = [0, 0, 500, 1000, 2000, 4000, 8000];
+/** The time without progress after which no attempt starts. Each may wait for a timeout. */
+const STALL_MS_MAX = 10_000;
 
 /**
  * Compares each partition up to its `nextOffsets`. With `previous`, it reads only the
@@ -72,12 +74,13 @@ export async function verifyCopy(
     row.nextOffset < end && row.error?.code !== "conflict"
   );
   let doneCount = tasks.length - pending.length;
+  let deadlineMs = Infinity;
   const onEqual = (): void => {
     doneCount++;
     onProgress?.(doneCount, tasks.length);
   };
   for (let attempt = 0; attempt < DELAYS_MS.length; attempt++) {
-    if (pending.length === 0) break;
+    if (pending.length === 0 || performance.now() > deadlineMs) break;
     await sleep(createScheduler(), DELAYS_MS[attempt]!, clusters.signal);
     const doneBefore = doneCount;
     await compareAll(clusters, pending, onEqual).catch((error) => {
@@ -88,6 +91,7 @@ export async function verifyCopy(
       isOutage(row.error) || row.error?.code === "offset_out_of_range"
     );
     if (doneCount > doneBefore) attempt = 0;
+    if (attempt === 0) deadlineMs = performance.now() + STALL_MS_MAX;
   }
   return tasks.map(({ row }) => row);
 }

@@ -58,6 +58,8 @@ export async function checkSeeds(create, otherCounts = {}): Promise<void> {
     0,
     `${failures.length} seeds failed:\n${failures.slice(0, 5).join("\n\n")}`,
   );
-  assert.ok(counts.verdicts > 0, JSON.stringify(counts));
+  // A few seeds may miss a rare case, but many miss it only if the test cannot reach it.
+  const expected = SEED_COUNT < 200 ? [counts.verdicts] : Object.values(counts);
+  assert.ok(expected.every((count) => count > 0), JSON.stringify(counts));
   console.log(counts);
 }

@@ -196,7 +196,7 @@ class Migration {
     await this.copy();
     const [{ name, message } = { message: "" }] = this.problems;
     this.trace.push(`  remedy: ${message}`);
-    if (message.includes("`--include deletions`")) {
+    if (message.includes("with `--include deletions`")) {
       return await this.copy({ include: ["deletions"] });
     }
     if (message.includes("before its offsets were copied")) {

@@ -38,9 +38,13 @@ const DELETE_TOPIC =
   ". Run `proglog topics delete TOPIC` on the target, and copy again without `--include deletions`";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
+const DELETE_STATE =
+  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there";
+const PROTECT_OUTPUTS =
+  ". Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
-  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source. Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
+  `${DELETE_STATE}. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source${PROTECT_OUTPUTS}`;
 /** The remedy for a Streams application whose state cannot be built again. */
 export const KEEP_STREAMS =
   "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
@@ -52,7 +56,7 @@ export const STREAMS_DIVERGED =
   `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 /** The problem of a Streams application that has started before all of its input was copied. */
 export const STREAMS_EARLY =
-  `It is a Kafka Streams application that has started on the target, but has processed more input on the source, so it would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
+  `It is a Kafka Streams application that is in use on the target, where an input lacks records that it has processed on the source, as after an early start or the deletion of that input. It would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
 /** The notice of a moved topic. After a killed copy, a truncated source looks the same. */
 const HAS_MOVED = "It has moved: the target has newer records than the source";
 const STAYS_PAUSED =
@@ -146,7 +150,7 @@ export function formatNewerState(
 ): string | undefined {
   if (topics.length === 0) return undefined;
   const names = formatNames(topics, topics.length);
-  return `It is a Kafka Streams application that has written state to ${names} on the target, but its offsets there are those of the source, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
+  return `It is a Kafka Streams application that has written state to ${names} on the target, but has no offsets of its own for an input, as after the deletion of its group or of that input, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
 }
 
 /** Returns the problem of an application whose state in some topics is older than its offsets. */
@@ -187,27 +191,30 @@ export function formatConflictRemedy(
   const { ownRecords, settings } = conflicting;
   const isCompacted = getTombstoneMs(settings) < Infinity;
   const ownChanges = formatOwnChanges(conflicting);
+  const isStreamsTopic = STREAMS_TOPIC.test(topic);
+  // The remedy for a topic of Streams starts with the steps for its application.
+  const names = isStreamsTopic ? [] : applications.map(({ name }) => name);
   const remedy = [
     START_AGAIN,
     formatPreparation(others),
     SAVE_TOPIC,
     formatSaving(ownRecords),
-    DELETE_TOPIC,
+    formatDeletion([...new Set(names)]),
     ownChanges.first,
     formatRestoration(others, { hasOnePartition }),
     formatAdding(ownRecords, { isCompacted }),
     formatMissedDeletions(others),
     ownChanges.last,
   ].join("");
-  if (STREAMS_TOPIC.test(topic)) return RESTART_STREAMS + remedy;
-  const names = [...new Set(applications.map(({ name }) => name))];
-  const restart = names.length === 0
-    ? ""
-    : `. The state of the Streams application ${
-      formatNames(names, names.length)
-    } depends on these records, so ${RESET_STREAMS}`;
-  return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy +
-    restart;
+  if (isStreamsTopic) return RESTART_STREAMS + remedy;
+  return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy;
+}
+
+/** Returns the steps that replace a topic. It gets no records while `applications` have state. */
+function formatDeletion(applications: readonly string[]): string {
+  if (applications.length === 0) return DELETE_TOPIC;
+  const names = formatNames(applications, applications.length);
+  return `. The state of the Streams application ${names} depends on these records, so ${DELETE_STATE}${PROTECT_OUTPUTS}${DELETE_TOPIC}, together with the application's other topics, so that its state, output and offsets all come from the source`;
 }
 
 /**

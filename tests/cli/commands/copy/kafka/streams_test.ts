@@ -62,7 +62,10 @@ Deno.test("a copy of Streams applications", async (t) => {
       await write("both-input");
       await write("both-s-changelog");
       const result = await run("both-*");
-      assert.match(result, /both-input: .*application both depends on these/);
+      assert.match(
+        result,
+        /both-input: .*application both depends on these.*topics delete TOPIC`.*with the application's other topics/,
+      );
       assert.doesNotMatch(result, /reset both /);
       source.groups.delete("both");
     },

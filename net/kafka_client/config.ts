@@ -140,7 +140,11 @@ function get(properties: Properties, ...keys: string[]): string | undefined {
 }
 
 function read(path: string, name: string): Uint8Array {
-  return readBytes(path, { noun: `${name} file`, kind: "config" }, BYTES_MAX);
+  return readBytes(
+    path,
+    { noun: `${name} file`, kind: "kafka_source" },
+    BYTES_MAX,
+  );
 }
 
 function fail(reason: string): never {

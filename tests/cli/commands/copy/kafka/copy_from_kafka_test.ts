@@ -49,6 +49,11 @@ Deno.test("copy from Kafka", async (t) => {
       assert.match(err, message);
       assert.equal(code, 2, err);
     }
+    const missing = await copy("", "--kafka-config", "missing");
+    assert.match(
+      missing.err,
+      /properties file missing: it does not exist\.\n$/,
+    );
     assert.match((await copy("/order")).err, /shows no topic "order"/);
     const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     const closed = `kafka://127.0.0.1:${listener.addr.port}`;

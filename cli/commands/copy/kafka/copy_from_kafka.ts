@@ -98,7 +98,8 @@ export async function runCopy(
 
 /** The steps of one run, and their retries. */
 class CopyRun {
-  readonly onWait: OutageReporter = createOutageReporter();
+  /** Reports each cause of an outage once a minute. A round without one replaces it. */
+  onWait: OutageReporter = createOutageReporter();
   /** Aborted by Ctrl-C, or when the command ends. */
   readonly stopped: AbortSignal;
   readonly #stop = new AbortController();
@@ -251,7 +252,9 @@ class CopyRun {
     });
     const { outage } = copy;
     if (outage === undefined) {
-      return copy.groups.outages.forEach((error) => this.onWait(error));
+      const { outages } = copy.groups;
+      if (outages.length === 0) this.onWait = createOutageReporter();
+      return outages.forEach((error) => this.onWait(error));
     }
     if (this.stopped.aborted || copy.copiedBytes === bytes) throw outage;
     this.onWait(outage);

@@ -22,6 +22,7 @@ import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
 import { type CopiedAccess, copyAccess } from "./access.ts";
 import { QUIET_MS, SourceActivity } from "./activity.ts";
+import { describeStale } from "./group_messages.ts";
 import {
   type CopiedGroups,
   copyGroups,
@@ -68,8 +69,6 @@ const RESUME_RETENTION =
 const DELETE_COPY = ", and `proglog topics delete TOPIC` deletes it";
 const COPY_NO_MORE =
   ". No topic is left to copy, so this run can give no verdict";
-const STALE_GROUP =
-  "The target has copied offsets of it that the source no longer shows, and its consumers would continue at those. If that is not intended, change them with `proglog groups reset` on the target";
 
 /** The copy of the topics of a cluster whose names match a pattern. */
 export class ClusterCopy {
@@ -226,18 +225,21 @@ export class ClusterCopy {
   async findStaleGroups(): Promise<void> {
     const { sourceOffsets, outages } = this.groups;
     if (outages.length > 0) return;
-    const names = new Set<string>();
+    const stale = new Map<string, string[]>();
     await this.forEachTopic(async ({ target, partitions }) => {
       for (const partition of partitions) {
         if (partition.state === "unchecked") continue;
         for (const name of await listImportedGroups(target, partition)) {
-          if (!sourceOffsets.get(name)?.has(toKey(partition))) names.add(name);
+          const key = toKey(partition);
+          if (sourceOffsets.get(name)?.has(key)) continue;
+          stale.getOrInsert(name, []).push(key);
         }
       }
     });
-    this.#staleGroups = [...names].sort().map((name) => (
-      { kind: "group", name, message: STALE_GROUP, isBlocking: false }
-    ));
+    this.#staleGroups = [...stale.keys()].sort().map((name) => {
+      const message = describeStale(stale.get(name)!.sort());
+      return { kind: "group", name, message, isBlocking: false };
+    });
   }
 
   /** Opens the target topics, and checks their partitions. No transfer may be running. */

@@ -67,6 +67,12 @@ export function describeUnplaced(
   return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
 }
 
+/** Returns the notice of a group whose offsets in some partitions only the target has. */
+export function describeStale(partitions: readonly string[]): string {
+  const names = formatNames(partitions, partitions.length);
+  return `The target has copied offsets of it that the source no longer shows, in ${names}, and its consumers would continue at those. If that is not intended, change them with \`proglog groups reset\` on the target`;
+}
+
 /** Returns a notice if a group that has not moved is beyond the end of a partition. */
 export function describeExceeded(
   { planned }: PlannedGroup,

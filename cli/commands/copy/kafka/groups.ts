@@ -337,14 +337,19 @@ async function holdSkippedTopics(
 
 /** Reports what the consumers of a group would meet at their first start on the target. */
 async function checkUnmoved(
-  { otherTopics, result }: Pass,
+  { clusters, otherTopics, result }: Pass,
   group: PlannedGroup,
 ): Promise<void> {
-  const { name } = group;
-  addProblem(result, {
-    name,
-    message: describeUnplaced(group.unplaced.map(toKey)),
-  });
+  const { name, planned, unplaced } = group;
+  const positions = unplaced.length === 0
+    ? []
+    : await readPositions(clusters.target, name).catch(ignoreDenial) ?? [];
+  // An offset that only the target still has takes the place of auto.offset.reset.
+  const onSource = new Set(planned.map(toKey));
+  const keys = unplaced.filter((it) =>
+    onSource.has(toKey(it)) || findOffset(positions, it) === undefined
+  ).map(toKey);
+  addProblem(result, { name, message: describeUnplaced(keys) });
   addProblem(result, { name, message: describeExceeded(group) });
   const message = await otherTopics.checkObsoleteState(name);
   addProblem(result, { name, message, isBlocking: true });

@@ -13,10 +13,14 @@ export interface OwnRecords {
   readonly partitionCount: number;
   /** The position of the first such record, for each partition that has some. */
   readonly starts: ReadonlyMap<number, number | "earliest">;
+  /** Whether a killed copy may have added the first of them. */
+  readonly mayBeCopied: boolean;
 }
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 4;
+const MAY_BE_COPIED =
+  ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 const ADD_SAVED =
   ". An application that has written to the target does not write again, so after the verdict, add its records with `proglog copy --topic OTHER --to TOPIC`";
 const REPLACES_VALUES =
@@ -28,16 +32,25 @@ export function findOwnRecords(
   partitions: readonly PartitionCopy[],
 ): OwnRecords {
   const starts = new Map<number, number | "earliest">();
+  let mayBeCopied = false;
   for (const [index, log] of logs.entries()) {
-    const offset = partitions[index]?.ownOffset ?? readLabels(log).offset;
+    const labels = readLabels(log);
+    const partition = partitions[index]?.log.id === log.id
+      ? partitions[index]
+      : undefined;
+    const offset = Math.max(partition?.ownOffset ?? 0, labels.offset);
     if (Math.max(offset, log.lowestOffset) >= log.nextOffset) continue;
     starts.set(index, offset <= log.lowestOffset ? "earliest" : offset);
+    mayBeCopied ||= labels.sourceId !== "" && !labels.isClosed &&
+      offset === labels.offset && partition?.state !== "moved";
   }
-  return { partitionCount: logs.length, starts };
+  return { partitionCount: logs.length, starts, mayBeCopied };
 }
 
 /** Returns the steps that save the own records in a topic OTHER. */
-export function formatSaving({ partitionCount, starts }: OwnRecords): string {
+export function formatSaving(
+  { partitionCount, starts, mayBeCopied }: OwnRecords,
+): string {
   if (starts.size === 0) return "";
   const entries = [...starts];
   const commands = entries.slice(0, COMMANDS_MAX).map(([partition, start]) => {
@@ -54,7 +67,7 @@ export function formatSaving({ partitionCount, starts }: OwnRecords): string {
     : `, and do the same from offset ${others.join(", ")}`;
   return `. To set aside those that were written to the target, run \`proglog topics create OTHER --partitions ${partitionCount}\` and ${
     commands.join(" and ")
-  }${rest}`;
+  }${rest}${mayBeCopied ? MAY_BE_COPIED : ""}`;
 }
 
 /** Returns the step that adds the saved records to a new copy. */

@@ -130,8 +130,7 @@ export class PartitionCopy {
 
   /** The offset before which no other writer has added a record to the target. */
   get ownOffset(): number {
-    const { error, labels, deleted } = this;
-    const nextOffset = Math.max(this.nextOffset, labels.offset);
+    const { error, labels, nextOffset, deleted } = this;
     const isLocated = getDifference(error) !== undefined &&
       this.searchEnd === undefined;
     if (labels.isClosed || !isLocated) return nextOffset;

@@ -56,7 +56,9 @@ export async function listPositions(
   const readers = await listRestorableReaders(target, partition);
   return readers.map((reader) => {
     const resetTo = Math.max(startOffset, Math.min(reader.offset, commonEnd));
-    const skipsRecords = resetTo > reader.offset;
+    const unreadOffset = Math.max(reader.offset, log.lowestOffset);
+    const skipsRecords = unreadOffset <
+      Math.min(isTruncated ? nextOffset : startOffset, log.nextOffset);
     const isCopied = reader.isIdle && reader.offset >= idleEnd;
     return {
       ...reader,
@@ -171,21 +173,23 @@ export function formatReset(
   return `\`${formatCommand("groups reset", [name], options)}\``;
 }
 
-/** Returns the steps that the readers of a topic need before it is deleted. */
-export function formatPreparation(readers: readonly Position[]): string {
-  if (readers.length === 0) return "";
+/** Returns the step for the readers that need records which a new copy lacks. */
+export function formatCatchUp(readers: readonly Position[]): string {
   const late = new Set(
     readers.filter((it) => it.skipsRecords).map((it) => it.name),
   );
-  const catchUp = late.size === 0
-    ? ""
-    : `. Only the target has records that are unread by ${
-      formatNames([...late], late.size)
-    }, so let them catch up`;
+  if (late.size === 0) return "";
+  const names = formatNames([...late], late.size);
+  return `. Only the target has records that are unread by ${names}, so let them catch up there, and copy again for their new positions`;
+}
+
+/** Returns the steps that the readers of a topic need before it is deleted. */
+export function formatPreparation(readers: readonly Position[]): string {
+  if (readers.length === 0) return "";
   const save = readers.filter(({ isGroup }) => isGroup).length > COMMANDS_MAX
     ? ". Save the output of `proglog groups describe NAME` for each group"
     : "";
-  return `${catchUp}. The deletion removes the positions of its readers, so stop them${save}`;
+  return `. The deletion removes the positions of its readers, so stop them${save}`;
 }
 
 /** Returns the steps that restore the positions of readers after their topic was deleted. */

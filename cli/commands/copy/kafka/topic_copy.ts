@@ -148,7 +148,7 @@ export class TopicCopy {
 
   /** The records that producers have written to the target. */
   get ownRecords(): OwnRecords {
-    return findOwnRecords(this.#logs, this.error ? [] : this.partitions);
+    return findOwnRecords(this.#logs, this.partitions);
   }
 
   /** Whether the settings of the target remove records sooner than those of the source. */

@@ -5,6 +5,7 @@ import { formatNames } from "../../../text/names.ts";
 import { formatAdding, formatSaving, type OwnRecords } from "./own_records.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
+  formatCatchUp,
   formatMissedDeletions,
   formatMissingPositions,
   formatPreparation,
@@ -182,11 +183,10 @@ export function formatConflictRemedy(
     return `. A Streams application depends on this topic. ${KEEP_STREAMS}`;
   }
   // The state of an application is valid only with all of its topics and offsets.
-  const { applications = [], others = [] } = Object.groupBy(
-    positions,
-    ({ name, isGroup }) =>
-      isGroup && hasState(name) ? "applications" : "others",
-  );
+  const isApplication = ({ name, isGroup }: Position): boolean =>
+    isGroup && hasState(name);
+  const applications = positions.filter(isApplication);
+  const others = positions.filter((it) => !isApplication(it));
   const hasOnePartition = (grownToCount ?? partitions.length) === 1;
   const { ownRecords, settings } = conflicting;
   const isCompacted = getTombstoneMs(settings) < Infinity;
@@ -196,6 +196,7 @@ export function formatConflictRemedy(
   const names = isStreamsTopic ? [] : applications.map(({ name }) => name);
   const remedy = [
     START_AGAIN,
+    formatCatchUp(readers.filter((it) => !isApplication(it))),
     formatPreparation(others),
     SAVE_TOPIC,
     formatSaving(ownRecords),

@@ -737,7 +737,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
     await copy.findStaleGroups();
     assert.match(
       await advance(copy),
-      /^can_switch\ndropped: .*no longer shows.*$/,
+      /^can_switch\ndropped: .*no longer shows, in stale\/0, .*$/,
     );
   });
 });

@@ -224,6 +224,50 @@ Deno.test("the remedies of a copy", async (t) => {
   });
 
   await t.step(
+    "warns if a killed copy may have added own records",
+    async () => {
+      const [partition] = source.add("unsure", batches(0, 5));
+      const killed = await start("unsure");
+      await advance(killed);
+      partition.batches.push(...batches(5, 10));
+      await killed.transfer(() => true);
+      await client.topics.grow("unsure", 2);
+      for (const log of ["unsure", "unsure/1"]) await write(log);
+      source.add("unsure", partition.batches, batches(0, 1));
+      assert.match(
+        await run("unsure"),
+        /--offset 5`.*killed copy may have added/,
+      );
+      assert.match(await advance(killed), /--to OTHER --offset 10`/);
+    },
+  );
+
+  for (const change of ["recreated", "truncated"]) {
+    await t.step(
+      `names the groups that need records of a ${change} source`,
+      async () => {
+        const [partition] = source.add(change, batches(0, 10));
+        source.groups.set("nightly", new Map([[`${change}/0`, 1]]));
+        await run(change, "release");
+        partition.batches = batches(0, 3);
+        if (change === "recreated") source.topics.get(change).id = "new";
+        assert.match(await run(change), /unread by nightly, .*copy again/);
+        source.groups.delete("nightly");
+      },
+    );
+  }
+
+  await t.step("promises no start to a group with a stale offset", async () => {
+    source.add("leftover", batches(0, 5), batches(0, 5));
+    const offsets = new Map([["leftover/0", 5], ["leftover/1", 5]]);
+    source.groups.set("again", offsets);
+    await run("leftover");
+    offsets.delete("leftover/1");
+    assert.equal(await run("leftover"), "can_switch");
+    source.groups.delete("again");
+  });
+
+  await t.step(
     "reports late records whose offsets both clusters have deleted",
     async () => {
       const [partition] = source.add("vanished", batches(0, 10));

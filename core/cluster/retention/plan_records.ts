@@ -200,10 +200,11 @@ export function planCursorMove(
   cursor: CursorState,
   toOffset: number,
 ): Plan {
-  return planCursorMoves(
+  const plan = planCursorMoves(
     `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
     [describeMove(log, cursor, toOffset)],
   );
+  return { ...plan, remarks: describeGaps([log]) };
 }
 
 /** Returns the plan of a change that only moves cursors. */
@@ -263,7 +264,7 @@ export function toQueueMove(
 }
 
 /** Returns a remark if the numbers of records in a plan are only upper bounds. */
-function describeGaps(logs: readonly LogState[]): string[] {
+export function describeGaps(logs: readonly LogState[]): string[] {
   const isBound = logs.some((log) =>
     mayHaveGaps(log) && log.nextOffset > log.startOffset
   );

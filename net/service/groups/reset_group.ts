@@ -10,6 +10,7 @@ import {
   type Plan,
 } from "../../../core/cluster/retention/plan.ts";
 import {
+  describeGaps,
   describeMove,
   planCursorMoves,
 } from "../../../core/cluster/retention/plan_records.ts";
@@ -328,6 +329,7 @@ function planReset(
         ? [`the reset creates the group${ownedBy}`]
         : [],
       ...describeClamps(moves),
+      ...describeGaps(moves.map(({ opened }) => opened.state)),
     ],
     rejection: currentMembers(raftGroup, id).length > 0
       ? HAS_MEMBERS

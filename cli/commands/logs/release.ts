@@ -7,7 +7,12 @@ import {
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
-import type { LogInfo, Logs, Mode, Plan } from "../../../net/client/mod.ts";
+import type {
+  LogInfo,
+  Mode,
+  Plan,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import {
   addClientOptions,
@@ -18,6 +23,7 @@ import { prefixOption } from "../../shared/topic_option.ts";
 import { addPlanOptions, localPlan, runPlan } from "../../shared/plan.ts";
 import { formatNames } from "../../text/names.ts";
 import { formatRecordCount } from "../../text/units.ts";
+import { ignoreDenial, listUncommittedGroups } from "../copy/kafka/readers.ts";
 
 /** Maximum number of requests in flight. */
 const REQUESTS_IN_FLIGHT_MAX = 16;
@@ -47,7 +53,7 @@ export function releaseCommand(): AnyCommand {
       }
       await runPlan(
         cmd,
-        ({ logs }, mode) => release(logs, { names, prefix }, mode),
+        (client, mode) => release(client, { names, prefix }, mode),
         (plan) => plan.logs.length > 0,
       );
     },
@@ -62,17 +68,25 @@ interface Selection {
 
 /** Releases the selected logs, and returns the combined plan. */
 async function release(
-  logs: Logs,
+  client: ProglogClient,
   selection: Selection,
   mode: Mode,
 ): Promise<Plan & { readonly logs: readonly string[] }> {
+  const { logs } = client;
   const all = await Array.fromAsync(logs.list());
   const changes = selectChanges(all, selection);
+  const byName = new Map(all.map((log) => [log.name, log]));
   const plans: (Plan & { readonly log: string })[] = [];
   await forEachConcurrently(changes, REQUESTS_IN_FLIGHT_MAX, async (change) => {
     const { name, label } = change;
-    const { plan } = await logs.alter(name, { labels: { [label]: "" } }, mode);
-    plans.push({ ...plan, log: label === PAUSE_LABEL ? name : "*" });
+    const labels = { [label]: "" };
+    const { plan } = await logs.alter(name, { labels }, mode);
+    const isLog = label === PAUSE_LABEL;
+    const readers = isLog && plan.records > 0
+      ? await describeUncommitted(client, byName.get(name)!)
+      : [];
+    const remarks = [...plan.remarks, ...readers];
+    plans.push({ ...plan, remarks, log: isLog ? name : "*" });
   });
   plans.sort((a, b) => b.records - a.records || (a.log < b.log ? -1 : 1));
   const sum = (field: "records" | "bytes" | "cursorCount"): number =>
@@ -98,6 +112,21 @@ async function release(
     cursorCount: sum("cursorCount"),
     logs: plans.map(({ log }) => log),
   };
+}
+
+/** Returns a remark on the groups that use a log's topic, but that no cursor shows as its readers. */
+async function describeUncommitted(
+  client: ProglogClient,
+  log: LogInfo,
+): Promise<string[]> {
+  const partition = { topic: log.topic ?? log.name, log };
+  const groups =
+    await listUncommittedGroups(client, partition).catch(ignoreDenial) ?? [];
+  if (groups.length === 0) return [];
+  const names = formatNames(groups.map(({ name }) => name), groups.length);
+  return [
+    `these groups have no offset there, and may not have read them: ${names}`,
+  ];
 }
 
 /** Returns a remark if --all or --prefix leaves out paused logs. */

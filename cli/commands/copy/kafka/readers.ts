@@ -119,7 +119,7 @@ export function isImported(
  */
 export async function listUncommittedGroups(
   target: ProglogClient,
-  { topic, log }: PartitionCopy,
+  { topic, log }: Omit<TargetPartition, "partition">,
 ): Promise<GroupInfo[]> {
   const groups = await Array.fromAsync(target.groups.list({ topic }));
   if (groups.length === 0) return [];

@@ -13,7 +13,7 @@ import {
   setOption,
 } from "../../options/commander.ts";
 import { formatEndpoint } from "../../../core/address.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { findClosestMatch } from "../../../core/text/closest_match.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
@@ -266,6 +266,9 @@ async function copyBetween(
       signal,
       onWait: createOutageReporter(),
       reconnectTimeoutMs: follow ? readReconnectTimeoutMs(command) : 0,
+    }).catch((error) => {
+      if (client === source.client) suggestKafka(command, error);
+      throw error;
     });
     if (signal.aborted) {
       return { json: { copied: 0 }, text: "Nothing was copied" };
@@ -299,6 +302,15 @@ async function copyBetween(
   } finally {
     tally.progress.stop();
   }
+}
+
+/** Prints a notice if the source's address has closed the connection, as a Kafka broker does. */
+function suggestKafka(command: CopyCommand, error: unknown): void {
+  const from = readSource(command);
+  const isClosed = isProglogError(error) &&
+    error.message.includes("closed the connection");
+  if (!isClosed || !/^[^/]+:\d+\//.test(from)) return;
+  printNotice(`if the source is a Kafka broker, use --from kafka://${from}`);
 }
 
 function createCommonOptions(
@@ -361,7 +373,7 @@ async function runPatternCopy(run: CopyRun): Promise<Report> {
 async function runLogCopy(run: CopyRun): Promise<Report> {
   const { source, target, names: { from, to }, options, tally } = run;
   const advice = {
-    log: source.log,
+    log: await isPartitionwise(run) ? undefined : source.log,
     command: `proglog copy --topic ${from} --to ${to}`,
     purpose: "to copy all of them from their starts",
   };
@@ -383,6 +395,20 @@ async function runLogCopy(run: CopyRun): Promise<Report> {
     ? `Copied ${tally.progress.summary}, up to offset ${next - 1}`
     : formatNothingCopied(run);
   return { json: { next_offset: next }, text };
+}
+
+/** Reports whether a copy fills one partition of a topic from a start of its own. */
+async function isPartitionwise({ target, options }: CopyRun): Promise<boolean> {
+  if (!["offset", "earliest"].includes(options.start?.start ?? "")) {
+    return false;
+  }
+  try {
+    const { partitionCount } = await target.client.topics.describe(target.log);
+    return partitionCount > 1;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return false;
+  }
 }
 
 /** Describes a run that has copied no record. */

@@ -53,6 +53,9 @@ export async function openTopicTarget(
   if (partitionCount < source.partitionCount && recordCount > 0) {
     const isCopy = readPositions(await client.logs.describe(topic)).length > 0;
     if (!isCopy) throw tooFewPartitionsError(source, topic);
+    onWarning(
+      `topic ${topic} grows from ${partitionCount} to ${source.partitionCount} partitions, as ${source.name} has`,
+    );
   }
   return { id, createdCount: 0 };
 }

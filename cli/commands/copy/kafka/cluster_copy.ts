@@ -33,7 +33,7 @@ import {
 import { readLabels } from "./labels.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { listImportedGroups } from "./readers.ts";
-import { readScope, type SourceScope } from "./scope.ts";
+import { blockIfHidden, readScope, type SourceScope } from "./scope.ts";
 import { readGroups, toKey } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
 import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
@@ -157,7 +157,9 @@ export class ClusterCopy {
         (topic) => this.#hasOffsets(group, topic),
       );
     const problems = [
-      ...this.scope.problems,
+      ...this.topics.length === 0
+        ? blockIfHidden(this.scope.problems)
+        : this.scope.problems,
       ...this.topics.flatMap((it) =>
         it.listProblems({ ...this.groups, omitsOutages, hasState })
       ),

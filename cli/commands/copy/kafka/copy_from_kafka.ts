@@ -162,6 +162,7 @@ class CopyRun {
   /** Compares the clusters as they are now, and stores the result on the target. */
   async conclude(): Promise<void> {
     const copy = this.#copy;
+    let outage: ProglogError | undefined;
     await this.retryToEnd(async () => {
       // Another copy may have appended the records that this one has not.
       const isUnchecked = copy.partitions.some((it) =>
@@ -175,14 +176,25 @@ class CopyRun {
       await copy.readScope();
       // The source may have grown, and the target may have been written to.
       await copy.refresh("do");
-      const [outage] = copy.groups.outages;
+      [outage] = this.#listPartialOutages();
       if (outage !== undefined) throw outage;
     }).catch((error) => {
-      // The verdict names the groups that are missing.
-      if (!copy.groups.outages.includes(error)) throw error;
+      // The verdict names the groups and partitions that are missing.
+      if (error !== outage) throw error;
     });
     const retention = judge(copy).event === "can_switch" ? "release" : "keep";
     await copy.forEachTopic((topic) => topic.finish(retention));
+  }
+
+  /** Returns the outages for which the verdict waits. After Ctrl-C, only those of groups count. */
+  #listPartialOutages(): ProglogError[] {
+    const { groups, outage, partitions } = this.#copy;
+    if (this.stopped.aborted) return groups.outages;
+    const errors = [outage, ...partitions.map(({ verdict }) => verdict?.error)];
+    return [
+      ...groups.outages,
+      ...errors.filter((error): error is ProglogError => isOutage(error)),
+    ];
   }
 
   /** Retries a step that Ctrl-C does not end, so its wait has a limit. */

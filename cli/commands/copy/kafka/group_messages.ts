@@ -1,7 +1,11 @@
 /** Formats the problems and the notices of one group of a copy from Kafka. */
 import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
-import type { PlannedGroup, PlannedOffset } from "./offset_plan.ts";
+import type {
+  PlannedGroup,
+  PlannedOffset,
+  UnplacedPartition,
+} from "./offset_plan.ts";
 import { formatReset } from "./positions.ts";
 import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
 
@@ -65,6 +69,18 @@ export function describeUnplaced(
   if (unplaced.length === 0) return undefined;
   const names = formatNames(unplaced, unplaced.length);
   return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
+}
+
+/** Returns the problem of a group that has no offset where only the source has some records. */
+export function describeUnplacedLoss(
+  name: string,
+  partitions: readonly UnplacedPartition[],
+): string | undefined {
+  if (partitions.length === 0) return undefined;
+  const keys = formatNames(partitions.map(toKey), partitions.length);
+  const reset = formatReset({ ...partitions[0]!, name, resetTo: "earliest" });
+  const others = partitions.length > 1 ? ", and likewise in the others" : "";
+  return `It has no offset in ${keys}, where the target has deleted records that the source still has. Let it read them on the source, or skip them with ${reset}${others}`;
 }
 
 /** Returns the notice of a group whose offsets in some partitions only the target has. */
@@ -157,11 +173,20 @@ export function describeTruncated(
 }
 
 /** Returns the problem of an offset whose records the target has deleted. */
-export function describeOvertaken(name: string, item: PlannedOffset): string {
+export function describeOvertaken(
+  name: string,
+  [item, ...others]: readonly PlannedOffset[],
+): string | undefined {
+  if (item === undefined) return undefined;
+  const more = others.length === 0
+    ? ""
+    : `. Its offsets in ${
+      formatNames(others.map(toKey), others.length)
+    } are affected too`;
   const { records, resetTo, isFinal } = item.loss!;
   const remedy = isFinal ? "Skip" : "Let it read them on the source, or skip";
   const reset = formatReset({ ...item, name, resetTo });
   return `It is at offset ${item.offset} of ${
     toKey(item)
-  }, but the target has deleted ${records}. ${remedy} all that the target has deleted with ${reset}`;
+  }, but the target has deleted ${records}. ${remedy} all that the target has deleted with ${reset}${more}`;
 }

@@ -35,6 +35,7 @@ import {
   describeTruncated,
   describeUncommitted,
   describeUnplaced,
+  describeUnplacedLoss,
   DIVERGED,
   GRANT_GROUP,
   IN_TRANSACTION,
@@ -346,10 +347,14 @@ async function checkUnmoved(
     : await readPositions(clusters.target, name).catch(ignoreDenial) ?? [];
   // An offset that only the target still has takes the place of auto.offset.reset.
   const onSource = new Set(planned.map(toKey));
-  const keys = unplaced.filter((it) =>
+  const open = unplaced.filter((it) =>
     onSource.has(toKey(it)) || findOffset(positions, it) === undefined
-  ).map(toKey);
-  addProblem(result, { name, message: describeUnplaced(keys) });
+  );
+  addProblem(result, { name, message: describeUnplaced(open.map(toKey)) });
+  // `addGroup` reports the loss of an offset that the source has.
+  const lossy = open.filter((it) => it.hasLoss && !onSource.has(toKey(it)));
+  const loss = describeUnplacedLoss(name, lossy);
+  addProblem(result, { name, message: loss, isBlocking: true });
   addProblem(result, { name, message: describeExceeded(group) });
   const message = await otherTopics.checkObsoleteState(name);
   addProblem(result, { name, message, isBlocking: true });
@@ -481,10 +486,10 @@ function addGroup(
   for (const { topic } of waiting) result.waitingTopics.add(topic);
   addProblem(result, { name, message: error, isBlocking: true });
   // An offset that is not sent to the target may have moved there, so its loss is unknown.
-  const overtaken = planned.find((item) =>
+  const overtaken = planned.filter((item) =>
     !moved.has(item) && item.stored !== undefined && item.loss !== undefined
   );
-  const message = overtaken && describeOvertaken(name, overtaken);
+  const message = describeOvertaken(name, overtaken);
   addProblem(result, { name, message, isBlocking: true });
   addProblem(result, { name, message: describeEarly(group), isBlocking: true });
   const truncation = describeTruncated(name, waiting);
@@ -519,7 +524,7 @@ function addGroup(
     addProblem(result, { name, message: DIVERGED });
   }
   let state: CopiedGroup["state"] = hasMoved ? "moved" : "current";
-  if (error !== "" || waiting.length > 0 || overtaken) state = "behind";
+  if (error !== "" || waiting.length + overtaken.length > 0) state = "behind";
   result.groups.push({
     name,
     state,

@@ -47,6 +47,12 @@ interface Loss {
   readonly resetTo: Position["resetTo"];
 }
 
+/** A partition in which the offset of a group selects no record. */
+export interface UnplacedPartition extends TopicPartition {
+  /** Whether the target has deleted records that the source still has. */
+  readonly hasLoss: boolean;
+}
+
 /** A group of the source, with its offsets in the copied topics. */
 export interface PlannedGroup extends SourceGroup {
   /** The topics that it reads or, in Kafka Streams, owns, and that are not selected. */
@@ -57,7 +63,7 @@ export interface PlannedGroup extends SourceGroup {
   /** The selected topics that hold its state. */
   readonly stateTopics: readonly string[];
   /** The partitions in which it has no offset, or one before the source's start. */
-  readonly unplaced: readonly TopicPartition[];
+  readonly unplaced: readonly UnplacedPartition[];
 }
 
 /** The topics against which the offsets are planned. */
@@ -264,7 +270,7 @@ function findLoss(
 function listUnplaced(
   offsets: readonly SourceOffset[],
   copied: ReadonlyMap<string, CopiedTopic>,
-): TopicPartition[] {
+): UnplacedPartition[] {
   const byKey = new Map(offsets.map((item) => [toKey(item), item]));
   return [...new Set(offsets.map(({ topic }) => topic))].flatMap((topic) => {
     const { nextOffsets, deleted } = copied.get(topic)!;
@@ -274,7 +280,9 @@ function listUnplaced(
       const { offset = -1, isStable = true } = byKey.get(key) ?? {};
       // An empty partition counts, because it may get records before the consumers start.
       const isUnplaced = start !== undefined && isStable && offset < start;
-      return isUnplaced ? [{ topic, partition }] : [];
+      if (!isUnplaced) return [];
+      const hasLoss = start < deleted![partition]!.endOffset;
+      return { topic, partition, hasLoss };
     });
   });
 }

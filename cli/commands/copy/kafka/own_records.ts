@@ -22,7 +22,7 @@ const COMMANDS_MAX = 4;
 const MAY_BE_COPIED =
   ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 const ADD_SAVED =
-  ". An application that has written to the target does not write again, so after the verdict, add its records with `proglog copy --topic OTHER --to TOPIC`";
+  ". An application that has written to the target does not write again, so after the verdict, add its records with `proglog copy --topic TOPIC-own --to TOPIC`";
 const REPLACES_VALUES =
   ". They become the latest values of their keys, even if the source has newer ones";
 
@@ -47,14 +47,14 @@ export function findOwnRecords(
   return { partitionCount: logs.length, starts, mayBeCopied };
 }
 
-/** Returns the steps that save the own records in a topic OTHER. */
+/** Returns the steps that save the own records in a new topic. */
 export function formatSaving(
   { partitionCount, starts, mayBeCopied }: OwnRecords,
 ): string {
   if (starts.size === 0) return "";
   const entries = [...starts];
   const commands = entries.slice(0, COMMANDS_MAX).map(([partition, start]) => {
-    const [from, to] = ["TOPIC", "OTHER"].map((name) =>
+    const [from, to] = ["TOPIC", "TOPIC-own"].map((name) =>
       partitionLogName(name, partition)
     );
     return `\`proglog copy --from ${from} --to ${to} --offset ${start}\``;
@@ -65,7 +65,7 @@ export function formatSaving(
   const rest = others.length === 0
     ? ""
     : `, and do the same from offset ${others.join(", ")}`;
-  return `. To set aside those that were written to the target, run \`proglog topics create OTHER --partitions ${partitionCount}\` and ${
+  return `. To set aside those that were written to the target, in a topic that must be new, run \`proglog topics create TOPIC-own --partitions ${partitionCount}\` and ${
     commands.join(" and ")
   }${rest}${mayBeCopied ? MAY_BE_COPIED : ""}`;
 }

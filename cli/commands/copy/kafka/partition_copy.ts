@@ -338,7 +338,7 @@ export class PartitionCopy {
     if (this.ends.endOffset <= this.nextOffset) return;
     const offset = this.nextOffset;
     this.#diverge(
-      `both clusters have new records from offset ${offset}, which may belong to an open or aborted transaction`,
+      `both clusters have new records from offset ${offset}, counting those of open and aborted transactions`,
       offset,
     );
   }

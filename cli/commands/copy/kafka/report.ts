@@ -15,6 +15,7 @@ import type { CopiedGroup } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
+import { START_AGAIN } from "./topic_messages.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
@@ -313,7 +314,11 @@ function formatFindings(
   const sorted = problems.toSorted((a, b) => +b.isBlocking - +a.isBlocking);
   const byMessage = [...Map.groupBy(sorted, ({ message }) => message).values()];
   const problemLines = byMessage.map(formatProblem);
-  return [...groupLines, ...shorten(accessChanges), ...shorten(problemLines)];
+  return [
+    ...groupLines,
+    ...shorten(accessChanges),
+    ...shorten(problemLines).flatMap(splitSteps),
+  ];
 }
 
 /** Returns the phrase that follows "Groups that" for a group. */
@@ -332,15 +337,22 @@ function describeGroup(
     );
     return hasOtherCause ? "cannot move yet" : "wait for their records";
   }
-  if (event === "plan") {
-    return "can move only after a real run has stored their offsets";
-  }
+  // A dry run stores no offset.
+  const canMove = event === "plan" ? "a real run would let move" : "can move";
   if (otherTopics.length > 0) {
-    return "can move if their other topics are copied too";
+    return `${canMove} if their other topics are copied too`;
   }
   return isStopped
-    ? "can move now"
-    : "can move if their consumers have stopped, which the source cannot show";
+    ? `${canMove} now`
+    : `${canMove} if their consumers have stopped, which the source cannot show`;
+}
+
+/** Puts each step of a remedy on its own line. */
+function splitSteps(line: string): string[] {
+  const [start, steps] = line.split(`${START_AGAIN}. `);
+  if (steps === undefined) return [line];
+  const sentences = steps.split(/\. (?=[A-Z][a-z]* )/);
+  return [`${start}${START_AGAIN}:`, ...sentences.map((it) => `  - ${it}`)];
 }
 
 function formatProblem(equals: readonly Problem[]): string {

@@ -27,6 +27,14 @@ const HIDES_OTHERS =
 const IS_PROGLOG =
   "It is proglog. Kafka's protocol does not show its cursors, queues, job IDs, schedules and streams, nor topics whose names Kafka does not allow, so they are not copied; `proglog backup` has them";
 
+/** Returns the problems of a copy without topics. It gives no verdict if some may be hidden. */
+export function blockIfHidden(problems: readonly Problem[]): Problem[] {
+  return problems.map((problem) => ({
+    ...problem,
+    isBlocking: [MAY_HIDE, HIDDEN].includes(problem.message),
+  }));
+}
+
 /** Reads the scope. `isSelected` selects the hidden topics to report. */
 export async function readScope(
   { source, signal }: Clusters,

@@ -102,6 +102,8 @@ export class TopicCopy {
   targetConfigs: Readonly<Record<string, string>> = {};
   /** Whether retention runs although a reader has little time to catch up. */
   hasUnprotectedReader = false;
+  /** Whether this run has found new records on the source after the topic had moved. */
+  hasLateRecords = false;
   /** The former number of partitions, if this run adds some after the switch. */
   grownFromCount: number | undefined;
   /** The number of partitions of the target, if it has more than the source. */
@@ -397,6 +399,7 @@ export class TopicCopy {
   /** Stores the positions of a topic that has moved. With "release", its retention resumes. */
   async recordMove(retention: "release" | "keep"): Promise<void> {
     if (this.phase !== "moved") return;
+    this.hasLateRecords ||= this.#listGrowing().length > 0;
     this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
     await this.#storePositions(retention, { isLast: false });
   }

@@ -31,9 +31,10 @@ export const COMPACTS_SOONER =
 
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
-const START_AGAIN = ". To start again, take these steps in order";
+/** The sentence that precedes the steps of a new copy. */
+export const START_AGAIN = ". To start again, take these steps in order";
 const SAVE_TOPIC =
-  ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed. If only the target has some records, back them up in a new topic with `proglog copy --topic TOPIC --to BACKUP` once no transaction is open";
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed. If only the target has some records, back them up in a new topic with `proglog copy --topic TOPIC --to TOPIC-backup` once no transaction is open";
 /** With consent to deletions, retention could overtake a group before its reset. */
 const DELETE_TOPIC =
   ". Run `proglog topics delete TOPIC` on the target, and copy again without `--include deletions`";
@@ -60,6 +61,8 @@ export const STREAMS_EARLY =
   `It is a Kafka Streams application that is in use on the target, where an input lacks records that it has processed on the source, as after an early start or the deletion of that input. It would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
 /** The notice of a moved topic. After a killed copy, a truncated source looks the same. */
 const HAS_MOVED = "It has moved: the target has newer records than the source";
+const LATE_RECORDS =
+  "The source has had new records since its last copy, although it has moved. Stop any producer that still writes to the source";
 const STAYS_PAUSED =
   "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
 const SIZE_LIMIT =
@@ -105,6 +108,7 @@ export interface NoticedTopic {
   readonly targetConfigs: Readonly<Record<string, string>>;
   readonly settingChanges: readonly string[];
   readonly hasUnprotectedReader: boolean;
+  readonly hasLateRecords: boolean;
   readonly keepsLess: boolean;
   readonly deletesSooner: boolean;
   readonly grownFromCount: number | undefined;
@@ -254,6 +258,7 @@ export function listNotices(
 ): string[] {
   const { partitions, phase } = topic;
   const notices = phase === "moved" ? [HAS_MOVED] : [];
+  if (topic.hasLateRecords) notices.push(LATE_RECORDS);
   const staysPaused = partitions.some(({ labels }) =>
     labels.pause === pauses.CONFIRMED
   );

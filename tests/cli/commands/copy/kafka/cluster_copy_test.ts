@@ -359,6 +359,9 @@ Deno.test("ClusterCopy", async (t) => {
     const single = await start("h-shown");
     await single.readScope();
     assert.match(await advance(single), /^can_switch\n: It hides other topics/);
+    const blind = await start("h-hid*");
+    await blind.readScope();
+    assert.match(await advance(blind), /^blocked\nh-hidden: The source hides/);
     source.describesBrokers = false;
     await copy.readScope();
     source.describesBrokers = true;

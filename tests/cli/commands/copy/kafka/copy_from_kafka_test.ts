@@ -49,6 +49,16 @@ Deno.test("copy from Kafka", async (t) => {
       assert.match(err, message);
       assert.equal(code, 2, err);
     }
+    const bare = await target.run([
+      "copy",
+      "--from",
+      `127.0.0.1:${source.kafkaPort}/x`,
+      "--to",
+      "x",
+      "--timeout",
+      "1s",
+    ]);
+    assert.match(bare.err, /use --from kafka:/);
     const missing = await copy("", "--kafka-config", "missing");
     assert.match(
       missing.err,
@@ -87,9 +97,9 @@ Deno.test("copy from Kafka", async (t) => {
     assert.deepEqual(await target.values("orders"), ["a", "b", "c"]);
     const { labels } = await target.client.logs.describe("orders");
     assert.deepEqual(Object.keys(labels), ["copy.kafka"]);
-    // A dry run stores no offset, so it lets no group move.
+    // A dry run stores no offset, so only a real run lets a group move.
     const plan = await copy("/orders", "--dry-run");
-    assert.match(plan.out, /^Groups that can move only after a real run/m);
+    assert.match(plan.out, /^Groups that a real run would let move/m);
   });
 
   await t.step(
@@ -160,7 +170,7 @@ Deno.test("copy from Kafka", async (t) => {
     const { code, out } = await copy("/t*");
     assert.match(
       out,
-      /^Verified 1 record.*\nProblem: each topic of t11, t12, t13 and 11 more: .*\nNote: .*\nProducers cannot switch.*\n$/,
+      /^Verified 1 record.*\nProblem: each topic of t11, t12, t13 and 11 more: .*:\n( {2}- .*\n)+Note: .*\nProducers cannot switch.*\n$/,
     );
     assert.equal(code, 1);
     assert.deepEqual(await target.values("t10"), ["theirs"]);

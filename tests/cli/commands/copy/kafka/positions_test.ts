@@ -623,7 +623,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       partition.batches.splice(3, 1);
       assert.match(
         await run("missed"),
-        /^(?!.*--to OTHER).*build it again from the earliest offset: unaware$/s,
+        /^(?!.*--to TOPIC-own).*build it again from the earliest offset: unaware$/s,
       );
     },
   );

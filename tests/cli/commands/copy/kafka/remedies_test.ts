@@ -176,7 +176,7 @@ Deno.test("the remedies of a copy", async (t) => {
         "copy again",
         "change max.message.bytes from the default to 9000\\.",
         "groups reset slow",
-        "copy --topic OTHER --to TOPIC",
+        "copy --topic TOPIC-own --to TOPIC",
         "caught up.* change retention.ms",
       ];
       assert.match(await run("brief"), new RegExp(steps.join(".*")));
@@ -200,6 +200,7 @@ Deno.test("the remedies of a copy", async (t) => {
       const args = [...text.split(" "), ...isDeletion ? ["--yes"] : []];
       const { code, err } = await cluster.run(args);
       assert.equal(code, 0, err);
+      assert.doesNotMatch(err, /only partition 0/);
       if (isDeletion) await run("carried", "release");
     }
     const tail = async (log) => (await cluster.values(log)).slice(10).join();
@@ -219,7 +220,7 @@ Deno.test("the remedies of a copy", async (t) => {
     partition.batches.push(...batches(10, 12));
     assert.match(
       await run("cutoff"),
-      /--to OTHER --offset 10`.*become the latest values/,
+      /--to TOPIC-own --offset 10`.*become the latest values/,
     );
   });
 
@@ -238,7 +239,7 @@ Deno.test("the remedies of a copy", async (t) => {
         await run("unsure"),
         /--offset 5`.*killed copy may have added/,
       );
-      assert.match(await advance(killed), /--to OTHER --offset 10`/);
+      assert.match(await advance(killed), /--to TOPIC-own --offset 10`/);
     },
   );
 
@@ -256,6 +257,78 @@ Deno.test("the remedies of a copy", async (t) => {
       },
     );
   }
+
+  await t.step(
+    "protects a group that has no offset in a partition",
+    async () => {
+      source.add("partly", batches(0, 10), batches(0, 10));
+      source.configs.set("partly", { "retention.ms": "3600000" });
+      source.groups.set("half", new Map([["partly/1", 10]]));
+      await run("partly", "release");
+      await client.topics.set("partly", { configs: { "retention.ms": "1" } });
+      const plan = await cluster.run([
+        "topics",
+        "release",
+        "partly",
+        "--dry-run",
+      ]);
+      assert.match(plan.out, /^partly: .*no offset there.*: half$/m);
+      await client.topics.set("partly", {
+        configs: { "retention.ms": "3600000" },
+      });
+      await client.trim({ log: "partly", before: 4 });
+      const [, command] = /^blocked\n.*half: .*`proglog (groups reset [^`]*)`/s
+        .exec(await run("partly"));
+      const { out } = await cluster.run(command.split(" "));
+      assert.match(out, /^partly +0 +- +4$/m);
+      assert.match(await run("partly"), /^can_switch/);
+      source.groups.delete("half");
+    },
+  );
+
+  await t.step(
+    "a reset says that a compacted topic has fewer records",
+    async () => {
+      const configs = { "cleanup.policy": "compact" };
+      await client.topics.create("sparse", { configs });
+      await client.produce([{ key: "k", value: "v" }], { log: "sparse" });
+      const reset = "groups reset sparse --topic sparse --to latest";
+      const { out } = await cluster.run(reset.split(" "));
+      assert.match(out, /counts may include offsets without a record/);
+    },
+  );
+
+  await t.step(
+    "names a moved topic whose source still gets records",
+    async () => {
+      const partitions = source.add("split", batches(0, 3), batches(0, 3));
+      await run("split", "release");
+      await write("split");
+      partitions[1].batches.push(...batches(3, 5));
+      assert.match(await run("split"), /source has had new records/);
+      assert.doesNotMatch(await run("split"), /source has had new records/);
+    },
+  );
+
+  await t.step(
+    "names every partition in which a group is overtaken",
+    async () => {
+      source.add("twice", batches(0, 5), batches(0, 5));
+      source.groups.set("idle", new Map([["twice/0", 0], ["twice/1", 0]]));
+      await run("twice", "release");
+      for (const log of ["twice", "twice/1"]) {
+        await client.trim({
+          log,
+          before: 3,
+        });
+      }
+      assert.match(
+        await run("twice"),
+        /of twice\/0, .* in twice\/1 are affected/,
+      );
+      source.groups.delete("idle");
+    },
+  );
 
   await t.step("promises no start to a group with a stale offset", async () => {
     source.add("leftover", batches(0, 5), batches(0, 5));

@@ -3,7 +3,6 @@ import type {
   CommittedOffset,
   GroupIdentity,
 } from "../../../../core/cluster/groups/consumer_group_types.ts";
-import { hasMembers } from "../../../../core/cluster/groups/consumer_groups.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import type { GroupError, MemberClaim } from "../../../../core/kafka/types.ts";
@@ -93,7 +92,12 @@ export async function commitOffsets(
   }
   const identity = identifyGroup(raftGroup, call.peer, groupId);
   const valid = checked.flatMap((item) => "failure" in item ? [] : item);
-  const results = await store(raftGroup, call, { identity, valid, leaderTerm });
+  const results = await store(raftGroup, call, {
+    identity,
+    claim,
+    valid,
+    leaderTerm,
+  });
   const failures = new Map<WriteResult, CommitFailure>();
   for (const result of new Set(results.values())) {
     failures.set(result, toFailure(result, { groupId, resolver }));
@@ -133,15 +137,19 @@ export function checkOffset(
 async function store(
   raftGroup: RaftGroup,
   call: Call,
-  { identity, valid, leaderTerm }: {
+  { identity, claim, valid, leaderTerm }: {
     readonly identity: GroupIdentity;
+    readonly claim: MemberClaim;
     readonly valid: readonly CommittedOffset[];
     readonly leaderTerm: AbortSignal;
   },
 ): Promise<ReadonlyMap<LogId, WriteResult>> {
   // If a request names a partition twice, the last offset applies.
   const latest = new Map(valid.map((offset) => [offset.logId, offset]));
-  const offsets = omitUnchanged(raftGroup, identity, [...latest.values()]);
+  const offsets = omitUnchanged(raftGroup, identity, {
+    offsets: [...latest.values()],
+    isByMember: claim.memberId !== "",
+  });
   if (offsets.length === 0) {
     // A deposed leader may have compared the offsets with stale ones.
     await leaderBarrier(raftGroup, call);
@@ -164,7 +172,10 @@ async function store(
 function omitUnchanged(
   { replica: { consumerGroups, cursors }, offsetWriter, clock }: RaftGroup,
   { id, cursorName: name }: GroupIdentity,
-  offsets: readonly CommittedOffset[],
+  { offsets, isByMember }: {
+    readonly offsets: readonly CommittedOffset[];
+    readonly isByMember: boolean;
+  },
 ): readonly CommittedOffset[] {
   const group = consumerGroups.get(id);
   if (group === undefined) return offsets;
@@ -177,7 +188,7 @@ function omitUnchanged(
     // must a reset that confirms a start which a member has chosen.
     return stored?.offset !== offset || stored.metadata !== metadata ||
       cursor?.holder !== "" || cursor.committedMs === 0 ||
-      (!hasMembers(group) && consumerGroups.isSelfStarted(group, logId));
+      (!isByMember && consumerGroups.isSelfStarted(group, logId));
   });
 }
 

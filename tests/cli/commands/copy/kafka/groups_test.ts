@@ -332,3 +332,20 @@ testGroups(
     assert.deepEqual(await copy(), ["g moved"], "it began at a copied offset");
   },
 );
+
+testGroups(
+  "a reset confirms an offset right after the last member has left",
+  async ({ copy, there, here, target }) => {
+    await target.client.produce(Array(10).fill("x"), { log: "orders" });
+    await there.commit("orders", 3);
+    // The leave returns before the empty generation is stored, so the two race.
+    for (let round = 0; round < 10; round++) {
+      const member = await here.join("orders");
+      await here.commit("orders", 10, member);
+      await here.leave(member);
+      await target.client.groups.reset("g", { topics: ["orders"], offset: 10 });
+      assert.deepEqual(await copy(), ["g moved"]);
+      await here.delete();
+    }
+  },
+);

@@ -42,7 +42,8 @@ COPY --from=build /proglog /usr/local/bin/proglog
 # A new volume gets the mode of its mount point, and any user may run the container.
 RUN install -d -m 1777 /var/lib/proglog /var/lib/kafka /var/lib/kafka/data \
       /bitnami /bitnami/kafka /bitnami/kafka/data /kafka \
-      /tmp/kraft-combined-logs /tmp/kafka-logs /var/lib/redpanda/data \
+      /tmp/kraft-combined-logs /tmp/kafka-logs \
+      /var/lib/redpanda /var/lib/redpanda/data \
     && install -d /etc/proglog /var/cache/proglog
 # Group 0 may write to the volumes that Kafka's images have created.
 RUN echo proglog:x:65532:65532::/:/usr/sbin/nologin >> /etc/passwd \

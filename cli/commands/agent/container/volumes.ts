@@ -5,7 +5,7 @@ import { join } from "node:path";
 export const IMAGE_DATA_DIRECTORY = "/var/lib/proglog/data";
 /** The paths at which users of Kafka's images mount volumes. The image has each. */
 export const KAFKA_MOUNT_POINTS: readonly string[] =
-  "/var/lib/kafka/data /var/lib/kafka /bitnami/kafka/data /bitnami/kafka /bitnami /kafka /tmp/kraft-combined-logs /tmp/kafka-logs /var/lib/redpanda/data"
+  "/var/lib/kafka/data /var/lib/kafka /bitnami/kafka/data /bitnami/kafka /bitnami /kafka /tmp/kraft-combined-logs /tmp/kafka-logs /var/lib/redpanda/data /var/lib/redpanda"
     .split(" ");
 
 /**

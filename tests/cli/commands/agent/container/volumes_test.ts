@@ -16,7 +16,10 @@ const choose = (mounts, { logDirectories = [], files = [] } = {}) =>
 
 Deno.test("chooseVolume() uses the volume that was mounted for Kafka", () => {
   for (
-    const [path, logDirectories] of [["/bitnami", []], ["/var/lib/kafka/data", [
+    const [path, logDirectories] of [["/bitnami", []], [
+      "/var/lib/redpanda",
+      [],
+    ], ["/var/lib/kafka/data", [
       "/tmp/logs",
     ]], ["/data", ["/data/logs"]]]
   ) {

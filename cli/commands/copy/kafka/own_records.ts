@@ -5,7 +5,7 @@
 import { partitionLogName } from "../../../../core/cluster/topics/topic_rules.ts";
 import type { LogInfo } from "../../../../net/client/mod.ts";
 import { readLabels } from "./labels.ts";
-import type { PartitionCopy } from "./partition_copy.ts";
+import type { OwnRecordsStart, PartitionCopy } from "./partition_copy.ts";
 
 /** The records of a topic that no run is known to have copied. */
 export interface OwnRecords {
@@ -13,16 +13,19 @@ export interface OwnRecords {
   readonly partitionCount: number;
   /** The position of the first such record, for each partition that has some. */
   readonly starts: ReadonlyMap<number, number | "earliest">;
-  /** Whether a killed copy may have added the first of them. */
-  readonly mayBeCopied: boolean;
+  /** The ways in which a killed copy has left those positions in doubt. */
+  readonly doubts: ReadonlySet<OwnRecordsStart["doubt"]>;
 }
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 4;
 const MAY_BE_COPIED =
   ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
+const MAY_BE_OMITTED =
+  ". The records after the difference count as those of a killed copy, so if a producer has written to the target since, take its records from the backup";
 const ADD_SAVED =
-  ". An application that has written to the target does not write again, so after the verdict, add its records with `proglog copy --topic TOPIC-own --to TOPIC`";
+  ". After the verdict, add the records that were set aside with `proglog copy --topic TOPIC-own --to TOPIC`, unless they are the output of a Streams application that starts again, and so writes them anew";
+const FREE_NAME = ". When that has succeeded, delete TOPIC-own";
 const REPLACES_VALUES =
   ". They become the latest values of their keys, even if the source has newer ones";
 
@@ -32,26 +35,31 @@ export function findOwnRecords(
   partitions: readonly PartitionCopy[],
 ): OwnRecords {
   const starts = new Map<number, number | "earliest">();
-  let mayBeCopied = false;
+  const doubts = new Set<OwnRecordsStart["doubt"]>();
   for (const [index, log] of logs.entries()) {
     const labels = readLabels(log);
-    const partition = partitions[index]?.log.id === log.id
-      ? partitions[index]
-      : undefined;
-    const offset = Math.max(partition?.ownOffset ?? 0, labels.offset);
-    if (Math.max(offset, log.lowestOffset) >= log.nextOffset) continue;
-    starts.set(index, offset <= log.lowestOffset ? "earliest" : offset);
-    mayBeCopied ||= labels.sourceId !== "" && !labels.isClosed &&
-      offset === labels.offset && partition?.state !== "moved";
+    const isKilled = labels.sourceId !== "" && !labels.isClosed;
+    const start: OwnRecordsStart = partitions[index]?.log.id === log.id
+      ? partitions[index].ownRecordsStart
+      : { offset: labels.offset, doubt: "too_low" };
+    const offset = Math.max(start.offset, labels.offset);
+    const hasRecords = Math.max(offset, log.lowestOffset) < log.nextOffset;
+    if (hasRecords) {
+      starts.set(index, offset <= log.lowestOffset ? "earliest" : offset);
+    }
+    if (isKilled && (hasRecords || start.doubt === "too_high")) {
+      doubts.add(start.doubt);
+    }
   }
-  return { partitionCount: logs.length, starts, mayBeCopied };
+  return { partitionCount: logs.length, starts, doubts };
 }
 
 /** Returns the steps that save the own records in a new topic. */
 export function formatSaving(
-  { partitionCount, starts, mayBeCopied }: OwnRecords,
+  { partitionCount, starts, doubts }: OwnRecords,
 ): string {
-  if (starts.size === 0) return "";
+  const omission = doubts.has("too_high") ? MAY_BE_OMITTED : "";
+  if (starts.size === 0) return omission;
   const entries = [...starts];
   const commands = entries.slice(0, COMMANDS_MAX).map(([partition, start]) => {
     const [from, to] = ["TOPIC", "TOPIC-own"].map((name) =>
@@ -67,7 +75,7 @@ export function formatSaving(
     : `, and do the same from offset ${others.join(", ")}`;
   return `. To set aside those that were written to the target, in a topic that must be new, run \`proglog topics create TOPIC-own --partitions ${partitionCount}\` and ${
     commands.join(" and ")
-  }${rest}${mayBeCopied ? MAY_BE_COPIED : ""}`;
+  }${rest}${doubts.has("too_low") ? MAY_BE_COPIED : ""}${omission}`;
 }
 
 /** Returns the step that adds the saved records to a new copy. */
@@ -76,5 +84,5 @@ export function formatAdding(
   { isCompacted }: { readonly isCompacted: boolean },
 ): string {
   if (starts.size === 0) return "";
-  return ADD_SAVED + (isCompacted ? REPLACES_VALUES : "");
+  return ADD_SAVED + (isCompacted ? REPLACES_VALUES : "") + FREE_NAME;
 }

@@ -51,6 +51,15 @@ interface Difference {
   readonly first: number;
   /** Whether compaction explains both offsets. */
   readonly isCompaction: boolean;
+  /** Whether compaction explains the first one. */
+  readonly startsByCompaction: boolean;
+}
+
+/** The offset from which a log has records that no copy has added. */
+export interface OwnRecordsStart {
+  readonly offset: number;
+  /** The way in which it may be wrong after a killed copy. */
+  readonly doubt?: "too_low" | "too_high";
 }
 
 /** The copy of one partition. */
@@ -75,6 +84,8 @@ export class PartitionCopy {
   leader = "";
   /** Whether the tails have been found equal under that leader. */
   #isCompared = false;
+  /** Whether `nextOffset` is from a comparison of this run, and not from the label. */
+  #hasResumed = false;
 
   constructor(
     readonly topic: string,
@@ -128,15 +139,24 @@ export class PartitionCopy {
     return Math.max(startOffset, Math.min(first, nextOffset));
   }
 
-  /** The offset before which no other writer has added a record to the target. */
-  get ownOffset(): number {
-    const { error, labels, nextOffset, deleted } = this;
+  /** The start of the records that other writers have added to the target. */
+  get ownRecordsStart(): OwnRecordsStart {
+    const { error, labels, nextOffset: offset, deleted, ends, log } = this;
+    if (labels.isClosed) return { offset };
+    // A killed copy has added more than its label shows, but only compared records prove that.
     const isLocated = getDifference(error) !== undefined &&
       this.searchEnd === undefined;
-    if (labels.isClosed || !isLocated) return nextOffset;
-    // A killed copy has added more than its label shows, but only compared records prove that.
-    const { first } = this.#difference!;
-    return first > deleted.endOffset ? Math.max(first, nextOffset) : nextOffset;
+    const { found = 0, first = -1, isCompaction, startsByCompaction } =
+      isLocated ? this.#difference! : {} as Partial<Difference>;
+    if (!startsByCompaction && first >= offset && first > deleted.endOffset) {
+      return { offset: first };
+    }
+    if (this.#hasResumed) return { offset };
+    // The comparison ends at a record that a copy has added, so the next ones may be copied too.
+    const end = isCompaction ? ends.stableOffset : found;
+    return startsByCompaction && Math.min(end, log.nextOffset) > offset
+      ? { offset: end, doubt: "too_high" }
+      : { offset, doubt: "too_low" };
   }
 
   /** Whether the clusters differ, and only because a tombstone has expired in one of them. */
@@ -254,7 +274,9 @@ export class PartitionCopy {
     const earlier = getDifference(error);
     if (found !== undefined && (error === undefined || earlier !== undefined)) {
       const isCompaction = [this.error, error].every(isCompactionOrNone);
-      this.#difference = { found, first: earlier ?? found, isCompaction };
+      const startsByCompaction = isCompactionOrNone(error ?? this.error);
+      const first = earlier ?? found;
+      this.#difference = { found, first, isCompaction, startsByCompaction };
     }
     const offset = getDifference(this.error);
     if (offset === undefined || this.searchEnd !== undefined) return;
@@ -326,7 +348,7 @@ export class PartitionCopy {
   /** Continues at an offset up to which the target has the records of the source. */
   #resumeAt(offset: number): void {
     this.offset = this.nextOffset = offset;
-    this.#isCompared = true;
+    this.#isCompared = this.#hasResumed = true;
     this.state = this.log.nextOffset > offset ? "moved" : "copying";
     if (this.state === "moved") return this.#checkMoved();
     // With more to copy, the error may recur. Only the next append clears it.

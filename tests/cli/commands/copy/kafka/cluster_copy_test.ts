@@ -330,7 +330,7 @@ Deno.test("ClusterCopy", async (t) => {
       partition.startOffset = 6;
       assert.match(
         await run("again"),
-        /unread by late.*reset late .* --to 6`\. An application/,
+        /unread by late.*reset late .* --to 6`\. After the verdict/,
       );
     },
   );

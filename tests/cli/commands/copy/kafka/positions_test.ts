@@ -53,7 +53,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await write("many");
       assert.match(
         await run("many"),
-        /not beyond 5 in partition 0; 7 in partition 1\. In any other partition .* `earliest`\. An application/,
+        /not beyond 5 in partition 0; 7 in partition 1\. In any other partition .* `earliest`\. After the verdict/,
       );
     },
   );

@@ -330,6 +330,25 @@ Deno.test("the remedies of a copy", async (t) => {
     },
   );
 
+  await t.step(
+    "adds no copied record again after a missed tombstone",
+    async () => {
+      const [partition] = source.add("expired", batches(0, 3));
+      source.configs.set("expired", { "cleanup.policy": "compact" });
+      const killed = await start("expired");
+      await advance(killed);
+      partition.batches.push(...batches(3, 9));
+      await killed.transfer(() => true);
+      partition.batches.splice(5, 1);
+      const result = await run("expired");
+      assert.match(
+        result,
+        /removed its tombstone.*take its records from the backup/,
+      );
+      assert.doesNotMatch(result, /TOPIC-own/);
+    },
+  );
+
   await t.step("promises no start to a group with a stale offset", async () => {
     source.add("leftover", batches(0, 5), batches(0, 5));
     const offsets = new Map([["leftover/0", 5], ["leftover/1", 5]]);

@@ -15,6 +15,8 @@ export interface OwnRecords {
   readonly starts: ReadonlyMap<number, number | "earliest">;
   /** The ways in which a killed copy has left those positions in doubt. */
   readonly doubts: ReadonlySet<OwnRecordsStart["doubt"]>;
+  /** Whether an open transaction withholds some of them from every reader. */
+  readonly isWithheld: boolean;
 }
 
 /** Maximum number of commands that a remedy lists. */
@@ -51,7 +53,10 @@ export function findOwnRecords(
       doubts.add(start.doubt);
     }
   }
-  return { partitionCount: logs.length, starts, doubts };
+  const isWithheld = logs.some(({ nextOffset, stableOffset = nextOffset }) =>
+    stableOffset < nextOffset
+  );
+  return { partitionCount: logs.length, starts, doubts, isWithheld };
 }
 
 /** Returns the steps that save the own records in a new topic. */

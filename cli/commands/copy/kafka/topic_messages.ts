@@ -33,6 +33,9 @@ const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
 /** The sentence that precedes the steps of a new copy. */
 export const START_AGAIN = ". To start again, take these steps in order";
+/** The text in place of those steps while a backup would be incomplete. */
+const AWAIT_TRANSACTION =
+  ". To start again, stop its producers on the target, and wait until their open transaction has ended or timed out. The next copy then lists the steps";
 const SAVE_TOPIC =
   ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed. If only the target has some records, back them up in a new topic with `proglog copy --topic TOPIC --to TOPIC-backup` once no transaction is open";
 /** With consent to deletions, retention could overtake a group before its reset. */
@@ -198,7 +201,7 @@ export function formatConflictRemedy(
   const isStreamsTopic = STREAMS_TOPIC.test(topic);
   // The remedy for a topic of Streams starts with the steps for its application.
   const names = isStreamsTopic ? [] : applications.map(({ name }) => name);
-  const remedy = [
+  const steps = [
     START_AGAIN,
     formatCatchUp(readers.filter((it) => !isApplication(it))),
     formatPreparation(others),
@@ -210,7 +213,8 @@ export function formatConflictRemedy(
     formatAdding(ownRecords, { isCompacted }),
     formatMissedDeletions(others),
     ownChanges.last,
-  ].join("");
+  ];
+  const remedy = ownRecords.isWithheld ? AWAIT_TRANSACTION : steps.join("");
   if (isStreamsTopic) return RESTART_STREAMS + remedy;
   return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy;
 }

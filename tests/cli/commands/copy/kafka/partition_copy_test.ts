@@ -1,6 +1,9 @@
 /** Tests the state machine of one partition of a copy from Kafka. */
 import assert from "node:assert/strict";
 import { PartitionCopy } from "../../../../../cli/commands/copy/kafka/partition_copy.ts";
+import { createCopiedGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
+import { findOwnRecords } from "../../../../../cli/commands/copy/kafka/own_records.ts";
+import { formatConflictRemedy } from "../../../../../cli/commands/copy/kafka/topic_messages.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
 
@@ -37,4 +40,19 @@ Deno.test("PartitionCopy continues after the source has raised its record limit"
   assert.match(await run("orders"), /^blocked\n.*setting on the source/);
   source.configs.set("orders", { "max.message.bytes": "3000" });
   assert.equal(await run("orders"), "can_switch");
+});
+
+Deno.test("a remedy deletes nothing while a transaction withholds records", () => {
+  const { partition } = observe(100);
+  const topic = {
+    name: "orders",
+    phase: "switched",
+    partitions: [partition],
+    settings: { configs: {} },
+    targetConfigs: {},
+    ownRecords: findOwnRecords([partition.log], [partition]),
+  };
+  const remedy = formatConflictRemedy(topic, [], createCopiedGroups());
+  assert.match(remedy, /wait until their open transaction has ended/);
+  assert.doesNotMatch(remedy, /topics delete/);
 });

@@ -22,6 +22,8 @@ export interface Reader {
   readonly offset: number;
   /** Whether it is a group without members, whose offset only the copy has written. */
   readonly isIdle: boolean;
+  /** Whether it has members, which may be anywhere before an offset that only the copy has written. */
+  readonly isStarting: boolean;
 }
 
 /** A partition of the target. */
@@ -53,7 +55,9 @@ export async function listReaders(
     const [name, isGroup] = [group ?? cursor, group !== undefined];
     const isShareGroup = known?.type === "share";
     const offset = nextOffset;
-    return { name, isGroup, isShareGroup, topic, partition, offset, isIdle };
+    const isStarting = isImported(info) && !isIdle;
+    const state = { offset, isIdle, isStarting };
+    return { name, isGroup, isShareGroup, topic, partition, ...state };
   });
 }
 

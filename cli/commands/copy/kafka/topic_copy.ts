@@ -453,6 +453,7 @@ export class TopicCopy {
         protectsIdle && lagRecords > 0 &&
         nextOffset >= partition.log.lowestOffset,
     );
+    if (readers.some(({ isStarting }) => isStarting)) return 0;
     return readers.reduce((min, { offset }) => Math.min(min, offset), start);
   }
 

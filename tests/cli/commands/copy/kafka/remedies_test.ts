@@ -1,6 +1,7 @@
 /** Tests that the remedies of a copy name all that they could lose, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
 import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../../net/protocol/kafka/messages/share_groups.ts";
+import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import {
   KAFKA_LOOPBACK,
   KafkaClient,
@@ -346,6 +347,24 @@ Deno.test("the remedies of a copy", async (t) => {
         /removed its tombstone.*take its records from the backup/,
       );
       assert.doesNotMatch(result, /TOPIC-own/);
+    },
+  );
+
+  await t.step(
+    "does not trim past a member that has yet to commit",
+    async () => {
+      const [partition] = source.add("stalled", batches(3, 10));
+      partition.startOffset = 3;
+      source.groups.set("stalled", new Map([["stalled/0", 5]]));
+      await client.topics.create("stalled");
+      const group = new GroupClient(kafka, "stalled");
+      const member = await group.join("stalled");
+      await run("stalled");
+      assert.equal(await ends("stalled"), "0-10");
+      await group.leave(member);
+      await run("stalled");
+      assert.equal(await ends("stalled"), "3-10");
+      source.groups.delete("stalled");
     },
   );
 

@@ -41,8 +41,8 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("reset_readers_to_the_difference_in_the_tail", COPY_TEST, {
     file: PARTITION,
-    find: "first: earlier ?? found",
-    replace: "first: found",
+    find: "first = earlier ?? found",
+    replace: "first = found",
   }),
   mutant("take_deleted_foreign_records_for_copies", COPY_TEST, {
     file: PARTITION,

@@ -63,9 +63,7 @@ export async function changeContexts(
   path: string,
   plan: (file: ConfigFile) => readonly ContextChange[],
 ): Promise<boolean> {
-  if (!pathExists(dirname(path))) {
-    withWriteErrors(path, () => makePrivateDirectory(dirname(path)));
-  }
+  if (!pathExists(dirname(path))) makePrivateDirectory(dirname(path));
   const lock = await lockConfigFile(path);
   try {
     const changes = plan(readConfigOrEmpty(path));

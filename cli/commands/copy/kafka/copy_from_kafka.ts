@@ -98,7 +98,7 @@ export async function runCopy(
 
 /** The steps of one run, and their retries. */
 class CopyRun {
-  /** Reports each cause of an outage once a minute. A round without one replaces it. */
+  /** The reporter of the current outage. It is replaced after a recovery, so the next one is printed. */
   onWait: OutageReporter = createOutageReporter();
   /** Aborted by Ctrl-C, or when the command ends. */
   readonly stopped: AbortSignal;

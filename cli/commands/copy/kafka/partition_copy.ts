@@ -141,31 +141,34 @@ export class PartitionCopy {
 
   /** The start of the records that other writers have added to the target. */
   get ownRecordsStart(): OwnRecordsStart {
-    const { error, labels, nextOffset: offset, deleted, ends, log } = this;
+    const { labels, nextOffset: offset, deleted, ends, log } = this;
     if (labels.isClosed) return { offset };
     // A killed copy has added more than its label shows, but only compared records prove that.
-    const isLocated = getDifference(error) !== undefined &&
-      this.searchEnd === undefined;
-    const { found = 0, first = -1, isCompaction, startsByCompaction } =
-      isLocated ? this.#difference! : {} as Partial<Difference>;
-    if (!startsByCompaction && first >= offset && first > deleted.endOffset) {
-      return { offset: first };
-    }
+    const difference = this.#locatedDifference;
+    const isProven = difference?.startsByCompaction === false &&
+      difference.first >= offset && difference.first > deleted.endOffset;
+    if (isProven) return { offset: difference.first };
     if (this.#hasResumed) return { offset };
+    if (!difference?.startsByCompaction) return { offset, doubt: "too_low" };
     // The comparison ends at a record that a copy has added, so the next ones may be copied too.
-    const end = isCompaction ? ends.stableOffset : found;
-    return startsByCompaction && Math.min(end, log.nextOffset) > offset
+    const end = difference.isCompaction ? ends.stableOffset : difference.found;
+    return Math.min(end, log.nextOffset) > offset
       ? { offset: end, doubt: "too_high" }
       : { offset, doubt: "too_low" };
+  }
+
+  /** The conflict that the last check has found, once its start is known. */
+  get #locatedDifference(): Difference | undefined {
+    const isLocated = getDifference(this.error) !== undefined &&
+      this.searchEnd === undefined;
+    return isLocated ? this.#difference : undefined;
   }
 
   /** Whether the clusters differ, and only because a tombstone has expired in one of them. */
   get lacksTombstone(): boolean {
     const { error, verdict } = this;
-    const isLocated = getDifference(error) !== undefined &&
-      this.searchEnd === undefined;
     return this.hasDifference && isCompactionOrNone(verdict?.error) &&
-      (isLocated ? this.#difference!.isCompaction : isCompactionOrNone(error));
+      (this.#locatedDifference?.isCompaction ?? isCompactionOrNone(error));
   }
 
   /** Whether a check or a verification has found that the clusters differ. */

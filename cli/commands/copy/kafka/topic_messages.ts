@@ -36,15 +36,21 @@ export const START_AGAIN = ". To start again, take these steps in order";
 /** The text in place of those steps while a backup would be incomplete. */
 const AWAIT_TRANSACTION =
   ". To start again, stop its producers on the target, and wait until their open transaction has ended or timed out. The next copy then lists the steps";
+/** The steps that stop the producers and back up the topic. */
 const SAVE_TOPIC =
   ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed. If only the target has some records, back them up in a new topic with `proglog copy --topic TOPIC --to TOPIC-backup` once no transaction is open";
-/** With consent to deletions, retention could overtake a group before its reset. */
+/**
+ * The step that replaces the topic. It advises against consent to deletions, with which
+ * retention could overtake a group before its reset.
+ */
 const DELETE_TOPIC =
   ". Run `proglog topics delete TOPIC` on the target, and copy again without `--include deletions`";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
+/** The step that removes a Streams application from the target. */
 const DELETE_STATE =
   "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there";
+/** The precautions for the other users of that application's output. */
 const PROTECT_OUTPUTS =
   ". Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
 /** The steps that give a Streams application the state, output and offsets of the source. */

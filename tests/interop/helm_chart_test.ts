@@ -281,7 +281,8 @@ testWith(
       for (const crd of THIRD_PARTY_KINDS.map(stubDefinition)) {
         await control.api.create(DEFINITIONS, crd);
       }
-      for (const [n, values] of VARIANTS.entries()) {
+      // The last variant has fixed node ports, which Kubernetes may assign to an earlier one.
+      for (const [n, values] of [...VARIANTS.entries()].reverse()) {
         await control.helm(["install", `release-${n}`, CHART], values);
       }
       await checkGossipKey(control);

@@ -93,7 +93,8 @@ kafka:
     # pod's Service. With NodePort it is a name or IP address of any Kubernetes node.
     host: ""
     # With NodePort, the port of the first pod. It must end in 0, and the other pods
-    # count up from it. This needs Kubernetes 1.28.
+    # count up from it. This needs Kubernetes 1.28. If one of them is taken, choose
+    # ports below 30086, which Kubernetes assigns to other Services last.
     firstNodePort: 30090
     # The annotations of each Service, in which $(POD_NAME) is replaced, such as
     # external-dns.alpha.kubernetes.io/hostname: $(POD_NAME).kafka.example.net.

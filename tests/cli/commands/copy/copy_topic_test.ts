@@ -47,7 +47,9 @@ Deno.test("copy --topic", async (t) => {
     assert.match((await copy("a")).out, /^Nothing new/);
     await client.topics.grow("a", 4);
     await add("a", [], ["4"], [], ["5"]);
-    assert.deepEqual(JSON.parse((await copy("a", "--json")).out), {
+    const { out, err } = await copy("a", "--json");
+    assert.match(err, /topic a2 grows from 3 to 4 partitions/);
+    assert.deepEqual(JSON.parse(out), {
       copied: 2,
       partitions: [1, 1, 2, 1].map((next_offset, partition) => (
         { partition, next_offset }

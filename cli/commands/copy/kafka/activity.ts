@@ -18,6 +18,8 @@ interface Sighting {
   readonly leaders: readonly string[];
   /** The time from which it is quiet. */
   readonly quietFromMs: number;
+  /** Whether its ends or leaders have changed during this run. */
+  readonly hasChanged: boolean;
 }
 
 /** The activity of the source's topics during one run. */
@@ -33,12 +35,21 @@ export class SourceActivity {
     const previous = this.#sightings.get(topic);
     // A producer chooses the timestamps, so they do not show what happened before this run.
     let quietFromMs = previous?.quietFromMs ?? 0;
-    if (previous?.leaders.some((leader, index) => leader !== leaders[index])) {
+    const hasNewLeader = previous !== undefined &&
+      previous.leaders.some((leader, index) => leader !== leaders[index]);
+    if (hasNewLeader) {
       quietFromMs = nowMs + RECONNECT_FACTOR * this.quietMs;
     } else if (previous?.endTotal !== endTotal) {
       quietFromMs = Math.max(quietFromMs, nowMs + this.quietMs);
     }
-    this.#sightings.set(topic, { endTotal, leaders, quietFromMs });
+    const hasChanged = previous !== undefined &&
+      (previous.hasChanged || previous.endTotal !== endTotal || hasNewLeader);
+    this.#sightings.set(topic, { endTotal, leaders, quietFromMs, hasChanged });
     return quietFromMs;
+  }
+
+  /** Reports whether this run has seen a write to a topic, or a change of its leaders. */
+  hasChanged(topic: TopicCopy): boolean {
+    return this.#sightings.get(topic)?.hasChanged ?? false;
   }
 }

@@ -81,6 +81,8 @@ export class ClusterCopy {
   groups: CopiedGroups = createCopiedGroups();
   /** The topics whose source was not quiet at the last refresh. */
   busyTopics: string[] = [];
+  /** Those of them in which this run has seen activity. The others may be idle. */
+  activeTopics: string[] = [];
   readonly #activity: SourceActivity;
   /** The notices of `findStaleGroups`. */
   #staleGroups: Problem[] = [];
@@ -411,8 +413,11 @@ export class ClusterCopy {
       partition.observe(ends[index]!, timeMs),
     ]));
     const nowMs = Date.now();
-    this.busyTopics = this.topics
-      .filter((topic) => this.#activity.observe(topic, nowMs) > nowMs)
+    const busy = this.topics.filter((topic) =>
+      this.#activity.observe(topic, nowMs) > nowMs
+    );
+    this.busyTopics = busy.map(({ name }) => name);
+    this.activeTopics = busy.filter((topic) => this.#activity.hasChanged(topic))
       .map(({ name }) => name);
     const ranges = this.#listRanges(
       (it) => tailEnds.get(it) ?? 0,

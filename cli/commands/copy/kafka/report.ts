@@ -66,9 +66,13 @@ export function judge(
     return { event: "caught_up", text, pendingTopics };
   }
   if (written.length > 0) {
-    const names = formatWritten(copy, written);
-    const text =
-      `${CORRECT}. Producers cannot switch until they stop and end their transactions in ${names}`;
+    const active = [...new Set([...copy.activeTopics, ...pending])];
+    const condition = active.length === 0
+      ? "a run has watched the source for long enough to see that they have stopped"
+      : `they stop and end their transactions in ${
+        formatWritten(copy, active)
+      }`;
+    const text = `${CORRECT}. Producers cannot switch until ${condition}`;
     return { event: "caught_up", text, pendingTopics };
   }
   if (waitingTopics.size > 0 || outages.length > 0) {
@@ -113,7 +117,7 @@ function formatWritten(copy: ClusterCopy, names: readonly string[]): string {
   );
   const labels = names.map((name) => {
     if (open.has(name)) return `${name} (open transaction)`;
-    return copy.busyTopics.includes(name) ? `${name} (not quiet yet)` : name;
+    return copy.activeTopics.includes(name) ? `${name} (not quiet yet)` : name;
   });
   return formatNames(labels, labels.length);
 }

@@ -11,9 +11,11 @@ Deno.test("SourceActivity counts from the last write or change of leader", () =>
   const topic = { endTotal: 5, partitions: [partition] };
   const activity = new SourceActivity(10);
   assert.equal(activity.observe(topic, 100), 110, "the start");
+  assert.equal(activity.hasChanged(topic), false);
   topic.endTotal = 6;
   assert.equal(activity.observe(topic, 200), 210, "a write");
   assert.equal(activity.observe(topic, 205), 210, "no change");
+  assert.equal(activity.hasChanged(topic), true);
   partition.leader = "2";
   assert.equal(activity.observe(topic, 300), 330, "a new leader");
   topic.endTotal = 7;

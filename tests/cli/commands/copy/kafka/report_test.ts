@@ -13,7 +13,8 @@ Deno.test("judge() names the topics that are written or have an open transaction
   );
   const { event, text } = judge({
     topics: [],
-    busyTopics: [],
+    busyTopics: ["done"],
+    activeTopics: [],
     partitions,
     groups: createCopiedGroups(),
   }, {
@@ -43,4 +44,18 @@ Deno.test("judge() does not blame the producers for a copy that has not finished
     judge(copy, { problems: [] }).text,
     /has not finished the topic a\./,
   );
+});
+
+Deno.test("judge() does not blame the producers of a topic in which it has seen no write", () => {
+  const judgeWith = (activeTopics) =>
+    judge({
+      topics: [],
+      busyTopics: ["idle", "busy"],
+      activeTopics,
+      partitions: [],
+      groups: createCopiedGroups(),
+    }, { problems: [] });
+  assert.match(judgeWith(["busy"]).text, / in busy \(not quiet yet\)$/);
+  assert.match(judgeWith([]).text, /until a run has watched the source/);
+  assert.deepEqual(judgeWith([]).pendingTopics, ["idle", "busy"]);
 });

@@ -234,12 +234,21 @@ export function formatPlan(plan: Plan): string[] {
       `after   ${formatVoters(voters.after)}`,
     ]),
     ...(records === 0 ? [] : [
-      `${done ? "deleted" : "would delete"} ${
-        formatRecordCount(records)
-      }, about ${formatSize(bytes)}`,
+      `${getDeletionVerb(plan)} ${formatRecordCount(records)}, about ${
+        formatSize(bytes)
+      }`,
     ]),
     ...formatCursorChanges(plan),
   ];
+}
+
+/** Returns the words before the count of a plan's records. New limits take effect only later. */
+function getDeletionVerb({ change, done }: Plan): string {
+  if (!done) return "would delete";
+  const isDeferred = /^(release |change the (settings|configuration) )/.test(
+    change,
+  );
+  return isDeferred ? "retention will delete" : "deleted";
 }
 
 /**

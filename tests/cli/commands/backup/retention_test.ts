@@ -145,7 +145,7 @@ Deno.test("restore pauses all logs if one has no room for the label", async () =
   );
   assert.match(
     await run(cluster, "logs", "release", "--all"),
-    /deleted 1 record/,
+    /retention will delete 1 record/,
   );
   assert.equal((await cluster.client.status()).pausedLogCount, 0);
 });

@@ -459,6 +459,10 @@ async function unusableServices(createProject): Promise<void> {
         /--set redpanda.enable_sasl is not supported/,
       ],
       [
+        { command: ["redpanda", "start", "--seeds", "first:33145"] },
+        /--seeds indicates several Redpanda servers.*three-nodes\.yaml/,
+      ],
+      [
         { environment: { ...environment, KAFKA_CREATE_TOPICS: "a:9999999:1" } },
         /Cannot create the declared topic "a"/,
       ],

@@ -325,7 +325,7 @@ function checkSingleBroker(variables: Variables): void {
   const removed = ["the variable", ...names].join(" and ");
   variables.reject(
     key,
-    `indicates several Kafka servers, but this node would be a cluster of its own. For a single broker, remove ${removed}. For a cluster, start from deploy/compose/three-nodes.yaml`,
+    `indicates several Kafka servers, but this node would be a cluster of its own. For a single broker, remove ${removed}, and any other broker. For a cluster, start from deploy/compose/three-nodes.yaml`,
   );
 }
 

@@ -235,7 +235,7 @@ Deno.test("translateKafkaVariables() names every variable that indicates a clust
     `${PLAIN} BROKER_ID=2 DEFAULT_REPLICATION_FACTOR=3 OFFSETS_TOPIC_REPLICATION_FACTOR=3`;
   assert.throws(() => translate(pairs), {
     message:
-      /^KAFKA_OFFSETS_\w+ .* remove the variable and KAFKA_DEFAULT_\w+ and KAFKA_BROKER_ID\./,
+      /^KAFKA_OFFSETS_\w+ .* remove the variable and KAFKA_DEFAULT_\w+ and KAFKA_BROKER_ID, /,
   });
 });
 

@@ -170,10 +170,12 @@ function selectChanges(
     );
   }
   const changes = logs.filter((log) => {
-    const pause = log.labels[PAUSE_LABEL];
+    const labels = new Map(Object.entries(log.labels));
     if (!log.name.startsWith(prefix ?? "")) return false;
-    if (names.length === 0) return awaitsRelease({ ...log, pause }, Date.now());
-    return pause !== undefined &&
+    if (names.length === 0) {
+      return awaitsRelease({ ...log, labels }, Date.now());
+    }
+    return labels.has(PAUSE_LABEL) &&
       (names.includes(log.name) || names.includes(log.topic ?? log.name));
   }).map(({ name }) => ({ name, label: PAUSE_LABEL }));
   return isAllPaused

@@ -13,6 +13,7 @@
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { collectInSteps, type Steps } from "../../timing/steps.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
+import { KAFKA_COPY_LABEL, parseKafkaCopyLabel } from "./kafka_copy_label.ts";
 import { encodeLogCommand } from "./log_commands.ts";
 import { checkLabelChange, type LabelTable } from "./log_settings.ts";
 import type { Logs } from "./logs.ts";
@@ -49,18 +50,22 @@ export function isRetentionPaused(
     logs.settings(id)?.labels.has(PAUSE_LABEL) === true;
 }
 
-/** Reports whether a log's pause is confirmed, or belongs to an abandoned restore. */
+/** Reports whether a log's pause is confirmed, or belongs to an abandoned restore or copy. */
 export function awaitsRelease(
-  { pause, createdMs = 0, appendedMs = 0 }: {
-    readonly pause: string | undefined;
+  { labels, nextOffset, createdMs = 0, appendedMs = 0 }: {
+    readonly labels: ReadonlyMap<string, string>;
+    readonly nextOffset: number;
     readonly createdMs: number | undefined;
     readonly appendedMs: number | undefined;
   },
   nowMs: number,
 ): boolean {
-  return pause === UNCHECKED
-    ? nowMs - Math.max(createdMs, appendedMs) > ABANDONED_AFTER_MS
-    : pause !== undefined;
+  const pause = labels.get(PAUSE_LABEL);
+  if (pause !== UNCHECKED) return pause !== undefined;
+  // The appends after the end of a copy are those of producers, which may never stop.
+  const copy = parseKafkaCopyLabel(labels.get(KAFKA_COPY_LABEL));
+  return (copy.isClosed && nextOffset > copy.offset) ||
+    nowMs - Math.max(createdMs, appendedMs) > ABANDONED_AFTER_MS;
 }
 
 /** Returns the names of the logs whose pause only an operator will remove. */
@@ -79,10 +84,7 @@ export function* listPausedLogs(
   );
   return yield* collectInSteps(
     paused,
-    ({ name, labels, createdMs, appendedMs }) => {
-      const log = { pause: labels.get(PAUSE_LABEL), createdMs, appendedMs };
-      return awaitsRelease(log, nowMs) ? name : undefined;
-    },
+    (log) => awaitsRelease(log, nowMs) ? log.name : undefined,
   );
 }
 

@@ -1,0 +1,45 @@
+/**
+ * Defines the label in which a copy from Kafka keeps its state on each log of the target:
+ *
+ *   copy.kafka   CLUSTER_ID/TOPIC_ID OFFSET [switched] [closed]
+ *
+ * The format is permanent. Versions before 0.9.0 omit and ignore the last two words.
+ */
+
+/** The key of the label. */
+export const KAFKA_COPY_LABEL = "copy.kafka";
+const SWITCHED = "switched";
+const CLOSED = "closed";
+
+/** The value of the label. */
+export interface KafkaCopyLabel {
+  /** The source's cluster and topic, or "" if the log is not a copy. */
+  readonly sourceId: string;
+  /** The end of the copied offsets when a run last caught up or ended, or of the last gap. */
+  readonly offset: number;
+  /** Whether a verdict has let the producers switch. */
+  readonly isSwitched: boolean;
+  /** Whether the last run has ended in order, so that no copy has appended beyond `offset`. */
+  readonly isClosed: boolean;
+}
+
+/** Parses the label. Its default is that of a log that is not a copy. */
+export function parseKafkaCopyLabel(text = ""): KafkaCopyLabel {
+  const [sourceId = "", offset, ...words] = text.split(" ");
+  return {
+    sourceId,
+    offset: Number(offset) || 0,
+    isSwitched: words.includes(SWITCHED),
+    isClosed: words.includes(CLOSED),
+  };
+}
+
+/** Formats the value of the label. */
+export function formatKafkaCopyLabel(
+  { sourceId, offset, isSwitched, isClosed }: KafkaCopyLabel,
+): string {
+  const words = [sourceId, offset];
+  if (isSwitched) words.push(SWITCHED);
+  if (isClosed) words.push(CLOSED);
+  return words.join(" ");
+}

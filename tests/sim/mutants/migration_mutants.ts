@@ -30,9 +30,9 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     replace: "return plan.records >= 0;",
   }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
-    file: TOPIC,
-    find: "Math.min(min, offset), start);",
-    replace: "min, start);",
+    file: "cli/commands/copy/kafka/topic_readers.ts",
+    find: "end = reader.offset;",
+    replace: "end = start;",
   }),
   mutant("skip_offsets_that_a_moved_group_waits_for", COPY_TEST, {
     file: TOPIC,

@@ -13,7 +13,7 @@
  *    expired before it was copied.
  * 4. Retention resumes only after all groups are copied, because one of them may be late.
  */
-import type { ProglogError } from "../../../../core/errors.ts";
+import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
@@ -34,9 +34,14 @@ import { readLabels } from "./labels.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { listImportedGroups } from "./readers.ts";
 import { blockIfHidden, readScope, type SourceScope } from "./scope.ts";
-import { readGroups, toKey } from "./source_groups.ts";
+import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
-import { CONCURRENCY, listLogs, TopicCopy } from "./topic_copy.ts";
+import {
+  CONCURRENCY,
+  type LazyGroups,
+  listLogs,
+  TopicCopy,
+} from "./topic_copy.ts";
 import { formatHeldTopic } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
@@ -86,6 +91,8 @@ export class ClusterCopy {
   readonly #activity: SourceActivity;
   /** The notices of `findStaleGroups`. */
   #staleGroups: Problem[] = [];
+  /** The names of the topics and logs of both clusters at the last refresh. */
+  #takenNames: ReadonlySet<string> = new Set();
   #access: CopiedAccess | undefined;
   readonly #history: GroupHistory = new Map();
   /** The partitions that were checked when the groups were copied. */
@@ -163,7 +170,12 @@ export class ClusterCopy {
         ? blockIfHidden(this.scope.problems)
         : this.scope.problems,
       ...this.topics.flatMap((it) =>
-        it.listProblems({ ...this.groups, omitsOutages, hasState })
+        it.listProblems({
+          ...this.groups,
+          omitsOutages,
+          hasState,
+          takenNames: this.#takenNames,
+        })
       ),
       ...this.deletions,
       ...groupProblems,
@@ -251,6 +263,7 @@ export class ClusterCopy {
     const { source, target } = this.clusters;
     const logs = await listLogs(target);
     const { clusterId, topics } = this.metadata = await source.fetchMetadata();
+    this.#takenNames = new Set([...logs.keys(), ...topics.keys()]);
     const known = new Map(this.topics.map((topic) => [topic.name, topic]));
     const names = [...topics.keys()].sort().filter((name) =>
       !topics.get(name)!.isInternal && this.#isSelected(name)
@@ -279,12 +292,8 @@ export class ClusterCopy {
       return { kind: "topic", name, message, isBlocking };
     });
     await this.#check();
-    let owners: Promise<StateOwners> | undefined;
-    const readOwners = () =>
-      owners ??= Array.fromAsync(readGroups(this.clusters, this.metadata)).then(
-        findStateOwners,
-      );
-    await this.forEachTopic((topic) => topic.inspect(readOwners));
+    const groups = createLazyGroups(this.clusters, this.metadata);
+    await this.forEachTopic((topic) => topic.inspect(groups));
     if (mode === "dry_run") return;
     await this.forEachTopic((topic) => topic.maintain());
     const lacksGroups = this.partitions.some((partition) =>
@@ -467,6 +476,23 @@ export class ClusterCopy {
       };
     });
   }
+}
+
+/** Returns the groups of the source, which it reads at most once. */
+function createLazyGroups(
+  clusters: Clusters,
+  metadata: ClusterMetadata,
+): LazyGroups {
+  let pages: Promise<(SourceGroup[] | ProglogError)[]> | undefined;
+  let owners: Promise<StateOwners> | undefined;
+  const read = () => pages ??= Array.fromAsync(readGroups(clusters, metadata));
+  return {
+    readOwners: () => owners ??= read().then(findStateOwners),
+    readOffset: async (group, partition) =>
+      (await read()).flatMap((page) => isProglogError(page) ? [] : page)
+        .find(({ name }) => name === group)
+        ?.offsets.find((it) => toKey(it) === toKey(partition))?.offset,
+  };
 }
 
 /** Returns the expression that matches the whole of any of some patterns. */

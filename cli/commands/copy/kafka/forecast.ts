@@ -9,7 +9,6 @@ import { formatNames } from "../../../text/names.ts";
 import { formatRecordCount } from "../../../text/units.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
-import { listLateGroups } from "./readers.ts";
 import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
@@ -121,7 +120,7 @@ async function describeLateGroups(
     async (partition) => {
       if (await countTrimmed(copy, topic, partition) === 0) return;
       const { startOffset } = partition.ends;
-      const late = await listLateGroups(topic.target, partition, startOffset);
+      const late = await topic.readers.listLateGroups(partition, startOffset);
       for (const name of late) names.add(name);
     },
   );
@@ -166,7 +165,7 @@ async function countTrimmed(
   const start = Math.min(ends.startOffset, nextOffset);
   if (!topic.follows("deletions") || start <= lowestOffset) return 0;
   // A real run first copies the offsets of the groups.
-  const end = await topic.limitTrim(partition, start, {
+  const end = await topic.readers.limitTrim(partition, start, {
     protectsIdle: false,
     getsOffset: (group) =>
       sourceOffsets.get(group)?.has(toKey(partition)) ?? false,

@@ -8,10 +8,11 @@ import type {
 } from "./offset_plan.ts";
 import { formatReset } from "./positions.ts";
 import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
+import { IS_STREAMS } from "./state_owners.ts";
 
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
-  "It has moved, but has members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
+  "It has offsets of its own on the target, but members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
 /** The notice of a group whose members the copy has not seen. */
 export const COMMITS_ALONE =
   "It has committed while the source showed no members, as consumers do that use `assign` or run only briefly. This run therefore cannot confirm that they have stopped";
@@ -20,7 +21,7 @@ export const IN_TRANSACTION =
   "An open transaction on the source has an offset of it. Copy again when that has ended";
 /** The notice of a Streams application whose state still changes. */
 export const STILL_RUNNING =
-  "It is a Kafka Streams application, by the names of its topics, and still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs, outputs and internal topics until producers can switch";
+  `${IS_STREAMS}. It still has members on the source. Stop it, wait for their sessions to expire, and copy its inputs, outputs and internal topics until producers can switch`;
 /** The notice of a group with the protocol "streams", which the target lacks. */
 export const STREAMS_PROTOCOL =
   "On the target, the application needs group.protocol=classic";
@@ -46,7 +47,7 @@ export function describeShareGroup(
     name,
     "share.auto.offset.reset=earliest",
   ], {});
-  return `The progress of a share group cannot be copied, so on the target it would start at the end of each topic, and skip its backlog. Let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, first run \`${command}\`, which repeats all records`;
+  return `The progress of a share group cannot be copied. With the default setting, a new one starts at the end of each topic, and skips its backlog. Unless it has started on the target, let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, make sure that \`${command}\` has run before they start, which repeats all records`;
 }
 
 /** Returns a notice if a running group may read a selected topic in which it has no offset. */
@@ -101,11 +102,15 @@ export function describeExceeded(
 
 /** Returns a notice if a group uses topics that are not selected. */
 export function describeOtherTopics(
-  { otherTopics }: PlannedGroup,
+  { otherTopics, offsets }: PlannedGroup,
 ): string | undefined {
   if (otherTopics.length === 0) return undefined;
   const names = formatNames(otherTopics, otherTopics.length);
-  return `It also uses ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
+  const read = new Set(offsets.map(({ topic }) => topic));
+  const start = otherTopics.every((topic) => read.has(topic))
+    ? "It also uses"
+    : "By its offsets and the names that Kafka Streams gives to topics, it may also use";
+  return `${start} ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
 }
 
 /** Returns a problem if a group is beyond the end of some partitions. Each has the offset to reset it to. */

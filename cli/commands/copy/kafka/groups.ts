@@ -57,7 +57,7 @@ import {
   type SourceGroup,
   toKey,
 } from "./source_groups.ts";
-import { StateOwners } from "./state_owners.ts";
+import { IS_STREAMS, StateOwners } from "./state_owners.ts";
 import {
   formatNewerState,
   formatOlderState,
@@ -517,7 +517,7 @@ function addGroup(
   const hasRun = wasBehind || changed.some((item) => moved.has(item));
   if ((hasRun || passed.length > 0) && group.hasState) {
     const message = result.irreplaceable.has(name)
-      ? `It is a Kafka Streams application that has run on both clusters. ${KEEP_STREAMS}`
+      ? `${IS_STREAMS}. It has run on both clusters. ${KEEP_STREAMS}`
       : STREAMS_DIVERGED;
     addProblem(result, { name, message, isBlocking: true });
   } else if (hasRun || (hasMembers && isWhollyMoved)) {

@@ -16,7 +16,7 @@ import { formatNames } from "../../../text/names.ts";
 import { readLabels } from "./labels.ts";
 import { findOffset, isImported, readPositions } from "./readers.ts";
 import type { SourceGroup, SourceOffset } from "./source_groups.ts";
-import type { StateOwners } from "./state_owners.ts";
+import { IS_STREAMS, type StateOwners } from "./state_owners.ts";
 import { listLogs } from "./topic_copy.ts";
 import type { Clusters } from "./types.ts";
 
@@ -58,7 +58,7 @@ export class OtherTopics {
     if (stale.length === 0) return undefined;
     const names = formatNames(stale, stale.length);
     const reason = group.hasState
-      ? `It is a Kafka Streams application, by the names of its topics, and the target lacks its latest offsets or state in ${names}`
+      ? `${IS_STREAMS}. The target lacks its latest offsets or state in ${names}`
       : `The target lacks its offsets in ${names}`;
     return `${reason}, which this run does not select. Copy those topics again before it moves`;
   }

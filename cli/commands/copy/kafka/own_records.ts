@@ -21,12 +21,14 @@ export interface OwnRecords {
 
 /** Maximum number of commands that a remedy lists. */
 const COMMANDS_MAX = 4;
+/** Maximum length of a topic's name within a derived one. A suffix must fit in Kafka's limit. */
+const STEM_CHARS_MAX = 236;
 const MAY_BE_COPIED =
   ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 const MAY_BE_OMITTED =
   ". The records after the difference count as those of a killed copy, so if a producer has written to the target since, take its records from the backup";
 const ADD_SAVED =
-  ". After the verdict, add the records that were set aside with `proglog copy --topic TOPIC-own --to TOPIC`, unless they are the output of a Streams application that starts again, and so writes them anew";
+  ". After the verdict, add the records that were set aside with `proglog copy --topic TOPIC-own --to TOPIC`, unless they are the output of a Streams application that starts again, and so writes them anew. They get new offsets, so readers that have processed them get them again";
 const FREE_NAME = ". When that has succeeded, delete TOPIC-own";
 const REPLACES_VALUES =
   ". They become the latest values of their keys, even if the source has newer ones";
@@ -90,4 +92,21 @@ export function formatAdding(
 ): string {
   if (starts.size === 0) return "";
   return ADD_SAVED + (isCompacted ? REPLACES_VALUES : "") + FREE_NAME;
+}
+
+/** Replaces TOPIC-backup and TOPIC-own in a remedy where those names are taken or too long. */
+export function chooseNewNames(
+  remedy: string,
+  { topic, takenNames }: {
+    readonly topic: string;
+    readonly takenNames: ReadonlySet<string>;
+  },
+): string {
+  const stem = topic.slice(0, STEM_CHARS_MAX);
+  return remedy.replace(/\bTOPIC(-backup|-own)\b/g, (_, kind: string) => {
+    let suffix = kind;
+    for (let n = 2; takenNames.has(stem + suffix); n++) suffix = kind + n;
+    // The report groups equal messages, so the placeholder stays if it can.
+    return (stem === topic ? "TOPIC" : stem) + suffix;
+  });
 }

@@ -180,7 +180,7 @@ export function formatCatchUp(readers: readonly Position[]): string {
   );
   if (late.size === 0) return "";
   const names = formatNames([...late], late.size);
-  return `. Only the target has records that are unread by ${names}, so let them catch up there, and copy again for their new positions`;
+  return `. Only the target has records that are unread by ${names}, so run them there until they have caught up, even if they cannot move yet, and copy again for their new positions`;
 }
 
 /** Returns the steps that the readers of a topic need before it is deleted. */

@@ -80,20 +80,6 @@ export async function listRestorableReaders(
   return readers;
 }
 
-/** Returns the copied groups that have not started, and lose records by a trim to an offset. */
-export async function listLateGroups(
-  target: ProglogClient,
-  partition: TargetPartition,
-  trimOffset: number,
-): Promise<string[]> {
-  const { lowestOffset = 0, nextOffset } = partition.log;
-  const end = Math.min(trimOffset, nextOffset);
-  if (end <= lowestOffset) return [];
-  const readers = await listReaders(target, partition, () => true);
-  return readers.filter(({ isIdle, offset }) => isIdle && offset < end)
-    .map(({ name }) => name);
-}
-
 /** Returns the groups whose offset in a partition only the copy has written. */
 export async function listImportedGroups(
   target: ProglogClient,

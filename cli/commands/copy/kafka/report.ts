@@ -332,14 +332,16 @@ function describeGroup(
   event: Conclusion["event"] | "plan",
 ): string {
   if (state === "moved") return "have moved";
+  const isBlocked = state === "behind" && problems.some((it) => it.isBlocking);
+  if (isBlocked) return "cannot move yet";
   if (hasMembers) {
     return "can move after their consumers stop on the source, and their last offsets are copied";
   }
   if (state === "behind") {
-    const hasOtherCause = problems.some((it) =>
-      it.isBlocking || (it.name === name && it.message === IN_TRANSACTION)
+    const isInTransaction = problems.some((it) =>
+      it.name === name && it.message === IN_TRANSACTION
     );
-    return hasOtherCause ? "cannot move yet" : "wait for their records";
+    return isInTransaction ? "cannot move yet" : "wait for their records";
   }
   // A dry run stores no offset.
   const canMove = event === "plan" ? "a real run would let move" : "can move";

@@ -7,6 +7,7 @@
  */
 import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
 import type { LogChanges, ProglogClient } from "../../../../net/client/mod.ts";
+import { parseCursorName } from "../../../../net/group_cursor_names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { isImported, listUncommittedGroups } from "./readers.ts";
 import {
@@ -40,7 +41,8 @@ export async function canResumeRetention(
   const { log, verdict } = partition;
   if (hasConsent) {
     const { plan } = await target.logs.alter(log.name, RELEASE, "dry_run");
-    return plan.cursorCount === 0 && !await hasLateReader(topic, partition);
+    if (plan.cursorCount > 0) return false;
+    return (await listLateReaders(topic, partition)).length === 0;
   }
   const deletesSooner = retainsLess(targetConfigs, settings.configs) ||
     expiresEarly(targetConfigs, verdict?.latestMs ?? 0);
@@ -56,28 +58,31 @@ export async function canResumeRetention(
   return plan.records === 0;
 }
 
-/** Reports whether a partition has a late reader. "copied" omits those that run on the target. */
-export async function hasLateReader(
+/** Returns the late readers of a partition. "copied" omits those that run on the target. */
+export async function listLateReaders(
   { target, targetConfigs }: RetainedTopic,
   partition: PartitionCopy,
   readers: "all" | "copied" = "all",
-): Promise<boolean> {
+): Promise<string[]> {
   const lagMsMax = getSafeLagMs(targetConfigs);
   const lagBytesMax = getSafeLagBytes(targetConfigs);
-  if (lagMsMax === Infinity && lagBytesMax === Infinity) return false;
+  if (lagMsMax === Infinity && lagBytesMax === Infinity) return [];
   const cursors = target.cursors.list({ log: partition.log.name });
-  const isLate = (await Array.fromAsync(cursors)).some((it) =>
+  const committed = (await Array.fromAsync(cursors)).filter((it) =>
     (readers === "all" || isImported(it)) && it.lagRecords > 0 &&
     (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
   );
-  if (isLate) return true;
   const groups = await listUncommittedGroups(target, partition);
-  return groups.some(({ topics, memberCount }) => {
+  const uncommitted = groups.filter(({ topics, memberCount }) => {
     if (readers === "copied" && memberCount > 0) return false;
     const lag = topics.find(({ topic }) => topic === partition.topic)
       ?.uncommittedLag;
     return lag !== undefined && lag.records > 0 && lag.ageMs >= lagMsMax;
   });
+  return [
+    ...committed.map(({ cursor }) => parseCursorName(cursor) ?? cursor),
+    ...uncommitted.map(({ name }) => name),
+  ];
 }
 
 /** Converts a lag to a retention limit, in which 0 would mean that there is no limit. */

@@ -9,6 +9,9 @@ import type { SourceGroup, SourceOffset } from "./source_groups.ts";
 const STREAMS_METADATA = /^A[Qfgv][A-Za-z0-9+/]{10}[A-Za-z0-9+/=]*$/;
 /** The end of the names of the topics in which Kafka Streams keeps its state. */
 export const STREAMS_TOPIC = /-(changelog|repartition)$/;
+/** The start of a message about an application. Names are the only evidence, so it says so. */
+export const IS_STREAMS =
+  "By the names of some topics, it seems to be a Kafka Streams application";
 
 /** Returns the names that the application of a topic can have, longest first. */
 export function listPossibleOwners(topic: string): string[] {

@@ -24,11 +24,7 @@ import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
-import type {
-  GroupInfo,
-  LogInfo,
-  ProglogClient,
-} from "../../../../net/client/mod.ts";
+import type { LogInfo, ProglogClient } from "../../../../net/client/mod.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
@@ -43,12 +39,7 @@ import {
   listPositions,
   type Position,
 } from "./positions.ts";
-import {
-  listLateGroups,
-  listReaders,
-  listUncommittedGroups,
-} from "./readers.ts";
-import { canResumeRetention, hasLateReader } from "./retention.ts";
+import { canResumeRetention, listLateReaders } from "./retention.ts";
 import type { StateOwners } from "./state_owners.ts";
 import {
   type Applications,
@@ -62,6 +53,7 @@ import {
   listKeptSettings,
   listNotices,
 } from "./topic_messages.ts";
+import { type SourceOffsetReader, TopicReaders } from "./topic_readers.ts";
 import {
   compactsSooner,
   getTombstoneMs,
@@ -92,6 +84,12 @@ interface ProblemOptions extends Applications {
   readonly omitsOutages: boolean;
 }
 
+/** The facts about the source's groups, which are read only if a topic needs them. */
+export interface LazyGroups {
+  readonly readOwners: () => Promise<StateOwners>;
+  readonly readOffset: SourceOffsetReader;
+}
+
 /** The copy of one topic. */
 export class TopicCopy {
   partitions: PartitionCopy[] = [];
@@ -100,14 +98,16 @@ export class TopicCopy {
   error: ProglogError | undefined;
   /** The settings of the target, as `inspect` has last read or `maintain` has set them. */
   targetConfigs: Readonly<Record<string, string>> = {};
-  /** Whether retention runs although a reader has little time to catch up. */
-  hasUnprotectedReader = false;
+  /** The readers that have little time to catch up, in partitions whose retention runs. */
+  unprotectedReaders: readonly string[] = [];
   /** Whether this run has found new records on the source after the topic had moved. */
   hasLateRecords = false;
   /** The former number of partitions, if this run adds some after the switch. */
   grownFromCount: number | undefined;
   /** The number of partitions of the target, if it has more than the source. */
   grownToCount: number | undefined;
+  /** The readers on the target, as of the last `inspect`. */
+  readers: TopicReaders;
   /** The logs of the target, in the order of their partitions. */
   #logs: readonly LogInfo[] = [];
   #sourceId = "";
@@ -115,8 +115,6 @@ export class TopicCopy {
   #movedTotal = Infinity;
   /** The readers whose positions a new copy must restore, if they were read during a conflict. */
   #positions: Position[] | undefined;
-  /** The readers of all partitions, if they were needed since the last `inspect`. */
-  #readerNames: Promise<Set<string>> | undefined;
   /** Whether each partition without a pause had a late copied group before this run copied any. */
   readonly #hadLateReader = new WeakMap<PartitionCopy, boolean>();
   readonly #gaps = new TopicGaps();
@@ -128,7 +126,9 @@ export class TopicCopy {
     readonly name: string,
     readonly target: ProglogClient,
     readonly options: Pick<CopyOptions, "follow" | "include">,
-  ) {}
+  ) {
+    this.readers = new TopicReaders(target, []);
+  }
 
   /** The phase of the topic, as far as its checked partitions show. */
   get phase(): "mirroring" | "switched" | "moved" {
@@ -257,14 +257,17 @@ export class TopicCopy {
   }
 
   /** Reads what the target has to lose: its settings, and the positions of its readers. */
-  async inspect(readOwners: () => Promise<StateOwners>): Promise<void> {
+  async inspect({ readOwners, readOffset }: LazyGroups): Promise<void> {
     const { name, target, partitions, settings: { configs } } = this;
-    this.#readerNames = undefined;
-    const exists = partitions.some(({ log }) => log !== MISSING_LOG);
-    this.targetConfigs = exists
+    const existing = partitions.filter(({ log }) => log !== MISSING_LOG);
+    this.readers = new TopicReaders(target, existing);
+    this.targetConfigs = existing.length > 0
       ? (await target.topics.describe(name)).configs
       : configs;
-    await this.#forEach(({ isOvertaken }) => isOvertaken, this.#checkGap);
+    await this.#forEach(
+      ({ isOvertaken }) => isOvertaken,
+      (partition) => this.#checkGap(partition, readOffset),
+    );
     this.#gapRemedy = partitions.some(({ error }) => isGap(error))
       ? formatGapRemedy(await this.#listLateGroups())
       : "";
@@ -275,8 +278,8 @@ export class TopicCopy {
       if (
         sourceId === "" || pause !== "" || this.#hadLateReader.has(partition)
       ) continue;
-      const isLate = await hasLateReader(this, partition, "copied");
-      this.#hadLateReader.set(partition, isLate);
+      const late = await listLateReaders(this, partition, "copied");
+      this.#hadLateReader.set(partition, late.length > 0);
     }
   }
 
@@ -285,7 +288,7 @@ export class TopicCopy {
     const names = new Set<string>();
     for (const partition of this.partitions) {
       const { startOffset } = partition.ends;
-      const late = await listLateGroups(this.target, partition, startOffset);
+      const late = await this.readers.listLateGroups(partition, startOffset);
       for (const name of late) names.add(name);
     }
     return [...names].sort();
@@ -376,24 +379,25 @@ export class TopicCopy {
 
   /** Pauses the retention again where this run has added a late reader. */
   async protectLateReaders(): Promise<void> {
-    let isUnprotected = false;
+    const unprotected = new Set<string>();
     await forEachConcurrently(
       this.partitions,
       CONCURRENCY,
       async (partition) => {
         const { sourceId, pause, offset } = partition.labels;
         if (sourceId === "" || pause !== "") return;
-        if (!await hasLateReader(this, partition)) return;
+        const late = await listLateReaders(this, partition);
+        if (late.length === 0) return;
         // The operator may have ended the pause despite an earlier one, so the copy only warns.
         const isAdded = this.#hadLateReader.get(partition) === false &&
-          await hasLateReader(this, partition, "copied");
+          (await listLateReaders(this, partition, "copied")).length > 0;
         if (isAdded) {
           await this.#label(partition, pauses.CONFIRMED, { offset });
           this.#hadLateReader.set(partition, true);
-        } else isUnprotected = true;
+        } else for (const name of late) unprotected.add(name);
       },
     );
-    this.hasUnprotectedReader = isUnprotected;
+    this.unprotectedReaders = [...unprotected].sort();
   }
 
   /** Stores the positions of a topic that has moved. With "release", its retention resumes. */
@@ -412,13 +416,17 @@ export class TopicCopy {
     if (!isChecked || !this.partitions.some(isDue)) return;
     if (!await this.#stillFollows("deletions")) return;
     await this.#forEach(isDue, async (partition) => {
-      const before = await this.limitTrim(partition, starts.get(partition)!, {
-        protectsIdle: !this.includes("deletions"),
-      });
+      const before = await this.readers.limitTrim(
+        partition,
+        starts.get(partition)!,
+        {
+          protectsIdle: !this.includes("deletions"),
+        },
+      );
       if (before <= partition.log.lowestOffset) return;
       const { name: log, id: expectLogId, lowestOffset } = partition.log;
       const late = this.includes("deletions")
-        ? await listLateGroups(this.target, partition, before)
+        ? await this.readers.listLateGroups(partition, before)
         : [];
       // After a kill, only the label can vouch for the end of an empty log.
       if (before === partition.nextOffset) {
@@ -429,52 +437,6 @@ export class TopicCopy {
       for (const name of late) this.#deletions.lateGroups.add(name);
       partition.log = { ...partition.log, lowestOffset: before };
     });
-  }
-
-  /**
-   * Returns the offset up to which a trim to `start` deletes nothing that is unread.
-   * `getsOffset` selects the groups to which a real run would first give an offset.
-   */
-  async limitTrim(
-    partition: PartitionCopy,
-    start: number,
-    { protectsIdle, getsOffset = () => false }: {
-      readonly protectsIdle: boolean;
-      readonly getsOffset?: (group: string) => boolean;
-    },
-  ): Promise<number> {
-    const unplaced = await this.#listUnplacedReaders(partition);
-    if (unplaced.some(({ name }) => !getsOffset(name))) return 0;
-    // A group that was before the source's start at the first copy holds nothing back.
-    const readers = await listReaders(
-      this.target,
-      partition,
-      ({ nextOffset, lagRecords }) =>
-        protectsIdle && lagRecords > 0 &&
-        nextOffset >= partition.log.lowestOffset,
-    );
-    if (readers.some(({ isStarting }) => isStarting)) return 0;
-    return readers.reduce((min, { offset }) => Math.min(min, offset), start);
-  }
-
-  /** Returns the groups that read the topic here, and may need all of a partition for lack of an offset. */
-  async #listUnplacedReaders(partition: PartitionCopy): Promise<GroupInfo[]> {
-    const groups = await listUncommittedGroups(this.target, partition);
-    if (groups.length === 0) return [];
-    const names = await (this.#readerNames ??= this.#listReaderNames());
-    return groups.filter(({ name, memberCount }) =>
-      memberCount > 0 || names.has(name)
-    );
-  }
-
-  async #listReaderNames(): Promise<Set<string>> {
-    const names = new Set<string>();
-    await this.#forEach(({ log }) => log !== MISSING_LOG, async (partition) => {
-      for (const { name } of await listReaders(this.target, partition)) {
-        names.add(name);
-      }
-    });
-    return names;
   }
 
   /** Stores the phase "switched", and the positions that its verdict covers. */
@@ -531,7 +493,10 @@ export class TopicCopy {
   }
 
   /** Stops a partition if the target would lose by its gap (invariant 3). */
-  readonly #checkGap = async (partition: PartitionCopy): Promise<void> => {
+  async #checkGap(
+    partition: PartitionCopy,
+    readOffset: SourceOffsetReader,
+  ): Promise<void> {
     // A reader that came before the copy was promised none of the source's records.
     if (this.partitions.every(({ labels }) => labels.sourceId === "")) return;
     const { nextOffset, ends: { startOffset } } = partition;
@@ -541,23 +506,21 @@ export class TopicCopy {
     );
     const loss = this.includes("deletions")
       ? undefined
-      : await this.#describeLoss(partition);
+      : await this.#describeLoss(partition, readOffset);
     if (loss === undefined) {
       this.#gaps.add(partition);
       return;
     }
     const message = `${gap}, so ${loss}`;
     partition.fail(new ProglogError("offset_out_of_range", message));
-  };
+  }
 
   /** Returns what the target loses by a gap at the end of a partition, if anything. */
-  async #describeLoss(partition: PartitionCopy): Promise<string | undefined> {
-    const names = partition.log === MISSING_LOG
-      ? [...await (this.#readerNames ??= this.#listReaderNames())]
-      : [
-        ...await listReaders(this.target, partition),
-        ...await this.#listUnplacedReaders(partition),
-      ].map(({ name }) => name);
+  async #describeLoss(
+    partition: PartitionCopy,
+    readOffset: SourceOffsetReader,
+  ): Promise<string | undefined> {
+    const names = await this.readers.listSkipping(partition, readOffset);
     if (names.length > 0) {
       return `these readers on the target will never get them: ${
         formatNames(names, names.length)

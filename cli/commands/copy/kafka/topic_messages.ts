@@ -2,7 +2,12 @@
 import * as pauses from "../../../../core/cluster/logs/retention_pause.ts";
 import { DEFAULT_LOG } from "../../../../core/names.ts";
 import { formatNames } from "../../../text/names.ts";
-import { formatAdding, formatSaving, type OwnRecords } from "./own_records.ts";
+import {
+  chooseNewNames,
+  formatAdding,
+  formatSaving,
+  type OwnRecords,
+} from "./own_records.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
   formatCatchUp,
@@ -14,7 +19,7 @@ import {
   selectPositions,
   type SourcePositions,
 } from "./positions.ts";
-import { type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
+import { IS_STREAMS, type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
 import {
   getTombstoneMs,
   hasSizeLimit,
@@ -30,7 +35,7 @@ export const COMPACTS_SOONER =
   "The target would compact its records sooner than the source does, so a reader may miss some. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
 const EXCLUDE =
-  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`";
+  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`. If its retention is paused, then run `proglog topics release TOPIC` when its readers have caught up";
 /** The sentence that precedes the steps of a new copy. */
 export const START_AGAIN = ". To start again, take these steps in order";
 /** The text in place of those steps while a backup would be incomplete. */
@@ -64,10 +69,10 @@ const RESTART_STREAMS =
   `. If its Streams application has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. If it has only been tried on the target, ${RESET_STREAMS}. The remaining steps apply only if it has never run there`;
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
-  `It is a Kafka Streams application, by the names of its topics, and has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
+  `${IS_STREAMS}. It has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
 /** The problem of a Streams application that has started before all of its input was copied. */
 export const STREAMS_EARLY =
-  `It is a Kafka Streams application that is in use on the target, where an input lacks records that it has processed on the source, as after an early start or the deletion of that input. It would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
+  `${IS_STREAMS}. It is in use on the target, where an input lacks records that it has processed on the source, as after an early start or the deletion of that input. It would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
 /** The notice of a moved topic. After a killed copy, a truncated source looks the same. */
 const HAS_MOVED = "It has moved: the target has newer records than the source";
 const LATE_RECORDS =
@@ -76,8 +81,6 @@ const STAYS_PAUSED =
   "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
 const SIZE_LIMIT =
   "Its retention.bytes counts records before compression on the target, which may therefore keep far fewer than the source. If its producers compress, raise the limit with `proglog topics set TOPIC` after the switch, and before its retention resumes";
-const READER_AT_RISK =
-  "A group is so far behind that unread records or tombstones could expire, in a partition whose retention runs. Let the group catch up, or raise the limits with `proglog topics set TOPIC`";
 const DELETES_SOONER =
   "Where its retention runs, it deletes records that the source keeps";
 const KEEPS_RECORDS =
@@ -92,6 +95,8 @@ export interface Applications extends SourcePositions {
   readonly hasState: (group: string) => boolean;
   /** The applications that have processed input which the target has since deleted. */
   readonly irreplaceable: ReadonlySet<string>;
+  /** The names of the topics and logs of both clusters. */
+  readonly takenNames: ReadonlySet<string>;
 }
 
 /** The state of a topic from which the remedy for its conflict follows. */
@@ -116,7 +121,7 @@ export interface NoticedTopic {
   readonly partitions: readonly PartitionCopy[];
   readonly targetConfigs: Readonly<Record<string, string>>;
   readonly settingChanges: readonly string[];
-  readonly hasUnprotectedReader: boolean;
+  readonly unprotectedReaders: readonly string[];
   readonly hasLateRecords: boolean;
   readonly keepsLess: boolean;
   readonly deletesSooner: boolean;
@@ -164,7 +169,7 @@ export function formatNewerState(
 ): string | undefined {
   if (topics.length === 0) return undefined;
   const names = formatNames(topics, topics.length);
-  return `It is a Kafka Streams application that has written state to ${names} on the target, but has no offsets of its own for an input, as after the deletion of its group or of that input, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
+  return `${IS_STREAMS}. It has written state to ${names} on the target, but has no offsets of its own for an input, as after the deletion of its group or of that input, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
 }
 
 /** Returns the problem of an application whose state in some topics is older than its offsets. */
@@ -173,14 +178,14 @@ export function formatOlderState(
 ): string | undefined {
   if (topics.length === 0) return undefined;
   const names = formatNames(topics, topics.length);
-  return `It is a Kafka Streams application that has processed input on the target, but its state in ${names} was copied afterward, and so lacks that input. To correct that, ${RESET_STREAMS}`;
+  return `${IS_STREAMS}. It has processed input on the target, but its state in ${names} was copied afterward, and so lacks that input. To correct that, ${RESET_STREAMS}`;
 }
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */
 export function formatConflictRemedy(
   conflicting: ConflictingTopic,
   readers: readonly Position[],
-  { owners, hasState, irreplaceable, ...source }: Applications,
+  { owners, hasState, irreplaceable, takenNames, ...source }: Applications,
 ): string {
   const { name: topic, phase, partitions, grownToCount } = conflicting;
   if (topic === DEFAULT_LOG) return KEEP_DEFAULT;
@@ -220,7 +225,9 @@ export function formatConflictRemedy(
     formatMissedDeletions(others),
     ownChanges.last,
   ];
-  const remedy = ownRecords.isWithheld ? AWAIT_TRANSACTION : steps.join("");
+  const remedy = ownRecords.isWithheld
+    ? AWAIT_TRANSACTION
+    : chooseNewNames(steps.join(""), { topic, takenNames });
   if (isStreamsTopic) return RESTART_STREAMS + remedy;
   return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy;
 }
@@ -283,7 +290,9 @@ export function listNotices(
   if (isUndecided && hasSizeLimit(topic.targetConfigs)) {
     notices.push(SIZE_LIMIT);
   }
-  if (topic.hasUnprotectedReader) notices.push(READER_AT_RISK);
+  if (topic.unprotectedReaders.length > 0) {
+    notices.push(describeRisk(topic.unprotectedReaders));
+  }
   const keepsRecords = partitions.some(({ log, ends }) =>
     log.lowestOffset < Math.min(log.nextOffset, ends.startOffset)
   );
@@ -323,4 +332,10 @@ function describePause(partitions: readonly PartitionCopy[]): string {
   const noun = paused.length === 1 ? "partition" : "partitions";
   const names = formatNames(paused, paused.length);
   return `Its retention runs, except in ${noun} ${names}. There it ${STAYS_PAUSED}`;
+}
+
+/** Returns the notice of readers that have little time. Under a short limit, any lag counts. */
+function describeRisk(readers: readonly string[]): string {
+  const names = formatNames(readers, readers.length);
+  return `In a partition whose retention runs, some unread records or tombstones have less than a day or half of a limit left. Check that these readers keep up, or raise the limits with \`proglog topics set TOPIC\`: ${names}`;
 }

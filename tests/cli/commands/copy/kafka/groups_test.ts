@@ -38,7 +38,7 @@ function testGroups(
 }
 
 const DIVERGED =
-  "g: It has moved, but has members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
+  "g: It has offsets of its own on the target, but members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
 
 testGroups(
   "copyGroups() follows the source once the records are copied",
@@ -111,7 +111,10 @@ testGroups(
     }
     await source.client.topics.create("g-counts-changelog");
     const { problems } = await copyGroups(clusters, topics.slice(1), {});
-    assert.match(problems[0].message, /also uses g-counts-changelog, orders, /);
+    assert.match(
+      problems[0].message,
+      /may also use g-counts-changelog, orders, /,
+    );
   },
 );
 

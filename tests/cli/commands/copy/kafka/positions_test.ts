@@ -328,7 +328,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
         offset: 4,
       });
       setOffsets(9);
-      assert.match(await run("idle*"), /^can_switch\nidle: It has moved, but/);
+      assert.match(
+        await run("idle*"),
+        /^can_switch\nidle: It has offsets of its own/,
+      );
       assert.deepEqual(await readOffsets(), [4, 2, 9]);
       setOffsets(1);
       await run("idle*");
@@ -385,7 +388,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       const result = await run("foreign");
       assert.match(
         result,
-        /exclude TOPIC`\. [^.]*`proglog groups reset absent --topic foreign --to earliest`\. To start/,
+        /exclude TOPIC`\. .*`proglog groups reset absent --topic foreign --to earliest`\. To start/,
       );
       for (const name of ["absent", "present"]) source.groups.delete(name);
     },

@@ -31,6 +31,36 @@ Deno.test("the remedies of a copy", async (t) => {
     },
   );
 
+  await t.step("saves a topic under names that are valid and new", async () => {
+    const long = "l".repeat(249);
+    source.add("taken-backup", []);
+    await client.topics.create("taken-own", { partitionCount: 1 });
+    for (const name of ["taken", long]) {
+      const [partition] = source.add(name, batches(0, 5));
+      await run(name, "release");
+      partition.batches.push(...batches(5, 6));
+      await write(name);
+    }
+    assert.match(
+      await run("taken"),
+      /--to TOPIC-backup2`.* create TOPIC-own2 .* --topic TOPIC-own2 .* get them again/,
+    );
+    assert.match(await run(long), /--to l{236}-backup`.* create l{236}-own /);
+  });
+
+  await t.step(
+    "reports the pause of an unfinished copy that producers write to",
+    async () => {
+      source.add("kept", batches(0, 5));
+      await run("kept", "keep");
+      const release = ["topics", "release", "--prefix", "kept", "--dry-run"];
+      assert.match((await cluster.run(release)).out, /release 0 paused logs/);
+      await write("kept");
+      assert.match((await cluster.run(release)).out, /release 1 paused log/);
+      assert.ok((await client.status()).pausedLogs.includes("kept"));
+    },
+  );
+
   await t.step(
     "names the groups that lose by the consent to a gap",
     async () => {

@@ -102,7 +102,7 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
       await copy.forEachTopic((topic) => topic.finish("release"));
       assert.match(
         copy.listFindings().problems[0].message,
-        /A group is so far behind/,
+        /Check that these readers keep up.*: sized$/,
       );
       source.groups.delete("sized");
     },

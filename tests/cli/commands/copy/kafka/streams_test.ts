@@ -53,7 +53,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       source.groups.set("both", new Map([["both-input/0", 8]]));
       assert.match(
         await run("both-input"),
-        /^blocked\n.*both: It is a Kafka Streams .*state directory/s,
+        /^blocked\n.*both: .* a Kafka Streams .*state directory/s,
       );
 
       for (const partition of [input, state]) {
@@ -410,7 +410,10 @@ Deno.test("a copy of Streams applications", async (t) => {
       topics: ["plain-db-changelog"],
       offset: 2,
     });
-    assert.match(await run("plain-*"), /^can_switch\nplain: It has moved, but/);
+    assert.match(
+      await run("plain-*"),
+      /^can_switch\nplain: It has offsets of its own/,
+    );
     source.groups.delete("plain");
   });
 

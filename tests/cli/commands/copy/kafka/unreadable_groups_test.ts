@@ -25,7 +25,7 @@ Deno.test("ClusterCopy and a group without readable offsets", async (t) => {
     source.groupType = "share";
     assert.match(
       await run("orders"),
-      /^can_switch\npackers: .*skip its backlog.*groups set packers 'share.auto.offset.reset=earliest/,
+      /^can_switch\npackers: .*skips its backlog.*groups set packers 'share.auto.offset.reset=earliest/,
     );
     source.subscriptions.set("packers", ["other"]);
     assert.equal(await run("orders"), "can_switch");

@@ -1,0 +1,44 @@
+/** Tests that a copy spares a group that has run on the target, also where it has not committed. */
+import assert from "node:assert/strict";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
+
+Deno.test("a group that has run in another partition", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client, source, run, ends } = createFixture(cluster);
+  await client.topics.create("other", { partitionCount: 1 });
+
+  /** Copies a topic in which a group is at the end, and lets the group commit elsewhere. */
+  const move = async (name, elsewhere) => {
+    const [partition] = source.add(name, batches(0, 3), batches(0, 3));
+    source.groups.clear();
+    source.groups.set(name, new Map([[`${name}/0`, 3], [`${name}/1`, 2]]));
+    await run(name, "release");
+    await client.groups.reset(name, elsewhere);
+    partition.batches.push(...batches(3, 7));
+    return partition;
+  };
+  const places = {
+    topic: (name) => ({ topics: [name], partitions: [1], offset: 3 }),
+    cluster: () => ({ topics: ["other"], offset: 0 }),
+  };
+
+  for (const [scope, place] of Object.entries(places)) {
+    await t.step(`of the ${scope} skips no gap`, async () => {
+      const name = `gap-${scope}`;
+      (await move(name, place(name))).startOffset = 6;
+      assert.match(await run(name), RegExp(`^blocked\n.*get them: ${name}\\.`));
+      source.groups.get(name).set(`${name}/0`, 6);
+      assert.match(await run(name), /^can_switch/, "it has read the gap");
+    });
+
+    await t.step(`of the ${scope} keeps its unread records`, async () => {
+      const name = `trim-${scope}`;
+      const partition = await move(name, place(name));
+      await run(name);
+      partition.startOffset = 7;
+      assert.doesNotMatch(await run(name, "keep", ["deletions"]), /not read/);
+      assert.equal(await ends(name), "3-7 0-3");
+    });
+  }
+});

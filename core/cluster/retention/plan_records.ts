@@ -69,9 +69,11 @@ export function checkTrim(
  */
 export function planTrim(
   { log, cursors, queues = [], countLetters }: LogWithCursors,
-  { change, startOffset }: {
+  { change, startOffset, isDeferred = false }: {
     readonly change: string;
     readonly startOffset: number;
+    /** Whether the records stay until the next check of retention. */
+    readonly isDeferred?: boolean;
   },
 ): Plan {
   const { nextOffset } = log;
@@ -82,7 +84,7 @@ export function planTrim(
   const remarks = records === 0
     ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
     : start === nextOffset
-    ? [`no record is left in ${log.name}`]
+    ? [`no record ${isDeferred ? "will be" : "is"} left in ${log.name}`]
     : [];
   const jobs = queues.reduce(
     (sum, { finished }) =>

@@ -203,7 +203,7 @@ async function planRelease(
   }
   try {
     const startOffset = await findStartOffset(raftGroup, call, view);
-    const plan = planTrim(view, { change, startOffset });
+    const plan = planTrim(view, { change, startOffset, isDeferred: true });
     return addRemarks(plan, describeTombstoneExpiry(view));
   } catch (error) {
     // Lost records must not keep an operator from resuming retention.
@@ -280,7 +280,10 @@ async function planLogChange(
     ...logWithCursors,
     log: alteredLog,
   });
-  return addRemarks(planTrim(logWithCursors, { change, startOffset }), remarks);
+  return addRemarks(
+    planTrim(logWithCursors, { change, startOffset, isDeferred: true }),
+    remarks,
+  );
 }
 
 /** Returns the plan of a trim with remarks on further effects. */

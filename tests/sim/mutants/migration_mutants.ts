@@ -5,6 +5,7 @@ const GENERATED_TEST = "tests/cli/commands/copy/kafka/migration_test.ts";
 const COPY_TEST = "tests/cli/commands/copy/kafka/cluster_copy_test.ts";
 const GROUPS_TEST = "tests/cli/commands/copy/kafka/groups_test.ts";
 const RETENTION_TEST = "tests/cli/commands/copy/kafka/retention_test.ts";
+const READERS_TEST = "tests/cli/commands/copy/kafka/topic_readers_test.ts";
 const PARTITION = "cli/commands/copy/kafka/partition_copy.ts";
 const TOPIC = "cli/commands/copy/kafka/topic_copy.ts";
 
@@ -33,6 +34,11 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     file: "cli/commands/copy/kafka/topic_readers.ts",
     find: "end = reader.offset;",
     replace: "end = start;",
+  }),
+  mutant("trim_where_a_moved_group_has_not_committed", READERS_TEST, {
+    file: "cli/commands/copy/kafka/topic_readers.ts",
+    find: "protectsIdle || await this.#hasRun(reader)",
+    replace: "protectsIdle || !reader.isIdle",
   }),
   mutant("skip_offsets_that_a_moved_group_waits_for", COPY_TEST, {
     file: TOPIC,

@@ -360,8 +360,9 @@ class Migration {
         );
         for (const group of this.#startedGroups) {
           const position = await partition.fetchOffset(group);
+          const hasRun = this.partitions.some((it) => it.readers.has(group));
           const mayLose = !partition.readers.has(group) &&
-            (include.includes("deletions") ||
+            ((include.includes("deletions") && !hasRun) ||
               position < before.logs[index].start);
           assert.ok(
             mayLose || offset < position,

@@ -372,10 +372,17 @@ function formatProblem(equals: readonly Problem[]): string {
 }
 
 /** Replaces the word TOPIC in a message. As an argument, a name must not pass for an option. */
-function insertTopic(message: string, name: string): string {
-  const argument = name.startsWith("-") ? `-- ${name}` : name;
-  return message.replace(/(?<=`proglog topics \w+ )TOPIC\b/g, argument)
-    .replace(/\bTOPIC\b/g, name);
+export function insertTopic(message: string, name: string): string {
+  const text = message.replace(/\bTOPIC\b/g, name);
+  if (!name.startsWith("-")) return text;
+  // These commands name their topic before any option.
+  const command =
+    /(`proglog topics (?:create|delete|grow|release|set)) (-[^ `]*)([^`]*)`/g;
+  return text.replace(
+    command,
+    (whole, start, argument, options) =>
+      argument === "--dry-run" ? whole : `${start}${options} -- ${argument}\``,
+  );
 }
 
 function formatKnownSize(bytes: number | null): string {

@@ -1,7 +1,10 @@
 /** Tests the conclusion of a copy from Kafka. */
 import assert from "node:assert/strict";
 import { createCopiedGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
-import { judge } from "../../../../../cli/commands/copy/kafka/report.ts";
+import {
+  insertTopic,
+  judge,
+} from "../../../../../cli/commands/copy/kafka/report.ts";
 
 Deno.test("judge() names the topics that are written or have an open transaction", () => {
   const partitions = [["done", 5, 5], ["written", 9, 9], ["held", 5, 9]].map(
@@ -58,4 +61,14 @@ Deno.test("judge() does not blame the producers of a topic in which it has seen 
   assert.match(judgeWith(["busy"]).text, / in busy \(not quiet yet\)$/);
   assert.match(judgeWith([]).text, /until a run has watched the source/);
   assert.deepEqual(judgeWith([]).pendingTopics, ["idle", "busy"]);
+});
+
+Deno.test("insertTopic() puts a name with a leading dash after the options", () => {
+  const message =
+    "`proglog topics create TOPIC-own --partitions 2`, `proglog topics delete TOPIC`, `proglog topics delete --dry-run`";
+  assert.equal(
+    insertTopic(message, "-a"),
+    "`proglog topics create --partitions 2 -- -a-own`, `proglog topics delete -- -a`, `proglog topics delete --dry-run`",
+  );
+  assert.equal(insertTopic(message, "a"), message.replaceAll("TOPIC", "a"));
 });

@@ -58,11 +58,10 @@ export function listenForShutdown(
     ],
     [kill, "killing running commands"],
   ];
-  let lastSignalAtMs = -Infinity;
+  const isDuplicate = createDuplicateSignalCheck();
   const unlisten = onSignal(signals, (signal) => {
     if (signal === "SIGHUP" && stop.signal.aborted) return;
-    if (performance.now() - lastSignalAtMs < DUPLICATE_SIGNAL_WINDOW_MS) return;
-    lastSignalAtMs = performance.now();
+    if (isDuplicate()) return;
     const stage = stages.shift();
     if (stage === undefined) return;
     const [controller, message] = stage;
@@ -74,5 +73,17 @@ export function listenForShutdown(
     terminate: terminate.signal,
     kill: kill.signal,
     [Symbol.dispose]: unlisten,
+  };
+}
+
+/** Returns a function to call for each signal. It reports whether that only repeats the last. */
+export function createDuplicateSignalCheck(
+  now: () => number = () => performance.now(),
+): () => boolean {
+  let lastSignalAtMs = -Infinity;
+  return () => {
+    if (now() - lastSignalAtMs < DUPLICATE_SIGNAL_WINDOW_MS) return true;
+    lastSignalAtMs = now();
+    return false;
   };
 }

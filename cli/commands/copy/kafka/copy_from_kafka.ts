@@ -15,6 +15,7 @@ import type { Options } from "../../../../net/kafka_client/config.ts";
 import { createScheduler } from "../../../../net/os/clock.ts";
 import { createMemory } from "../../../../net/os/memory.ts";
 import { exitProcess, onSignal } from "../../../../net/os/process.ts";
+import { createDuplicateSignalCheck } from "../../../shared/shutdown.ts";
 import type { ClientOptions } from "../../../options/options.ts";
 import { withClient } from "../../../shared/connection.ts";
 import {
@@ -89,7 +90,10 @@ export async function runCopy(
     const problems = [...foreseen, ...plan.problems];
     return reporter.printPlan({ ...plan, problems });
   }
-  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => run.stop());
+  const isDuplicate = createDuplicateSignalCheck();
+  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => {
+    if (!isDuplicate()) run.stop();
+  });
   copy.clusters.signal.addEventListener("abort", unlisten);
   await run.copyRecords();
   await run.conclude();

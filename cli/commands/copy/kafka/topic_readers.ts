@@ -47,14 +47,14 @@ export class TopicReaders {
       readonly getsOffset?: (group: string) => boolean;
     },
   ): Promise<number> {
-    const unplaced = await this.#listUnplaced(partition);
+    // Without records, a trim only removes a gap.
+    const protectsAll = protectsIdle && partition.log.sizeBytes > 0;
+    const unplaced = await this.#listUnplaced(partition, protectsAll);
     if (!unplaced.every(getsOffset)) return 0;
-    // A group that was before the source's start at the first copy holds nothing back.
     const readers = await listReaders(
       this.#target,
       partition,
-      ({ nextOffset, lagRecords }) =>
-        lagRecords > 0 && nextOffset >= partition.log.lowestOffset,
+      ({ lagRecords }) => lagRecords > 0,
     );
     if (readers.some(({ isStarting }) => isStarting)) return 0;
     let end = start;
@@ -76,9 +76,13 @@ export class TopicReaders {
     const names: string[] = [];
     for (const reader of await this.#listAll(partition)) {
       if (!reader.isIdle || reader.offset >= end) continue;
-      const isSpared = reader.offset >= lowestOffset &&
-        await this.#hasRun(reader);
-      if (!isSpared) names.push(reader.name);
+      if (!await this.#hasRun(reader)) names.push(reader.name);
+    }
+    for (const group of await listUncommittedGroups(this.#target, partition)) {
+      const { name, memberCount } = group;
+      if (!await this.#hasRun({ name, isIdle: memberCount === 0 })) {
+        names.push(name);
+      }
     }
     return names;
   }
@@ -120,12 +124,20 @@ export class TopicReaders {
     });
   }
 
-  /** Returns the groups that read the topic here, and may need all of a partition for lack of an offset. */
-  async #listUnplaced(partition: PartitionCopy): Promise<string[]> {
+  /**
+   * Returns the groups of the topic that may need all of a partition for lack of an offset.
+   * It omits those that have never run here, unless `includesIdle` is true.
+   */
+  async #listUnplaced(
+    partition: PartitionCopy,
+    includesIdle = false,
+  ): Promise<string[]> {
     const groups = await listUncommittedGroups(this.#target, partition);
     const names: string[] = [];
     for (const { name, memberCount } of groups) {
-      if (await this.#hasRun({ name, isIdle: memberCount === 0 })) {
+      if (
+        includesIdle || await this.#hasRun({ name, isIdle: memberCount === 0 })
+      ) {
         names.push(name);
       }
     }

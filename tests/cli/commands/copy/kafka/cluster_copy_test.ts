@@ -443,10 +443,14 @@ Deno.test("ClusterCopy", async (t) => {
     partition.startOffset = 8;
     await advance(copy);
     await advance(copy);
+    assert.equal(await ends("stopped"), "2-9");
+    await client.groups.delete({ names: ["abandoned"] });
+    source.groups.delete("abandoned");
+    await advance(copy);
     assert.equal(await ends("stopped"), "3-9");
     await run("stopped", "keep", ["deletions"]);
     assert.equal(await ends("stopped"), "8-9");
-    for (const name of ["stopped", "abandoned"]) source.groups.delete(name);
+    source.groups.delete("stopped");
   });
 
   await t.step(
@@ -603,16 +607,16 @@ Deno.test("ClusterCopy", async (t) => {
 
   await t.step("keeps a partition in which a group has no offset", async () => {
     const partitions = source.add("part", batches(0, 9), batches(0, 9));
-    // A group that only the copy has written holds nothing back.
+    // With consent, a group that only the copy has written holds nothing back.
     source.groups.set("idle", new Map([["part/0", 9]]));
     await run("part");
     for (const partition of partitions) partition.startOffset = 2;
-    await run("part");
+    await run("part", "keep", ["deletions"]);
     assert.equal(await ends("part"), "2-9 2-9");
     const first = { topics: ["part"], partitions: [0], offset: 4 };
     await client.groups.reset("busy", first);
     for (const partition of partitions) partition.startOffset = 6;
-    await run("part");
+    await run("part", "keep", ["deletions"]);
     assert.equal(await ends("part"), "4-9 2-9");
   });
 

@@ -361,9 +361,7 @@ class Migration {
         for (const group of this.#startedGroups) {
           const position = await partition.fetchOffset(group);
           const hasRun = this.partitions.some((it) => it.readers.has(group));
-          const mayLose = !partition.readers.has(group) &&
-            ((include.includes("deletions") && !hasRun) ||
-              position < before.logs[index].start);
+          const mayLose = include.includes("deletions") && !hasRun;
           assert.ok(
             mayLose || offset < position,
             `${key} lost ${value} before ${group} read it`,

@@ -42,3 +42,19 @@ Deno.test("a group that has run in another partition", async (t) => {
     });
   }
 });
+
+Deno.test("a waiting group keeps a partition in which it has no valid offset", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run, ends } = createFixture(cluster);
+  const partitions = source.add("wait", ...[0, 1, 2].map(() => batches(0, 9)));
+  source.groups.set("g", new Map([["wait/1", 4], ["wait/2", 1]]));
+  for (const partition of partitions) partition.startOffset = 2;
+  await run("wait");
+  assert.equal(await ends("wait"), "2-9 2-9 2-9", "no leading gap remains");
+  for (const partition of partitions) partition.startOffset = 7;
+  await run("wait");
+  assert.equal(await ends("wait"), "2-9 4-9 2-9");
+  source.groups.get("g").set("wait/1", 9).set("wait/2", 9);
+  assert.match(await run("wait", "keep", ["deletions"]), /read all of them: g/);
+  assert.equal(await ends("wait"), "7-9 7-9 7-9");
+});

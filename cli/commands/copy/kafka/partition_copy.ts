@@ -5,7 +5,8 @@
  *               starts here, and returns after a failure, another writer's append or
  *               a change of the source's leader, which may have lost records.
  *   copying     The target ends at `nextOffset`, and its tail is the source's.
- *   moved       The target has all of the source, and other records after them.
+ *   moved       The target has all of the source, and other records after them. The
+ *               state is final, but a change of leader makes it compare the tail again.
  *
  * 1. Only the state "copying" changes records, so nothing follows a foreign record.
  * 2. An append starts at `nextOffset`, and is conditional on the log's ID, its end and the
@@ -188,7 +189,7 @@ export class PartitionCopy {
   update(log: LogInfo, leader: string): this {
     if (leader !== this.leader) {
       this.fail(this.error);
-      this.#isCompared = this.state === "moved";
+      this.#isCompared = false;
       this.#difference = undefined;
     }
     this.log = log;
@@ -206,7 +207,7 @@ export class PartitionCopy {
     this.ends = ends;
     this.goalOffset ??= ends.stableOffset;
     this.#sample ??= { offset: ends.stableOffset, timeMs };
-    if (this.state === "moved") return this.#checkMoved();
+    if (this.state === "moved") return this.#observeMoved();
     const { nextOffset: copied, log: { nextOffset: end } } = this;
     if (ends.endOffset < copied) {
       const range = `from ${copied} to ${ends.endOffset}`;
@@ -233,6 +234,15 @@ export class PartitionCopy {
     this.#resumeAt(tailEnd);
   }
 
+  /** Like `observe`, after the move. A new leader may have replaced the last copied records. */
+  #observeMoved(): number | void {
+    this.#checkMoved();
+    if (this.#isCompared) return;
+    const tailEnd = Math.min(this.nextOffset, this.ends.stableOffset);
+    if (tailEnd > this.ends.startOffset) return tailEnd;
+    this.#isCompared = true;
+  }
+
   /**
    * Whether a killed copy may continue without a comparison. A Streams application purges its
    * repartition topics as it reads them, and writes to the target only after a verdict.
@@ -245,6 +255,10 @@ export class PartitionCopy {
 
   /** Takes the result of comparing the tails. */
   confirm({ nextOffset, sourceCount, error }: Verdict[number]): void {
+    if (error === undefined && this.state === "moved") {
+      this.#isCompared = true;
+      return;
+    }
     if (error === undefined) {
       // Without a compared record, only the label can vouch for what the target has deleted.
       const copied = Math.max(this.nextOffset, this.labels.offset);

@@ -56,3 +56,20 @@ Deno.test("a remedy deletes nothing while a transaction withholds records", () =
   assert.match(remedy, /wait until their open transaction has ended/);
   assert.doesNotMatch(remedy, /topics delete/);
 });
+
+Deno.test("PartitionCopy compares a moved partition again under a new leader", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, start, advance, write } = createFixture(cluster);
+  const [partition] = source.add("orders", batches(0, 5));
+  const copy = await start("orders");
+  await advance(copy);
+  await write("orders");
+  await advance(copy);
+  partition.leaderEpoch++;
+  assert.match(await advance(copy), /^can_switch\n.*It has moved/);
+  partition.leaderEpoch++;
+  partition.batches = batches(0, 5, "replaced");
+  for (const round of ["first", "second"]) {
+    assert.match(await advance(copy), /^blocked\n.*differs at offset 0/, round);
+  }
+});

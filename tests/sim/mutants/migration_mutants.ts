@@ -32,7 +32,7 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
     file: "cli/commands/copy/kafka/topic_readers.ts",
-    find: "end = reader.offset;",
+    find: "end = offset;",
     replace: "end = start;",
   }),
   mutant("trim_where_a_moved_group_has_not_committed", READERS_TEST, {

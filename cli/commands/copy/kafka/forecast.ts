@@ -166,9 +166,8 @@ async function countTrimmed(
   if (!topic.follows("deletions") || start <= lowestOffset) return 0;
   // A real run first copies the offsets of the groups.
   const end = await topic.readers.limitTrim(partition, start, {
-    protectsIdle: false,
-    getsOffset: (group) =>
-      sourceOffsets.get(group)?.has(toKey(partition)) ?? false,
+    protectsIdle: !topic.includes("deletions"),
+    getNewOffset: (group) => sourceOffsets.get(group)?.get(toKey(partition)),
   });
   return Math.max(0, end - lowestOffset);
 }

@@ -37,20 +37,20 @@ export class TopicReaders {
 
   /**
    * Returns the offset up to which a trim to `start` deletes nothing that is unread.
-   * `getsOffset` selects the groups to which a real run would first give an offset.
+   * `getNewOffset` returns the offset that a real run may first give to a group.
    */
   async limitTrim(
     partition: PartitionCopy,
     start: number,
-    { protectsIdle, getsOffset = () => false }: {
+    { protectsIdle, getNewOffset = () => undefined }: {
       readonly protectsIdle: boolean;
-      readonly getsOffset?: (group: string) => boolean;
+      readonly getNewOffset?: (group: string) => number | undefined;
     },
   ): Promise<number> {
     // Without records, a trim only removes a gap.
     const protectsAll = protectsIdle && partition.log.sizeBytes > 0;
     const unplaced = await this.#listUnplaced(partition, protectsAll);
-    if (!unplaced.every(getsOffset)) return 0;
+    if (unplaced.some((name) => getNewOffset(name) === undefined)) return 0;
     const readers = await listReaders(
       this.#target,
       partition,
@@ -59,8 +59,10 @@ export class TopicReaders {
     if (readers.some(({ isStarting }) => isStarting)) return 0;
     let end = start;
     for (const reader of readers) {
-      if (reader.offset >= end) continue;
-      if (protectsIdle || await this.#hasRun(reader)) end = reader.offset;
+      const newOffset = reader.isIdle ? getNewOffset(reader.name) : undefined;
+      const offset = Math.max(reader.offset, newOffset ?? 0);
+      if (offset >= end) continue;
+      if (protectsIdle || await this.#hasRun(reader)) end = offset;
     }
     return end;
   }

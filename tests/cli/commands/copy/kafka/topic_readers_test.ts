@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
+import { runOnce } from "./migration_runs.ts";
 
 Deno.test("a group that has run in another partition", async (t) => {
   await using cluster = await TestCluster.start();
@@ -57,4 +58,21 @@ Deno.test("a waiting group keeps a partition in which it has no valid offset", a
   source.groups.get("g").set("wait/1", 9).set("wait/2", 9);
   assert.match(await run("wait", "keep", ["deletions"]), /read all of them: g/);
   assert.equal(await ends("wait"), "7-9 7-9 7-9");
+});
+
+Deno.test("a dry run foresees the trim that follows a moved group's new offset", async () => {
+  await using cluster = await TestCluster.start();
+  const { client, source, run, ends } = createFixture(cluster);
+  await client.topics.create("other", { partitionCount: 1 });
+  const [partition] = source.add("seen", batches(0, 9));
+  source.groups.set("g", new Map([["seen/0", 0]]));
+  await run("seen");
+  await client.groups.reset("g", { topics: ["other"], offset: 0 });
+  source.groups.get("g").set("seen/0", 4);
+  partition.startOffset = 7;
+  const options = { selection: "seen", dryRun: true };
+  const { problems } = await runOnce({ source, client }, options);
+  assert.match(problems[0].message, /will delete up to 4 records/);
+  await run("seen");
+  assert.equal(await ends("seen"), "4-9");
 });

@@ -4,6 +4,7 @@ import { ClusterCopy } from "../../../../../cli/commands/copy/kafka/cluster_copy
 import { runCopy } from "../../../../../cli/commands/copy/kafka/copy_from_kafka.ts";
 import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
 import { ProglogError } from "../../../../../core/errors.ts";
+import { nonBlocking } from "../../../../../net/os/nonblocking.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches } from "./copy_fixture.ts";
 import { ModelSource } from "./model_source.ts";
@@ -53,4 +54,36 @@ Deno.test("a copy waits for a partition that fails just before the verdict", asy
   };
   const running = runCopy(copy, new Reporter(copy, () => {}));
   assert.equal(await running.finally(() => end.abort()), 0);
+});
+
+Deno.test("a copy reports an outage that follows a recovery", async () => {
+  await using cluster = await TestCluster.start();
+  const source = new ModelSource();
+  source.add("flapping", batches(0, 3));
+  const end = new AbortController();
+  const copy = new ClusterCopy(
+    { source, target: cluster.client, signal: end.signal },
+    await source.fetchMetadata(),
+    { selection: "flapping", outageMsMax: 10_000, quietMs: 0 },
+  );
+  // The rounds fail twice, succeed without a record, and fail again.
+  const rounds = ["fail", "fail", "idle", "fail"];
+  const { transfer } = copy;
+  copy.transfer = (isDone) => {
+    const round = rounds.shift();
+    if (round === undefined) return transfer.call(copy, isDone);
+    if (round === "idle") return Promise.resolve();
+    return Promise.reject(new ProglogError("unavailable", "no response"));
+  };
+  let stderr = "";
+  const { write } = nonBlocking;
+  nonBlocking.write = (_, bytes) => {
+    stderr += new TextDecoder().decode(bytes);
+    return new Uint8Array();
+  };
+  await runCopy(copy, new Reporter(copy, () => {})).finally(() => {
+    nonBlocking.write = write;
+    end.abort();
+  });
+  assert.equal(stderr.match(/no response\. Retrying/g).length, 2);
 });

@@ -5,6 +5,7 @@ import {
   toVerdictJson,
   verifyCopy,
 } from "../../../../../cli/commands/copy/kafka/verify.ts";
+import { ProglogError } from "../../../../../core/errors.ts";
 import {
   agentOptions,
   withAgent,
@@ -353,6 +354,24 @@ Deno.test("verifyCopy()", async (t) => {
           if (source.fetches.length > 1) log.batches = toBatches(without(1, 5));
         };
         assert.ifError((await verify())[0].error);
+      },
+    );
+
+    await t.step(
+      "starts no attempt after one that has waited long without progress",
+      async () => {
+        const options = CASES["equal records"];
+        const { source, verify } = await setUp(target, "frozen", options);
+        let attemptCount = 0;
+        const { now } = performance;
+        performance.now = () => now.call(performance) + attemptCount * 30_000;
+        source.fetchMetadata = () => {
+          attemptCount++;
+          return Promise.reject(new ProglogError("unavailable", "no response"));
+        };
+        const [row] = await verify().finally(() => performance.now = now);
+        assert.equal(row.error.code, "unavailable");
+        assert.equal(attemptCount, 2);
       },
     );
 

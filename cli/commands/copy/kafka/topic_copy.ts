@@ -98,6 +98,8 @@ export class TopicCopy {
   error: ProglogError | undefined;
   /** The settings of the target, as `inspect` has last read or `maintain` has set them. */
   targetConfigs: Readonly<Record<string, string>> = {};
+  /** The changes to the settings of an empty topic that this run has adopted. */
+  adoptionChanges: readonly string[] = [];
   /** The readers that have little time to catch up, in partitions whose retention runs. */
   unprotectedReaders: readonly string[] = [];
   /** Whether this run has found new records on the source after the topic had moved. */
@@ -343,6 +345,7 @@ export class TopicCopy {
   /** Prepares the checked partitions for appends, and follows the source's settings. */
   async maintain(): Promise<void> {
     const { name, target, partitions, settings: { configs } } = this;
+    const isAdopted = partitions.every(({ labels }) => labels.sourceId === "");
     // An unchecked partition may have moved.
     const changesSettings =
       partitions.every(({ state }) => state === "copying") &&
@@ -369,6 +372,7 @@ export class TopicCopy {
       const unset = Object.keys(this.targetConfigs)
         .filter((key) => !(key in configs));
       await target.topics.set(name, { configs, unset });
+      if (isAdopted) this.adoptionChanges = this.settingChanges;
       this.targetConfigs = configs;
     }
     await this.#forEach(

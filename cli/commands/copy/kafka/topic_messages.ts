@@ -121,6 +121,7 @@ export interface NoticedTopic {
   readonly partitions: readonly PartitionCopy[];
   readonly targetConfigs: Readonly<Record<string, string>>;
   readonly settingChanges: readonly string[];
+  readonly adoptionChanges: readonly string[];
   readonly unprotectedReaders: readonly string[];
   readonly hasLateRecords: boolean;
   readonly keepsLess: boolean;
@@ -280,6 +281,12 @@ export function listNotices(
     labels.pause === pauses.CONFIRMED
   );
   notices.push(...losses.filter((notice) => notice !== undefined));
+  if (topic.adoptionChanges.length > 0) {
+    const changes = topic.adoptionChanges.join(", ");
+    notices.push(
+      `It existed on the target, and the copy has changed ${changes}`,
+    );
+  }
   if (topic.grownFromCount !== undefined) {
     notices.push(
       `It grows from ${topic.grownFromCount} to ${partitions.length} partitions, as on the source, which changes the partitions of keys for producers on the target`,

@@ -70,7 +70,7 @@ Deno.test("ClusterCopy", async (t) => {
     await cluster.create("b-taken/1", "own");
     assert.match(
       await run("b-*"),
-      /^blocked\nb-full: .*other records.*\nb-taken: .*b-taken\/1.*\nb-wide: .*more partitions.*$/,
+      /^blocked\nb-empty: It existed.*\nb-full: .*other records.*\nb-taken: .*b-taken\/1.*\nb-wide: .*more partitions.*$/,
     );
     assert.equal(await ends("b-empty"), "0-2 0-0");
     assert.equal(await ends("b-new"), "0-2 0-0");

@@ -1,6 +1,8 @@
 /** Tests the selection of settings. tests/ecosystem has those of Apache Kafka. */
 import assert from "node:assert/strict";
 import { readTopicSettings } from "../../../../../cli/commands/copy/kafka/topic_settings.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
 
 const DELETE = { "cleanup.policy": "delete", "retention.ms": "-1" };
 const UNLIMITED = { "retention.ms": "-1", "retention.bytes": "-1" };
@@ -58,3 +60,18 @@ for (
     );
   });
 }
+
+Deno.test("a copy names the settings that it replaces in an empty topic", async () => {
+  await using cluster = await TestCluster.start();
+  const { client, source, run } = createFixture(cluster);
+  source.add("prepared", batches(0, 3));
+  source.add("new", batches(0, 3));
+  const configs = { "retention.ms": "999999999" };
+  await client.topics.create("prepared", { configs });
+  assert.match(
+    await run("prepared"),
+    /has changed .*retention\.ms from 999999999 to /,
+  );
+  assert.doesNotMatch(await run("prepared"), /has changed/);
+  assert.doesNotMatch(await run("new"), /has changed/);
+});

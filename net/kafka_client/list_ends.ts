@@ -10,11 +10,15 @@ const LATEST = -1;
 const READ_UNCOMMITTED = 0;
 /** The isolation level that hides open and aborted transactions. */
 export const READ_COMMITTED = 1;
+/** The replica IDs of a consumer, and of a tool, for which a log ends after its high watermark. */
+const CONSUMER_ID = -1;
+const DEBUGGING_ID = -2;
 
 /** A search for the first offset with at least a timestamp. */
 export interface OffsetQuery {
   readonly timestamp: number;
   readonly isolationLevel?: number;
+  readonly replicaId?: number;
   readonly signal?: AbortSignal;
 }
 
@@ -49,12 +53,30 @@ export async function listEnds(
   });
 }
 
+/**
+ * Like `listEnds`, but returns the end of each leader's log. That includes the records which
+ * it has acknowledged with acks=1, and which consumers cannot read before they are replicated.
+ */
+export function listLeaderEnds(
+  client: kafka.KafkaClient,
+  metadata: kafka.ClusterMetadata,
+  partitions: readonly kafka.TopicPartition[],
+): Promise<(number | ProglogError)[]> {
+  const query = { timestamp: LATEST, replicaId: DEBUGGING_ID };
+  return listOffsets(client, metadata, partitions, query);
+}
+
 /** Returns the offset that a query selects in each partition, -1 if none, or an error. */
 export async function listOffsets(
   client: kafka.KafkaClient,
   metadata: kafka.ClusterMetadata,
   partitions: readonly kafka.TopicPartition[],
-  { timestamp, isolationLevel = READ_UNCOMMITTED, signal }: OffsetQuery,
+  {
+    timestamp,
+    isolationLevel = READ_UNCOMMITTED,
+    replicaId = CONSUMER_ID,
+    signal,
+  }: OffsetQuery,
 ): Promise<(number | ProglogError)[]> {
   // Only a leader responds, so a follower that a partition prefers does not apply.
   const wanted = partitions.map(({ topic, partition }) => (
@@ -62,7 +84,7 @@ export async function listOffsets(
   ));
   const rows = await sendToLeaders(metadata, wanted, async (brokerId, led) => {
     const topics = toRequestTopics(metadata, led, { timestamp });
-    const request = { isolationLevel, timeoutMs: 30_000, topics };
+    const request = { replicaId, isolationLevel, timeoutMs: 30_000, topics };
     const options = { signal, brokerId, versionMin: 2 };
     return (await client.send(LIST_OFFSETS, request, options)).topics;
   });

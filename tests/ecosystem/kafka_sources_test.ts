@@ -112,6 +112,11 @@ testWith(
         }
       };
       await source.call("create", { topic, partitions: 3, replicas: 3 });
+      await source.call("create", {
+        topic: "strict",
+        replicas: 3,
+        configs: { "min.insync.replicas": "3" },
+      });
       await advance(0, 10);
       const leaderIds = await readLeaders(first.port, topic);
       assert.ok(leaderIds.includes(3), `the leaders are ${leaderIds}`);
@@ -139,6 +144,11 @@ testWith(
       for (const group of groups) {
         assert.equal(await target.call("committed", { group, topic }), 19);
       }
+
+      // With too few replicas, the leader acknowledges a record and hides it from consumers.
+      await source.call("write_to_leader", { topic: "strict", value: "a" });
+      const stalled = new Migration(first.address, migration.cluster);
+      assert.deepEqual((await stalled.copy(3)).pending_topics, ["strict"]);
     }),
 );
 

@@ -58,6 +58,8 @@ export class SourcePartition {
   startOffset = 0;
   /** The first offset of an open transaction. */
   openOffset = Infinity;
+  /** The number of records after `batches` that only the leader has, and no consumer sees. */
+  unreplicatedCount = 0;
   aborted: { producerId: bigint; firstOffset: number; lastOffset: number }[] =
     [];
   /** The offsets at which earlier leader epochs ended. */
@@ -123,14 +125,15 @@ export class KafkaSource {
     return this.onFetch(request, options) ?? this.#fetch(request, options);
   }
 
-  #listOffsets({ topics, isolationLevel }) {
+  #listOffsets({ topics, isolationLevel, replicaId = -1 }) {
     return {
       topics: topics.map(({ name, partitions }) => ({
         name,
         partitions: partitions.map((wanted) => {
           const { partitionIndex, timestamp } = wanted;
           const log = this.topics.get(name).partitions[partitionIndex];
-          const end = isolationLevel === 1 ? log.stableOffset : log.endOffset;
+          let end = isolationLevel === 1 ? log.stableOffset : log.endOffset;
+          if (replicaId !== -1) end = log.endOffset + log.unreplicatedCount;
           const offset = timestamp >= 0
             ? log.findByTime(timestamp)
             : timestamp === -2

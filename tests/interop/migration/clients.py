@@ -179,6 +179,12 @@ class Broker:
             writer.end(outcome)
             self.settle([topic])
 
+    def write_to_leader(self, topic, value):
+        """Writes a record that the leader acknowledges without waiting for its followers."""
+        writer = self.writer({"enable.idempotence": False, "acks": 1})
+        writer.send(topic, value, 0)
+        writer.flush()
+
     def write_old(self, topic, value):
         """Writes a record that fits message format 1, which has no headers or producer IDs."""
         writer = self.writer({"enable.idempotence": False})

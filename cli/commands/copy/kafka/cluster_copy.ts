@@ -17,8 +17,14 @@ import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
-import { listEnds } from "../../../../net/kafka_client/list_ends.ts";
-import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
+import {
+  listEnds,
+  listLeaderEnds,
+} from "../../../../net/kafka_client/list_ends.ts";
+import type {
+  ClusterMetadata,
+  PartitionEnds,
+} from "../../../../net/kafka_client/types.ts";
 import { pause } from "../../../terminal/lines.ts";
 import { type CopiedAccess, copyAccess } from "./access.ts";
 import { QUIET_MS, SourceActivity } from "./activity.ts";
@@ -143,9 +149,10 @@ export class ClusterCopy {
 
   /** Whether every partition is copied up to the source's end, also beyond open transactions. */
   get isComplete(): boolean {
-    return this.partitions.every(({ nextOffset, ends }) =>
-      nextOffset >= ends.endOffset
-    );
+    return this.topics.every(({ error }) => error === undefined) &&
+      this.partitions.every(({ nextOffset, ends, isUnreplicated, error }) =>
+        nextOffset >= ends.endOffset && !isUnreplicated && !isOutage(error)
+      );
   }
 
   /** Returns the groups, the changes of access and the problems. */
@@ -416,7 +423,7 @@ export class ClusterCopy {
   async #check(): Promise<void> {
     const { partitions, clusters } = this;
     const timeMs = Date.now();
-    const ends = await listEnds(clusters.source, this.metadata, partitions);
+    const ends = await this.#readEnds(partitions);
     const tailEnds = new Map(partitions.map((partition, index) => [
       partition,
       partition.observe(ends[index]!, timeMs),
@@ -442,6 +449,21 @@ export class ClusterCopy {
     for (const [index, row] of (await verifyCopy(clusters, heads)).entries()) {
       partitions[index]!.locateConflict(row);
     }
+  }
+
+  /** Returns the source's ends in each partition, and sets the ends of their leaders. */
+  async #readEnds(
+    partitions: readonly PartitionCopy[],
+  ): Promise<(PartitionEnds | ProglogError)[]> {
+    const { clusters: { source }, metadata } = this;
+    // Read first, a leader's end is the higher one only if its followers are late.
+    const leaderEnds = await listLeaderEnds(source, metadata, partitions);
+    const ends = await listEnds(source, metadata, partitions);
+    return leaderEnds.map((end, index) => {
+      // Another broker than Apache Kafka may refuse the request.
+      partitions[index]!.leaderEnd = isProglogError(end) ? 0 : end;
+      return isProglogError(end) && isOutage(end) ? end : ends[index]!;
+    });
   }
 
   /** Returns up to `countMax` offsets before an end, for each of `partitions`. */

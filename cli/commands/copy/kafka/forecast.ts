@@ -12,12 +12,15 @@ import type { PartitionCopy } from "./partition_copy.ts";
 import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
+import { RESTORE_REPLICAS } from "./topic_messages.ts";
 import { hasSizeLimit } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The actions that a copy needs on an existing topic of the target. */
 const ACTIONS = ["admin", "produce", "consume"] as const;
 
+const UNREPLICATED =
+  `The source has not replicated its newest records. ${RESTORE_REPLICAS}`;
 const MAY_EXCEED_SIZE =
   "After the verdict, retention may delete records at once, because the target counts retention.bytes before compression. To see how many, copy without `--include deletions`, and run `proglog topics release TOPIC --dry-run`";
 
@@ -35,6 +38,7 @@ export async function forecast(copy: ClusterCopy): Promise<Problem[]> {
       ...await findUnreadable(copy, topic),
     ];
     add(obstacles, true);
+    if (topic.isUnreplicated) add([UNREPLICATED], false);
     if (obstacles.length === 0) add(await listChanges(copy, topic), false);
   });
   return problems.sort((a, b) => a.name.localeCompare(b.name));

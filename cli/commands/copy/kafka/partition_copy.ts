@@ -69,6 +69,8 @@ export class PartitionCopy {
   /** The reason why the copy does not advance. */
   error: ProglogError | undefined;
   ends: PartitionEnds = { startOffset: 0, stableOffset: 0, endOffset: 0 };
+  /** The end of the leader's log just before the last check, or 0 if the source does not tell it. */
+  leaderEnd = 0;
   /** The first stable offset that was seen. The copy has caught up when it is there. */
   goalOffset: number | undefined;
   /** The end of the offsets that are known to be from the source. */
@@ -119,6 +121,11 @@ export class PartitionCopy {
   /** Whether the source has deleted offsets that are not copied. */
   get isOvertaken(): boolean {
     return this.nextOffset < this.ends.startOffset;
+  }
+
+  /** Whether the source's leader has records that no consumer can read yet. */
+  get isUnreplicated(): boolean {
+    return this.leaderEnd > this.ends.endOffset;
   }
 
   /** The offset of a conflict, if the offsets before it have yet to be compared. */

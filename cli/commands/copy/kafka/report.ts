@@ -15,7 +15,7 @@ import type { CopiedGroup } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
-import { START_AGAIN } from "./topic_messages.ts";
+import { RESTORE_REPLICAS, START_AGAIN } from "./topic_messages.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
@@ -49,7 +49,13 @@ export function judge(
   ).map(({ topic }) => topic);
   const written = [...new Set([...copy.busyTopics, ...pending])];
   const { waitingTopics, outages } = copy.groups;
-  const pendingTopics = [...new Set([...written, ...waitingTopics])];
+  const unreplicated = copy.topics.filter(({ isUnreplicated }) =>
+    isUnreplicated
+  )
+    .map(({ name }) => name);
+  const pendingTopics = [
+    ...new Set([...written, ...unreplicated, ...waitingTopics]),
+  ];
   if (problems.some(({ isBlocking }) => isBlocking)) {
     return { event: "blocked", text: BLOCKED, pendingTopics };
   }
@@ -73,6 +79,13 @@ export function judge(
         formatWritten(copy, active)
       }`;
     const text = `${CORRECT}. Producers cannot switch until ${condition}`;
+    return { event: "caught_up", text, pendingTopics };
+  }
+  if (unreplicated.length > 0) {
+    const text =
+      `${CORRECT}. Producers cannot switch until the source has replicated its newest records in ${
+        formatTopics(unreplicated)
+      }. ${RESTORE_REPLICAS}`;
     return { event: "caught_up", text, pendingTopics };
   }
   if (waitingTopics.size > 0 || outages.length > 0) {
@@ -246,11 +259,9 @@ export class Reporter {
   printVerdict(): number {
     const findings = this.copy.listFindings();
     const { event, text, pendingTopics } = judge(this.copy);
-    // A partition can be equal up to its position, and differ after it.
+    // A partition can be equal up to its position, and differ or be unreadable after it.
     const rows = this.copy.partitions.flatMap(({ verdict, error }) =>
-      verdict && error?.code === "conflict"
-        ? { error, ...verdict }
-        : verdict ?? []
+      verdict && error ? { error, ...verdict } : verdict ?? []
     );
     const canSwitch = event === "can_switch";
     const facts = { canSwitch, pendingTopics, partitions: toVerdictJson(rows) };

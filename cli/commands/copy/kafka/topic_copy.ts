@@ -145,6 +145,11 @@ export class TopicCopy {
     return this.partitions.reduce((sum, { ends }) => sum + ends.endOffset, 0);
   }
 
+  /** Whether the source has acknowledged records that the copy cannot read yet. */
+  get isUnreplicated(): boolean {
+    return this.partitions.some(({ isUnreplicated }) => isUnreplicated);
+  }
+
   /** The changes that would give the target the settings of the source. */
   get settingChanges(): string[] {
     return listChanges(this.targetConfigs, this.settings.configs);
@@ -404,12 +409,17 @@ export class TopicCopy {
     this.unprotectedReaders = [...unprotected].sort();
   }
 
-  /** Stores the positions of a topic that has moved. With "release", its retention resumes. */
+  /** Stores the positions of a topic that has moved. With "release", retention resumes unless it has a problem. */
   async recordMove(retention: "release" | "keep"): Promise<void> {
     if (this.phase !== "moved") return;
     this.hasLateRecords ||= this.#listGrowing().length > 0;
     this.#movedTotal = Math.min(this.#movedTotal, this.endTotal);
-    await this.#storePositions(retention, { isLast: false });
+    const hasProblem = this.partitions.some(({ error, verdict }) =>
+      (error ?? verdict?.error) !== undefined
+    );
+    await this.#storePositions(hasProblem ? "keep" : retention, {
+      isLast: false,
+    });
   }
 
   /** Deletes the records before the start that each partition has in `starts`, if it may. */

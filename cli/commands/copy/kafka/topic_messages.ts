@@ -34,6 +34,10 @@ export const BOTH_WRITTEN =
 export const COMPACTS_SOONER =
   "The target would compact its records sooner than the source does, so a reader may miss some. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
+/** The remedy for records that only the source's leader has. */
+export const RESTORE_REPLICAS =
+  "No client can read them before that, so start any broker that is down, and wait until the replicas are in sync";
+
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`. If its retention is paused, then run `proglog topics release TOPIC` when its readers have caught up";
 /** The sentence that precedes the steps of a new copy. */

@@ -122,6 +122,10 @@ class Migration {
       "try a consumer": [3, () => this.#consumeTarget(partition, group, count)],
       "try a producer": [1, () => partition.writeToTarget(count)],
       "write late": [0.5, () => partition.writeToSource(count)],
+      "write unreplicated": [
+        0.5,
+        () => partition.log.unreplicatedCount += count,
+      ],
       "purge the source": [
         3,
         () => partition.purgeSource(partition.values.length - random.below(4)),
@@ -289,6 +293,7 @@ class Migration {
     for (
       const partition of selected.flatMap((it) => this.#listPartitions(it))
     ) {
+      assert.equal(partition.log.unreplicatedCount, 0, "records are missing");
       for (const group of this.#startedGroups) {
         assert.ok(
           await partition.fetchOffset(group) >= 0,

@@ -78,6 +78,9 @@ export class Partition {
 
   writeToSource(count: number, { isOld = false } = {}): void {
     if (count === 0) return;
+    // The followers catch up.
+    count += this.log.unreplicatedCount;
+    this.log.unreplicatedCount = 0;
     const timeMs = Date.now() - (isOld ? OLD_MS : 0);
     const records = Array.from({ length: count }, () => {
       const offset = this.values.length;
@@ -92,6 +95,7 @@ export class Partition {
   /** Loses the last batches, as an unclean election does. Consumers on the source notice it. */
   truncateSource(batchCount: number): void {
     this.log.leaderEpoch++;
+    this.log.unreplicatedCount = 0;
     const endMin = Math.max(this.oldCount, this.log.startOffset);
     for (; batchCount > 0 && this.#batchEnds.at(-2) >= endMin; batchCount--) {
       this.log.batches.pop();

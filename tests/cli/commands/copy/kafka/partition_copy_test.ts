@@ -6,6 +6,7 @@ import { findOwnRecords } from "../../../../../cli/commands/copy/kafka/own_recor
 import { formatConflictRemedy } from "../../../../../cli/commands/copy/kafka/topic_messages.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
+import { runOnce } from "./migration_runs.ts";
 
 /** Returns a partition that has observed its source, and whose target has an open transaction at offset 50. */
 function observe(sourceEnd: number) {
@@ -72,4 +73,30 @@ Deno.test("PartitionCopy compares a moved partition again under a new leader", a
   for (const round of ["first", "second"]) {
     assert.match(await advance(copy), /^blocked\n.*differs at offset 0/, round);
   }
+});
+
+Deno.test("no verdict omits the records that only the source's leader has", async () => {
+  await using cluster = await TestCluster.start();
+  const { client, source } = createFixture(cluster);
+  const [partition] = source.add("stalled", batches(0, 5));
+  partition.unreplicatedCount = 10;
+  const run = (dryRun = false) =>
+    runOnce({ source, client }, { selection: "stalled", dryRun });
+  assert.match((await run(true)).problems[0].message, /has not replicated/);
+  const report = await run();
+  assert.deepEqual([report.exitCode, report.pendingTopics], [3, ["stalled"]]);
+  partition.unreplicatedCount = 0;
+  partition.batches = batches(0, 15);
+  assert.equal((await run()).exitCode, 0);
+});
+
+Deno.test("a topic with a conflict keeps its pause in the partitions that have moved", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run, write, pauseOf } = createFixture(cluster);
+  const [, open] = source.add("split", batches(0, 5), batches(0, 6));
+  open.openOffset = 5;
+  await run("split");
+  for (const log of ["split", "split/1"]) await write(log);
+  assert.match(await run("split"), /^blocked\n.*both clusters have new/);
+  for (const log of ["split", "split/1"]) assert.ok(await pauseOf(log), log);
 });

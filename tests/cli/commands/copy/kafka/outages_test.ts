@@ -87,3 +87,22 @@ Deno.test("a copy reports an outage that follows a recovery", async () => {
   });
   assert.equal(stderr.match(/no response\. Retrying/g).length, 2);
 });
+
+Deno.test("a verdict does not call a partition equal that the copy could not read", async () => {
+  await using cluster = await TestCluster.start();
+  const source = new ModelSource();
+  const [, offline] = source.add("half", batches(0, 3), batches(0, 3));
+  offline.leaderId = -1;
+  const end = new AbortController();
+  const copy = new ClusterCopy(
+    { source, target: cluster.client, signal: end.signal },
+    await source.fetchMetadata(),
+    { selection: "half", outageMsMax: 100, quietMs: 0 },
+  );
+  let output;
+  const reporter = new Reporter(copy, (...args) => output = args);
+  assert.equal(await runCopy(copy, reporter).finally(() => end.abort()), 1);
+  const [{ partitions }, [line]] = output;
+  assert.match(partitions[1].error, /Cannot read half\/1/);
+  assert.match(line, /1 of 2 partitions are equal, as far as they are copied/);
+});

@@ -275,7 +275,7 @@ function deleteCommand(): AnyCommand {
         "conflict",
         `Cannot delete consumer group ${
           quoteName(active)
-        }: it has members; stop its consumers first`,
+        }: it has members; stop its consumers first, and wait until they have left or timed out`,
       );
     });
 }

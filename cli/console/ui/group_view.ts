@@ -243,6 +243,6 @@ function DeleteGroupDialog({ group, onClose }: DialogProps) {
 function checkDeletion({ activeCount }: GroupDeletion): void {
   if (activeCount === 0) return;
   throw new Error(
-    "Cannot delete the group: it has members. Stop its consumers first.",
+    "Cannot delete the group: it has members. Stop its consumers first, and wait until they have left or timed out.",
   );
 }

@@ -74,7 +74,8 @@ const CONCURRENT_SHIFTS_MAX = 256;
 const HAS_MEMBERS = {
   reason: "has_members",
   explanation: "it has members",
-  remedy: "stop its consumers first",
+  remedy:
+    "stop its consumers first, and wait until they have left or timed out",
 } as const;
 
 const HAS_PENDING_OFFSETS = {

@@ -96,6 +96,8 @@ export interface CopiedGroups {
   readonly heldTopics: Map<string, string>;
   /** The Streams applications that have processed input which the target has since deleted. */
   readonly irreplaceable: Set<string>;
+  /** The groups that have committed on the target, even if one of their offsets is behind. */
+  readonly movedGroups: Set<string>;
   /** The reasons why some groups could not be read. They are expected to pass. */
   readonly outages: ProglogError[];
 }
@@ -141,6 +143,7 @@ export function createCopiedGroups(owners = new StateOwners()): CopiedGroups {
     waitingTopics: new Set(),
     heldTopics: new Map(),
     irreplaceable: new Set(),
+    movedGroups: new Set(),
     outages: [],
   };
 }
@@ -249,7 +252,6 @@ async function copyPlanned(
   }
   const groups = planned.filter((group) => group.planned.length > 0);
   const outcomes = await importGroups(clusters, groups, { isDryRun });
-  const movedApplications = new Set(result.irreplaceable);
   for (const [index, group] of groups.entries()) {
     const outcome = outcomes[index]!;
     const hasMoved = await isGroupMoved(pass, group, outcome);
@@ -258,7 +260,7 @@ async function copyPlanned(
     else await checkUnmoved(pass, group);
     await holdSkippedTopics(pass, group, outcome);
     if (group.hasState) await holdInputs(pass, group, outcome);
-    if (group.hasState && hasMoved) movedApplications.add(group.name);
+    if (hasMoved) result.movedGroups.add(group.name);
   }
   for (const group of planned) {
     const { name, state } = group;
@@ -268,7 +270,9 @@ async function copyPlanned(
     }
     if (group.hasState) await checkOwnState(pass, group);
     if (isRunning(state) && !group.hasState) continue;
-    const staleness = movedApplications.has(name)
+    const isMovedApplication = result.irreplaceable.has(name) ||
+      (group.hasState && result.movedGroups.has(name));
+    const staleness = isMovedApplication
       ? undefined
       : await otherTopics.check(group).catch(ignoreDenial);
     if (isRunning(state)) awaitStop(result, group, { isStale: !!staleness });

@@ -217,8 +217,9 @@ export class PartitionCopy {
     if (this.state === "moved") return this.#observeMoved();
     const { nextOffset: copied, log: { nextOffset: end } } = this;
     if (ends.endOffset < copied) {
-      const range = `from ${copied} to ${ends.endOffset}`;
-      return this.#diverge(`the source was truncated ${range}`, ends.endOffset);
+      const reason =
+        `the source was truncated: it ends at ${ends.endOffset}, but was copied up to ${copied}`;
+      return this.#diverge(reason, ends.endOffset);
     }
     if (this.state === "copying" && end === copied) return;
     // A copy opens no transaction, and a comparison cannot see the records of one.

@@ -58,7 +58,7 @@ const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
 /** The step that removes a Streams application from the target. */
 const DELETE_STATE =
-  "stop it on both clusters, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there";
+  "stop it on both clusters, wait until its group has no members, which takes a session timeout, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there";
 /** The precautions for the other users of that application's output. */
 const PROTECT_OUTPUTS =
   ". Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
@@ -68,9 +68,12 @@ const RESET_STREAMS =
 /** The remedy for a Streams application whose state cannot be built again. */
 export const KEEP_STREAMS =
   "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
-/** The remedy for a topic of Kafka Streams. It precedes the steps for other topics, which delete. */
+/** The remedy for a topic of Kafka Streams. */
 const RESTART_STREAMS =
-  `. If its Streams application has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. If it has only been tried on the target, ${RESET_STREAMS}. The remaining steps apply only if it has never run there`;
+  `. If its Streams application has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. If it has only been tried on the target, ${RESET_STREAMS}`;
+/** The sentence between that remedy and the steps for other topics, which delete. */
+const IF_NEVER_RUN =
+  ". The remaining steps apply only if it has never run there";
 /** The problem of a Streams application whose offsets on the target may not match its state. */
 export const STREAMS_DIVERGED =
   `${IS_STREAMS}. It has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
@@ -99,6 +102,8 @@ export interface Applications extends SourcePositions {
   readonly hasState: (group: string) => boolean;
   /** The applications that have processed input which the target has since deleted. */
   readonly irreplaceable: ReadonlySet<string>;
+  /** The groups that have committed on the target. */
+  readonly movedGroups: ReadonlySet<string>;
   /** The names of the topics and logs of both clusters. */
   readonly takenNames: ReadonlySet<string>;
 }
@@ -190,7 +195,8 @@ export function formatOlderState(
 export function formatConflictRemedy(
   conflicting: ConflictingTopic,
   readers: readonly Position[],
-  { owners, hasState, irreplaceable, takenNames, ...source }: Applications,
+  { owners, hasState, irreplaceable, movedGroups, takenNames, ...source }:
+    Applications,
 ): string {
   const { name: topic, phase, partitions, grownToCount } = conflicting;
   if (topic === DEFAULT_LOG) return KEEP_DEFAULT;
@@ -204,6 +210,9 @@ export function formatConflictRemedy(
     !owners.hasOwner(topic);
   if (isNeeded || isOrphaned) {
     return `. A Streams application depends on this topic. ${KEEP_STREAMS}`;
+  }
+  if (movedGroups.values().some((group) => owners.isStateOf(group, topic))) {
+    return RESTART_STREAMS;
   }
   // The state of an application is valid only with all of its topics and offsets.
   const isApplication = ({ name, isGroup }: Position): boolean =>
@@ -233,7 +242,7 @@ export function formatConflictRemedy(
   const remedy = ownRecords.isWithheld
     ? AWAIT_TRANSACTION
     : chooseNewNames(steps.join(""), { topic, takenNames });
-  if (isStreamsTopic) return RESTART_STREAMS + remedy;
+  if (isStreamsTopic) return RESTART_STREAMS + IF_NEVER_RUN + remedy;
   return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy;
 }
 

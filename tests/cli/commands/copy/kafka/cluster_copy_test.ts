@@ -143,7 +143,7 @@ Deno.test("ClusterCopy", async (t) => {
     },
     "a truncated source": {
       inject: (_, partition) => partition.batches.splice(3),
-      message: /truncated from 5 to 3/,
+      message: /truncated: it ends at 3, but was copied up to 5/,
     },
     "a truncated source that has grown again": {
       inject(_, partition) {

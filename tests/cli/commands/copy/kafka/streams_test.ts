@@ -67,6 +67,9 @@ Deno.test("a copy of Streams applications", async (t) => {
         /both-input: .*application both depends on these.*topics delete TOPIC`.*with the application's other topics/,
       );
       assert.doesNotMatch(result, /reset both /);
+      const [stateRemedy] = result.match(/^both-s-changelog: .*/m);
+      assert.match(stateRemedy, /wait until its group has no members/);
+      assert.doesNotMatch(stateRemedy, /never run there|To start again/);
       source.groups.delete("both");
     },
   );

@@ -23,6 +23,8 @@ export interface OwnRecords {
 const COMMANDS_MAX = 4;
 /** Maximum length of a topic's name within a derived one. A suffix must fit in Kafka's limit. */
 const STEM_CHARS_MAX = 236;
+/** The setting without which a new topic may reject some of the records. */
+const LIMIT_KEY = "max.message.bytes";
 const MAY_BE_COPIED =
   ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 const MAY_BE_OMITTED =
@@ -61,9 +63,10 @@ export function findOwnRecords(
   return { partitionCount: logs.length, starts, doubts, isWithheld };
 }
 
-/** Returns the steps that save the own records in a new topic. */
+/** Returns the steps that save the own records of a topic with `configs` in a new one. */
 export function formatSaving(
   { partitionCount, starts, doubts }: OwnRecords,
+  configs: Readonly<Record<string, string>>,
 ): string {
   const omission = doubts.has("too_high") ? MAY_BE_OMITTED : "";
   if (starts.size === 0) return omission;
@@ -80,7 +83,10 @@ export function formatSaving(
   const rest = others.length === 0
     ? ""
     : `, and do the same from offset ${others.join(", ")}`;
-  return `. To set aside those that were written to the target, in a topic that must be new, run \`proglog topics create TOPIC-own --partitions ${partitionCount}\` and ${
+  const limit = LIMIT_KEY in configs
+    ? ` --config ${LIMIT_KEY}=${configs[LIMIT_KEY]}`
+    : "";
+  return `. To set aside those that were written to the target, in a topic that must be new, run \`proglog topics create TOPIC-own --partitions ${partitionCount}${limit}\` and ${
     commands.join(" and ")
   }${rest}${doubts.has("too_low") ? MAY_BE_COPIED : ""}${omission}`;
 }

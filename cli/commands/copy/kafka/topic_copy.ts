@@ -96,7 +96,7 @@ export class TopicCopy {
   settings: TopicSettings = { configs: {}, problems: [] };
   /** The reason why none of the partitions is copied. */
   error: ProglogError | undefined;
-  /** The settings of the target, as `inspect` has last read or `maintain` has set them. */
+  /** The settings of the target, as they were last read or set. */
   targetConfigs: Readonly<Record<string, string>> = {};
   /** The changes to the settings of an empty topic that this run has adopted. */
   adoptionChanges: readonly string[] = [];
@@ -136,6 +136,11 @@ export class TopicCopy {
   get phase(): "mirroring" | "switched" | "moved" {
     const { partitions } = this;
     if (partitions.some(({ state }) => state === "moved")) return "moved";
+    // No copy writes to a partition that only the target has.
+    const added = partitions.length > 0
+      ? this.#logs.slice(partitions.length)
+      : [];
+    if (added.some(({ nextOffset }) => nextOffset > 0)) return "moved";
     const isSwitched = partitions.some(({ labels }) => labels.isSwitched);
     return isSwitched ? "switched" : "mirroring";
   }
@@ -234,6 +239,7 @@ export class TopicCopy {
     const conflict = findOtherOwner(logs, { sourceId, partitionCount });
     if (conflict !== undefined) {
       this.#positions = await listForeignPositions(target, name, logs);
+      this.targetConfigs = (await target.topics.describe(name)).configs;
       throw new ProglogError("conflict", conflict);
     }
     if (logs.length < partitionCount) {

@@ -231,7 +231,7 @@ export function formatConflictRemedy(
     formatCatchUp(readers.filter((it) => !isApplication(it))),
     formatPreparation(others),
     SAVE_TOPIC,
-    formatSaving(ownRecords),
+    formatSaving(ownRecords, conflicting.targetConfigs),
     formatDeletion([...new Set(names)]),
     ownChanges.first,
     formatRestoration(others, { hasOnePartition }),

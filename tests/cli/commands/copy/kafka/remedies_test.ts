@@ -241,6 +241,40 @@ Deno.test("the remedies of a copy", async (t) => {
     );
   });
 
+  await t.step(
+    "sets large records aside in a topic that accepts them",
+    async () => {
+      const configs = { "max.message.bytes": "8000000" };
+      const [partition] = source.add("large", batches(0, 3));
+      source.configs.set("large", configs);
+      await run("large", "release");
+      partition.batches.push(...batches(3, 4));
+      source.add("large-foreign", batches(0, 3));
+      await client.topics.create("large-foreign", { configs });
+      for (const name of ["large", "large-foreign"]) {
+        await write(name);
+        assert.match(
+          await run(name),
+          /create TOPIC-own --partitions 1 --config max.message.bytes=8000000`/,
+        );
+      }
+    },
+  );
+
+  await t.step(
+    "sees a move in a partition that only the target has",
+    async () => {
+      const [partition] = source.add("wider", batches(0, 3));
+      await run("wider", "release");
+      await client.topics.grow("wider", 2);
+      assert.equal(await run("wider"), "can_switch");
+      await write("wider/1");
+      partition.batches.push(...batches(3, 5));
+      assert.match(await run("wider"), /It has moved.*Stop any producer/s);
+      assert.equal(await ends("wider"), "0-5 0-1");
+    },
+  );
+
   await t.step("finds the own records after a killed copy", async () => {
     const [partition] = source.add("cutoff", batches(0, 10));
     source.configs.set("cutoff", { "cleanup.policy": "compact" });

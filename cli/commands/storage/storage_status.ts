@@ -182,7 +182,7 @@ function formatErasure(storage: StorageStatus, nowMs: number): string {
 export function formatLaggedLogs(count: number): string {
   return `${count} compacted ${
     count === 1 ? "log" : "logs"
-  } may keep superseded records until the compaction lag has passed`;
+  } may keep superseded records until the compaction lag has passed, or the readers of a paused copy have caught up`;
 }
 
 function formatDeadline(storage: StorageStatus, nowMs: number): string {

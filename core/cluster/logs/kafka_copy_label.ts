@@ -1,15 +1,16 @@
 /**
  * Defines the label in which a copy from Kafka keeps its state on each log of the target:
  *
- *   copy.kafka   CLUSTER_ID/TOPIC_ID OFFSET [switched] [closed]
+ *   copy.kafka   CLUSTER_ID/TOPIC_ID OFFSET [switched] [closed] [keeps-unread]
  *
- * The format is permanent. Versions before 0.9.0 omit and ignore the last two words.
+ * The format is permanent. Versions before 0.9.0 omit and ignore the optional words.
  */
 
 /** The key of the label. */
 export const KAFKA_COPY_LABEL = "copy.kafka";
 const SWITCHED = "switched";
 const CLOSED = "closed";
+const KEEPS_UNREAD = "keeps-unread";
 
 /** The value of the label. */
 export interface KafkaCopyLabel {
@@ -21,6 +22,8 @@ export interface KafkaCopyLabel {
   readonly isSwitched: boolean;
   /** Whether the last run has ended in order, so that no copy has appended beyond `offset`. */
   readonly isClosed: boolean;
+  /** Whether compaction waits for the log's cursors while its retention is paused. */
+  readonly keepsUnread: boolean;
 }
 
 /** Parses the label. Its default is that of a log that is not a copy. */
@@ -31,15 +34,17 @@ export function parseKafkaCopyLabel(text = ""): KafkaCopyLabel {
     offset: Number(offset) || 0,
     isSwitched: words.includes(SWITCHED),
     isClosed: words.includes(CLOSED),
+    keepsUnread: words.includes(KEEPS_UNREAD),
   };
 }
 
 /** Formats the value of the label. */
 export function formatKafkaCopyLabel(
-  { sourceId, offset, isSwitched, isClosed }: KafkaCopyLabel,
+  { sourceId, offset, isSwitched, isClosed, keepsUnread }: KafkaCopyLabel,
 ): string {
   const words = [sourceId, offset];
   if (isSwitched) words.push(SWITCHED);
   if (isClosed) words.push(CLOSED);
+  if (keepsUnread) words.push(KEEPS_UNREAD);
   return words.join(" ");
 }

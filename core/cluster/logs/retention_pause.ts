@@ -1,6 +1,7 @@
 /**
  * Defines the pause of retention that protects restored or copied records. The limits
  * and the expiry of a paused log delete nothing, and its own label also keeps tombstones.
+ * In a copy from Kafka, it can also keep superseded records for the readers that are behind.
  *
  *   unchecked   A restore sets this. When the restore is complete, the leader removes
  *               the pause unless retention would delete records at once.
@@ -48,6 +49,12 @@ export function isRetentionPaused(
 ): boolean {
   return getClusterPause(logs) !== undefined ||
     logs.settings(id)?.labels.has(PAUSE_LABEL) === true;
+}
+
+/** Reports whether a log with these labels is compacted only when its cursors have caught up. */
+export function keepsUnread(labels: ReadonlyMap<string, string>): boolean {
+  return labels.has(PAUSE_LABEL) &&
+    parseKafkaCopyLabel(labels.get(KAFKA_COPY_LABEL)).keepsUnread;
 }
 
 /** Reports whether a log's pause is confirmed, or belongs to an abandoned restore or copy. */

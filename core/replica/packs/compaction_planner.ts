@@ -2,13 +2,17 @@
  * Chooses the logs to compact next. Like the planner of other rewrites, it
  * depends only on the manifest, the replicated state and the time.
  */
+import type { Cursors } from "../../cluster/cursors/cursors.ts";
 import {
   type Compaction,
   getCompaction,
   isCompacted,
 } from "../../cluster/logs/compaction_settings.ts";
 import type { Logs, LogState } from "../../cluster/logs/logs.ts";
-import { PAUSE_LABEL } from "../../cluster/logs/retention_pause.ts";
+import {
+  keepsUnread,
+  PAUSE_LABEL,
+} from "../../cluster/logs/retention_pause.ts";
 import type { Erasure } from "../../cluster/storage/storage_state.ts";
 import type { Topics } from "../../cluster/topics/topics.ts";
 import type { LogId } from "../../ids.ts";
@@ -43,6 +47,7 @@ const NEW_BYTES_MIN_FRACTION = 1 / 4;
 export interface CompactionState {
   readonly manifest: Manifest;
   readonly logs: Pick<Logs, "scanNonEmptyLogs" | "get" | "startOffset">;
+  readonly cursors: Pick<Cursors, "values">;
   /** The last erasure request, if all records that precede it are in packs. */
   readonly erasure: Pick<Erasure, "index" | "timeMs"> | undefined;
   /** The wall time, which shows the records that are stamped in the future. */
@@ -114,7 +119,7 @@ export async function planCompaction(
     const range = { fromOffset: startOffset, endOffset };
     const isReadable = !damagedLogIds.has(logId) &&
       (startOffset >= endOffset || manifest.covers(logId, range));
-    if (!isReadable) continue;
+    if (!isReadable || log.lagMs === Infinity) continue;
     const sizes = measureLog(log, input);
     const cleanBytes = sizes.packedBytes - sizes.newBytes;
     if (
@@ -184,12 +189,20 @@ export async function countLaggedLogs(state: CompactionState): Promise<number> {
   return count;
 }
 
-/** Yields the compacted logs that have new records or tombstones. */
+/**
+ * Yields the compacted logs that have new records or tombstones. One that must keep its
+ * packed records for a cursor has an infinite lag.
+ */
 async function* listCompactedLogs(
-  { manifest, logs, nowMs, pause }: CompactionState,
+  { manifest, logs, cursors, nowMs, pause }: CompactionState,
 ): AsyncGenerator<CompactedLog> {
   const ids = logs.scanNonEmptyLogs(({ settings }) => isCompacted(settings));
   const step = pausePeriodically(pause);
+  let lowestOffsets: Map<LogId, number> | undefined;
+  const isUnread = async (id: LogId, endOffset: number): Promise<boolean> => {
+    lowestOffsets ??= await findLowestOffsets(cursors, pause);
+    return (lowestOffsets.get(id) ?? Infinity) < endOffset;
+  };
   for (const id of ids) {
     await (id === undefined ? pause() : step());
     const state = id === undefined ? undefined : logs.get(id);
@@ -209,8 +222,10 @@ async function* listCompactedLogs(
         !isFutureTime(timeMs, nowMs)
       );
     const isPaused = state.labels.has(PAUSE_LABEL);
+    const isHeld = keepsUnread(state.labels) &&
+      await isUnread(state.id, endOffset);
     yield {
-      lagMs: settings.lagMs,
+      lagMs: isHeld ? Infinity : settings.lagMs,
       tombstoneAgeMs: isPaused ? Infinity : settings.tombstoneAgeMs,
       state,
       spans: [...manifest.spansIn(state.id, { fromOffset, endOffset })],
@@ -220,6 +235,20 @@ async function* listCompactedLogs(
       endOffset,
     };
   }
+}
+
+/** Returns the lowest offset of a cursor in each log that has one. */
+async function findLowestOffsets(
+  cursors: CompactionState["cursors"],
+  pause: Pause,
+): Promise<Map<LogId, number>> {
+  const step = pausePeriodically(pause);
+  const offsets = new Map<LogId, number>();
+  for (const { logId, offset } of cursors.values()) {
+    offsets.set(logId, Math.min(offset, offsets.get(logId) ?? Infinity));
+    await step();
+  }
+  return offsets;
 }
 
 /** Returns the logs that have live records in a pack that cannot be read. */

@@ -295,13 +295,14 @@ export class Packer {
   /** Returns the state from which compaction is planned on this node. */
   getCompactionState(pause: Pause): CompactionState {
     const { manifests: { current: manifest }, sections, log } = this.#parts;
-    const { logs, storage: { erasure } } = sections;
+    const { logs, cursors, storage: { erasure } } = sections;
     const isPacked = erasure.index > 0 &&
       (manifest.index >= erasure.index || log.firstIndex > erasure.index);
     const nowMs = Math.floor(this.#parts.options.clock.wallMs());
     return {
       manifest,
       logs,
+      cursors,
       erasure: isPacked ? erasure : undefined,
       nowMs,
       pause,

@@ -1,9 +1,10 @@
 /**
  * Decides whether the retention of a copied partition can resume. A reader is _late_ if it
- * has little time to catch up, as `getSafeLagMs` and `getSafeLagBytes` define it.
+ * has little time to catch up, as the functions `getSafe...` of topic_settings.ts define it.
  *
- * Without consent, the decision does not depend on the readers that exist. A group can be
- * created, copied or rewound at any time, so not even a reader at the start may be late.
+ * Without consent, not even a reader at the start may be late, because a group can be created,
+ * copied or rewound at any time. Only superseded records are kept just for the readers that
+ * exist, because a new reader needs none of them.
  */
 import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
 import type { LogChanges, ProglogClient } from "../../../../net/client/mod.ts";
@@ -12,6 +13,7 @@ import type { PartitionCopy } from "./partition_copy.ts";
 import { isImported, listUncommittedGroups } from "./readers.ts";
 import {
   expiresEarly,
+  getSafeCompactionLagMs,
   getSafeLagBytes,
   getSafeLagMs,
   hasSizeLimit,
@@ -55,7 +57,9 @@ export async function canResumeRetention(
     ...isLimited(lagMsMax) && { retentionMs: toLimit(lagMsMax) },
   };
   const { plan } = await target.logs.alter(log.name, change, "dry_run");
-  return plan.records === 0;
+  if (plan.records > 0) return false;
+  return getSafeCompactionLagMs(targetConfigs) === Infinity ||
+    (await listLateReaders(topic, partition)).length === 0;
 }
 
 /** Returns the late readers of a partition. "copied" omits those that run on the target. */
@@ -65,12 +69,16 @@ export async function listLateReaders(
   readers: "all" | "copied" = "all",
 ): Promise<string[]> {
   const lagMsMax = getSafeLagMs(targetConfigs);
+  const cursorLagMsMax = Math.min(
+    lagMsMax,
+    getSafeCompactionLagMs(targetConfigs),
+  );
   const lagBytesMax = getSafeLagBytes(targetConfigs);
-  if (lagMsMax === Infinity && lagBytesMax === Infinity) return [];
+  if (cursorLagMsMax === Infinity && lagBytesMax === Infinity) return [];
   const cursors = target.cursors.list({ log: partition.log.name });
   const committed = (await Array.fromAsync(cursors)).filter((it) =>
     (readers === "all" || isImported(it)) && it.lagRecords > 0 &&
-    (it.lagMs >= lagMsMax || it.lagBytes >= lagBytesMax)
+    (it.lagMs >= cursorLagMsMax || it.lagBytes >= lagBytesMax)
   );
   const groups = await listUncommittedGroups(target, partition);
   const uncommitted = groups.filter(({ topics, memberCount }) => {

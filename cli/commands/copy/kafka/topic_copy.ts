@@ -14,7 +14,8 @@
  *    consent, it does not make such a reader skip offsets either, and a copied group that
  *    has yet to start on the target keeps its records too.
  * 4. Without consent, a target that would compact sooner than the source gets no record
- *    and, until it has moved, no verdict. A pause does not stop compaction.
+ *    and, until it has moved, no verdict. A pause stops compaction only for the readers
+ *    that exist.
  * 5. It adds nothing to the changelog of a Streams application that runs on the target.
  * 6. The phase is read again before a deletion or a setting is copied. A change that the
  *    source makes after another run's verdict therefore needs consent too.
@@ -582,6 +583,8 @@ export class TopicCopy {
       offset,
       isSwitched: isSwitched || this.phase !== "mirroring",
       isClosed,
+      keepsUnread: !this.includes("deletions") &&
+        getTombstoneMs(this.settings) < Infinity,
       pause,
     });
     const isCurrent = Object.entries(labels)

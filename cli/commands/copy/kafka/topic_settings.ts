@@ -75,6 +75,21 @@ export function getSafeLagMs(configs: Record<string, string>): number {
   );
 }
 
+/** Like `getSafeLagMs`, for the records that compaction removes once they are superseded. */
+export function getSafeCompactionLagMs(
+  configs: Record<string, string>,
+): number {
+  const lagMs = getCompactionLagMs(configs);
+  return lagMs < DAY_MS ? 0 : lagMs / 2;
+}
+
+/** Returns the time for which a topic keeps superseded records, or Infinity unless it is compacted. */
+function getCompactionLagMs(configs: Record<string, string>): number {
+  return configs["cleanup.policy"]?.includes("compact")
+    ? Number(configs["min.compaction.lag.ms"] ?? 0)
+    : Infinity;
+}
+
 /** Returns the size of unread records at which a reader is at risk: half of the size limit. */
 export function getSafeLagBytes(configs: Record<string, string>): number {
   const bytesMax = Number(configs["retention.bytes"] ?? -1);
@@ -122,11 +137,7 @@ export function compactsSooner(
   configs: Record<string, string>,
   other: Record<string, string>,
 ): boolean {
-  const getLagMs = (it: Record<string, string>): number =>
-    it["cleanup.policy"]?.includes("compact")
-      ? Number(it["min.compaction.lag.ms"] ?? 0)
-      : Infinity;
-  return getLagMs(configs) < getLagMs(other) ||
+  return getCompactionLagMs(configs) < getCompactionLagMs(other) ||
     getTombstoneMs({ configs }) < getTombstoneMs({ configs: other });
 }
 

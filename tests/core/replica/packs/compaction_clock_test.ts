@@ -1,11 +1,13 @@
 /** Tests that no jump of the clock makes compaction delete a record early. */
 import assert from "node:assert/strict";
+import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
 import {
   CONFIRMED,
   createPauseCommand,
   PAUSE_LABEL,
 } from "../../../../core/cluster/logs/retention_pause.ts";
+import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
@@ -87,6 +89,35 @@ Deno.test("a tombstone outlasts a pause of retention", async () => {
   await cluster.time.run(2 * AGE_MS);
   assert.ok(!await hasRecord(1));
 });
+
+for (const end of ["reader", "release"]) {
+  Deno.test(`a paused copy keeps unread records until the ${end} allows compaction`, async () => {
+    const { cluster, append, hasRecord } = await createNode(
+      COMPACTION_LABELS.tombstoneAgeMs,
+      [[PAUSE_LABEL, CONFIRMED], ["copy.kafka", "c/t 0 keeps-unread"]],
+    );
+    await using _ = cluster;
+    const { replica } = await cluster.leader();
+    const cursor = { logId: replica.sections.logs.findId("log"), name: "g" };
+    const move = (kind, offset) => ({
+      section: CURSORS,
+      bytes: encodeCursorCommand({ kind, ...cursor, offset }),
+    });
+    await cluster.time.settled(replica.execute(move("put", 0)));
+    await append(["a", "0"], ["a", "1"], ["b", "2"]);
+    await packAll(cluster);
+    await cluster.time.run(3 * AGE_MS);
+    assert.ok(await hasRecord(0));
+    assert.equal(replica.packStatus.laggedLogCount, 1);
+    await cluster.time.settled(replica.execute(
+      end === "reader"
+        ? move("reset", 3)
+        : createPauseCommand(cursor.logId, ""),
+    ));
+    await cluster.time.run(AGE_MS);
+    assert.ok(!await hasRecord(0));
+  });
+}
 
 Deno.test("the lag protects a superseded record during a jump ahead", async () => {
   const { cluster, clock, append, checkLifetime } = await createNode(

@@ -5,6 +5,7 @@ import { DAY_MS } from "../../../../../core/timing/time.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
+import { readValues } from "./migration_world.ts";
 
 /** Returns one batch for each age, which is in days. */
 function aged(...ages: number[]) {
@@ -197,4 +198,26 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
     assert.deepEqual(await readPauses(), ["confirmed", "confirmed"]);
     assert.equal(await ends("r-small"), "0-20");
   });
+});
+
+Deno.test("a compacted copy keeps the records that a waiting group has not read", async () => {
+  await using cluster = await TestCluster.start();
+  const { client, source, run, pauseOf } = createFixture(cluster);
+  const timeMs = Date.now();
+  const cases = { late: [1, []], current: [3, []], agreed: [1, ["deletions"]] };
+  for (const [name, [offset, include]] of Object.entries(cases)) {
+    const records = [0, 1, 2].map((n) => ({ ...record(n, "k"), timeMs }));
+    source.add(name, [storedBatch(records)]);
+    source.configs.set(name, { "cleanup.policy": "compact" });
+    source.groups.set(name, new Map([[`${name}/0`, offset]]));
+    await run(name, "release", include);
+  }
+  assert.ok(await pauseOf("late"));
+  assert.equal(await pauseOf("current"), undefined);
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
+  const count = async (name) => (await readValues(client, name)).values.size;
+  assert.deepEqual(
+    await Promise.all(Object.keys(cases).map(count)),
+    [3, 1, 1],
+  );
 });

@@ -30,6 +30,8 @@ const WRITERS_WAIT =
   "An application that also writes records must wait until producers can switch";
 const READERS_WAIT =
   "A group that moves gets new records only while a copy runs. Use `--follow`, so that the source does not delete or compact them first";
+const MAY_BE_COMPACTED =
+  ". In compacted topics, it may have removed superseded records since they were verified";
 const CORRECT = "The copy is correct so far";
 
 /** The decision whether the producers can switch, and the topics that they wait for. */
@@ -95,7 +97,13 @@ export function judge(
   }
   const names = copy.topics.map(({ name }) => name);
   const scope = copy.isWhole ? "the source" : formatTopics(names);
-  const exception = describeDeleted(copy);
+  // A long run reads each offset once, and the target may compact it afterward.
+  const mayBeCompacted = copy.options.follow &&
+    copy.topics.some(({ targetConfigs: configs }) =>
+      getTombstoneMs({ configs }) < Infinity
+    );
+  const exception = describeDeleted(copy) +
+    (mayBeCompacted ? MAY_BE_COMPACTED : "");
   const text =
     `Producers can switch: the target has all records of ${scope}${exception}`;
   return { event: "can_switch", text, pendingTopics };

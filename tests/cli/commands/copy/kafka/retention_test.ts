@@ -1,5 +1,6 @@
 /** Tests when a copy ends the pause of the target's retention. */
 import assert from "node:assert/strict";
+import { judge } from "../../../../../cli/commands/copy/kafka/report.ts";
 import { PAUSE_LABEL } from "../../../../../core/cluster/logs/retention_pause.ts";
 import { DAY_MS } from "../../../../../core/timing/time.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
@@ -220,4 +221,16 @@ Deno.test("a compacted copy keeps the records that a waiting group has not read"
     await Promise.all(Object.keys(cases).map(count)),
     [3, 1, 1],
   );
+});
+
+Deno.test("a long run does not claim the records that the target has since compacted", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, start, advance } = createFixture(cluster);
+  source.add("table", [storedBatch([record(0, "k"), record(1, "k")])]);
+  source.configs.set("table", { "cleanup.policy": "compact" });
+  const copy = await start("table");
+  await advance(copy);
+  await cluster.run(["cluster", "pack"]);
+  await advance(copy);
+  assert.match(judge(copy).text, /^Producers can switch.*may have removed/);
 });

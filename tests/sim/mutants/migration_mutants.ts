@@ -27,8 +27,13 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("release_retention_that_deletes_soon", RETENTION_TEST, {
     file: "cli/commands/copy/kafka/retention.ts",
-    find: "return plan.records === 0;",
-    replace: "return plan.records >= 0;",
+    find: "if (plan.records > 0) return false;",
+    replace: "",
+  }),
+  mutant("compact_a_copy_ahead_of_its_readers", RETENTION_TEST, {
+    file: "core/replica/packs/compaction_planner.ts",
+    find: "isHeld ? Infinity : settings.lagMs",
+    replace: "settings.lagMs",
   }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
     file: "cli/commands/copy/kafka/topic_readers.ts",

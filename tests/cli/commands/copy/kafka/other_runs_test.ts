@@ -85,7 +85,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
       assert.match(await advance(copy), /^can_switch/);
       assert.match(
         judge(copy).text,
-        /deleted in thinned.0 \(2 by compaction\)$/,
+        /deleted in thinned.0 \(2 by compaction\)\. /,
       );
     },
   );

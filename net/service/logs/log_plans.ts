@@ -31,6 +31,10 @@ import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
 import { COMPACTION_DURATIONS } from "../../../core/cluster/logs/setting_table.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import {
+  KAFKA_COPY_LABEL,
+  parseKafkaCopyLabel,
+} from "../../../core/cluster/logs/kafka_copy_label.ts";
+import {
   isRetentionPaused,
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
@@ -178,7 +182,7 @@ async function planReleaseOfAll(
     call.signal.throwIfAborted();
     if (view.log.labels.has(PAUSE_LABEL)) continue;
     plans.push(await planRelease(raftGroup, call, view));
-    hasCompaction ||= describeTombstoneExpiry(view).length > 0;
+    hasCompaction ||= describeResumedCompaction(view).length > 0;
   }
   const remarks = hasCompaction
     ? ["compaction can now delete old tombstones"]
@@ -204,7 +208,7 @@ async function planRelease(
   try {
     const startOffset = await findStartOffset(raftGroup, call, view);
     const plan = planTrim(view, { change, startOffset, isDeferred: true });
-    return addRemarks(plan, describeTombstoneExpiry(view));
+    return addRemarks(plan, describeResumedCompaction(view));
   } catch (error) {
     // Lost records must not keep an operator from resuming retention.
     if (!isProglogError(error, "corrupt")) throw error;
@@ -294,16 +298,20 @@ function addRemarks(plan: Plan, remarks: readonly string[]): Plan {
   return { ...plan, remarks: [...trimRemarks, ...remarks] };
 }
 
-/** Returns a remark on the tombstones that a pause has kept. Counting them would read the whole log. */
-function describeTombstoneExpiry({ log, cursors }: LogWithCursors): string[] {
+/** Returns a remark on what a pause has kept from compaction. Counting them would read the whole log. */
+function describeResumedCompaction({ log, cursors }: LogWithCursors): string[] {
   if (!isCompacted(log) || log.startOffset === log.nextOffset) return [];
   const behind = cursors.filter(({ offset }) => offset < log.nextOffset);
   const others = behind.length > 1 ? ` and ${behind.length - 1} more` : "";
   const unread = behind.length === 0
     ? ""
     : `, including any that ${behind[0]!.name}${others} did not read yet`;
+  const copy = parseKafkaCopyLabel(log.labels.get(KAFKA_COPY_LABEL));
+  const kinds = behind.length > 0 && copy.keepsUnread
+    ? "superseded records and old tombstones"
+    : "old tombstones";
   return [
-    `compaction can now delete the old tombstones of ${log.name}${unread}`,
+    `compaction can now delete the ${kinds} of ${log.name}${unread}`,
   ];
 }
 

@@ -13,7 +13,7 @@ import { RELEASE } from "./retention.ts";
 import { toKey } from "./source_groups.ts";
 import { CONCURRENCY, type TopicCopy } from "./topic_copy.ts";
 import { RESTORE_REPLICAS } from "./topic_messages.ts";
-import { hasSizeLimit } from "./topic_settings.ts";
+import { getTombstoneMs, hasSizeLimit } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The actions that a copy needs on an existing topic of the target. */
@@ -21,6 +21,8 @@ const ACTIONS = ["admin", "produce", "consume"] as const;
 
 const UNREPLICATED =
   `The source has not replicated its newest records. ${RESTORE_REPLICAS}`;
+const MAY_COMPACT =
+  "Compaction may remove superseded records before a group has read them. Without `--include deletions`, it waits for the groups";
 const MAY_EXCEED_SIZE =
   "After the verdict, retention may delete records at once, because the target counts retention.bytes before compression. To see how many, copy without `--include deletions`, and run `proglog topics release TOPIC --dry-run`";
 
@@ -108,6 +110,8 @@ async function listChanges(
   } else if (topic.includes("deletions") && mayExceedSizeLimit(topic)) {
     changes.push(MAY_EXCEED_SIZE);
   }
+  const isCompacted = getTombstoneMs(topic.settings) < Infinity;
+  if (isCompacted && topic.includes("deletions")) changes.push(MAY_COMPACT);
   return changes;
 }
 

@@ -6,6 +6,7 @@ import { DAY_MS } from "../../../../../core/timing/time.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
+import { runOnce } from "./migration_runs.ts";
 import { readValues } from "./migration_world.ts";
 
 /** Returns one batch for each age, which is in days. */
@@ -221,6 +222,11 @@ Deno.test("a compacted copy keeps the records that a waiting group has not read"
     await Promise.all(Object.keys(cases).map(count)),
     [3, 1, 1],
   );
+  const release = await cluster.run(["topics", "release", "late", "--dry-run"]);
+  assert.match(release.out, /superseded records .*late did not read/);
+  const options = { selection: "late", include: ["deletions"], dryRun: true };
+  const { problems } = await runOnce({ source, client }, options);
+  assert.ok(problems.some((it) => it.message.startsWith("Compaction may")));
 });
 
 Deno.test("a long run does not claim the records that the target has since compacted", async () => {

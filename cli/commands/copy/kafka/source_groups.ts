@@ -205,6 +205,8 @@ async function describeShareGroups(
   } catch (error) {
     // Kafka 4.0 has share groups, but not this request.
     if (isProglogError(error, "invalid_argument")) return [];
+    // The response waits for other brokers, and only selects the topics that a note names.
+    if (isProglogError(error, "unavailable")) return [];
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
 import { ProglogError } from "../../../../../core/errors.ts";
 import { nonBlocking } from "../../../../../net/os/nonblocking.ts";
 import { TestCluster } from "../../../support/cluster.ts";
-import { batches } from "./copy_fixture.ts";
+import { batches, createFixture } from "./copy_fixture.ts";
 import { ModelSource } from "./model_source.ts";
 
 Deno.test("a copy tries no verdict after its whole source has timed out", async () => {
@@ -105,4 +105,20 @@ Deno.test("a verdict does not call a partition equal that the copy could not rea
   const [{ partitions }, [line]] = output;
   assert.match(partitions[1].error, /Cannot read half\/1/);
   assert.match(line, /1 of 2 partitions are equal, as far as they are copied/);
+});
+
+Deno.test("a share group whose topics cannot be read blocks no switch", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run } = createFixture(cluster);
+  source.groupType = "share";
+  source.groups.set("packers", new Map());
+  // Its state has another coordinator, and Kafka 4.0 lacks the request.
+  for (const code of ["unavailable", "invalid_argument"]) {
+    source.add(code, batches(0, 3));
+    source.send = (api, ...rest) =>
+      api.name === "DescribeShareGroupOffsets"
+        ? Promise.reject(new ProglogError(code, "no response"))
+        : ModelSource.prototype.send.call(source, api, ...rest);
+    assert.match(await run(code), /^can_switch\npackers: .*share group/i);
+  }
 });

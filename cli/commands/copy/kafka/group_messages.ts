@@ -9,6 +9,7 @@ import type {
 import { formatReset } from "./positions.ts";
 import { type SourceGroup, type SourceOffset, toKey } from "./source_groups.ts";
 import { IS_STREAMS } from "./state_owners.ts";
+import type { CopiedTopic } from "./types.ts";
 
 /** The notice of a moved group that is still in use on the source. */
 export const DIVERGED =
@@ -38,7 +39,7 @@ export const OLD_AGENT =
 /** Returns a notice if a share group may read a selected topic. */
 export function describeShareGroup(
   { name, subscribedTopics: topics }: SourceGroup,
-  selected: ReadonlyMap<string, unknown>,
+  selected: ReadonlyMap<string, Pick<CopiedTopic, "isCompacted">>,
 ): string | undefined {
   if (topics.length > 0 && !topics.some((it) => selected.has(it))) {
     return undefined;
@@ -47,7 +48,13 @@ export function describeShareGroup(
     name,
     "share.auto.offset.reset=earliest",
   ], {});
-  return `The progress of a share group cannot be copied. With the default setting, a new one starts at the end of each topic, and skips its backlog. Unless it has started on the target, let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, make sure that \`${command}\` has run before they start, which repeats all records`;
+  const compacted = topics.filter((it) => selected.get(it)?.isCompacted);
+  const obstacle = compacted.length === 0
+    ? ""
+    : `. On the target, a share group cannot read a compacted topic, so it will fail in ${
+      formatNames(compacted, compacted.length)
+    }. Keep such a topic on the source, or read it with a consumer group`;
+  return `The progress of a share group cannot be copied. With the default setting, a new one starts at the end of each topic, and skips its backlog. Unless it has started on the target, let it finish on the source, and let its consumers fetch from the target before any producer starts there. Otherwise, make sure that \`${command}\` has run before they start, which repeats all records${obstacle}`;
 }
 
 /** Returns a notice if a running group may read a selected topic in which it has no offset. */

@@ -1,6 +1,9 @@
 /** Tests the remedies for the groups of a copy from Kafka. */
 import assert from "node:assert/strict";
-import { describePassed } from "../../../../../cli/commands/copy/kafka/group_messages.ts";
+import {
+  describePassed,
+  describeShareGroup,
+} from "../../../../../cli/commands/copy/kafka/group_messages.ts";
 
 Deno.test("describePassed() also resets the partitions without a source offset", () => {
   const group = { name: "g", unplaced: [{ topic: "t", partition: 0 }] };
@@ -15,4 +18,16 @@ Deno.test("describePassed() also resets the partitions without a source offset",
   );
   assert.match(message, /`proglog groups reset g --by 0`$/);
   assert.equal(describePassed(group, []), undefined);
+});
+
+Deno.test("describeShareGroup() names the compacted topics that the group reads", () => {
+  const selected = new Map([
+    ["jobs", { isCompacted: false }],
+    ["table", { isCompacted: true }],
+    ["unread", { isCompacted: true }],
+  ]);
+  const describe = (...subscribedTopics) =>
+    describeShareGroup({ name: "g", subscribedTopics }, selected);
+  assert.match(describe("jobs", "table"), /it will fail in table\. /);
+  assert.doesNotMatch(describe("jobs"), /compacted/);
 });

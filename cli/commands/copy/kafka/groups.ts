@@ -270,11 +270,10 @@ async function copyPlanned(
     }
     if (group.hasState) await checkOwnState(pass, group);
     if (isRunning(state) && !group.hasState) continue;
-    const isMovedApplication = result.irreplaceable.has(name) ||
-      (group.hasState && result.movedGroups.has(name));
-    const staleness = isMovedApplication
+    const hasMoved = result.movedGroups.has(name);
+    const staleness = result.irreplaceable.has(name)
       ? undefined
-      : await otherTopics.check(group).catch(ignoreDenial);
+      : await otherTopics.check(group, { hasMoved }).catch(ignoreDenial);
     if (isRunning(state)) awaitStop(result, group, { isStale: !!staleness });
     else addProblem(result, { name, message: staleness, isBlocking: true });
   }

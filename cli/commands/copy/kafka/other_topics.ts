@@ -53,8 +53,13 @@ export class OtherTopics {
   }
 
   /** Returns the problem of a group that cannot move until some topics are copied again. */
-  async check(group: CheckedGroup): Promise<string | undefined> {
-    const stale = await this.#listStale(group);
+  async check(
+    group: CheckedGroup,
+    { hasMoved }: { readonly hasMoved: boolean },
+  ): Promise<string | undefined> {
+    const stale = hasMoved && group.hasState
+      ? await this.#listUnfinishedState(group)
+      : await this.#listStale(group);
     if (stale.length === 0) return undefined;
     const names = formatNames(stale, stale.length);
     const reason = group.hasState
@@ -240,6 +245,25 @@ export class OtherTopics {
       if (isStale) stale.push(topic);
     }
     return stale;
+  }
+
+  /**
+   * Like `#listStale`, for an application that has moved, and so no longer follows the
+   * source. It returns the state topics whose copy is incomplete and has had no verdict.
+   */
+  async #listUnfinishedState(group: CheckedGroup): Promise<string[]> {
+    const unfinished: string[] = [];
+    for (const topic of group.otherTopics) {
+      if (!this.#owners.isStateOf(group.name, topic)) continue;
+      const logs = (await this.#listLogs()).get(topic) ?? [];
+      const isMirror = logs.map(readLabels).some(({ sourceId, isSwitched }) =>
+        sourceId !== "" && !isSwitched
+      );
+      if (isMirror && await this.#lacksRecords(topic, logs)) {
+        unfinished.push(topic);
+      }
+    }
+    return unfinished;
   }
 
   async #lacksRecords(

@@ -34,6 +34,10 @@ const LIMIT_REMEDIES = [
     /max\.message\.bytes$/,
     "Change that setting on the source, because the copy takes it from there",
   ],
+  [
+    /^Cannot import .*(header name that|the timestamp of record)/,
+    "The target cannot store this record. Leave the topic out with `--exclude TOPIC`, and move it with a program that corrects the record",
+  ],
 ] as const;
 
 type Range = Omit<CommittedRange, "ends">;

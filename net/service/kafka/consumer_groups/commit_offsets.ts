@@ -129,7 +129,7 @@ export function checkOffset(
     return { failure: "metadata_too_large" };
   }
   if (Number.isSafeInteger(offset)) return { logId, offset, metadata };
-  const message = `Cannot commit offset ${offset}: it exceeds 2^53 - 1`;
+  const message = "Cannot commit an offset that exceeds 2^53 - 1";
   return { failure: new ProglogError("offset_out_of_range", message) };
 }
 

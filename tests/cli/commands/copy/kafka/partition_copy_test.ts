@@ -4,6 +4,7 @@ import { PartitionCopy } from "../../../../../cli/commands/copy/kafka/partition_
 import { createCopiedGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import { findOwnRecords } from "../../../../../cli/commands/copy/kafka/own_records.ts";
 import { formatConflictRemedy } from "../../../../../cli/commands/copy/kafka/topic_messages.ts";
+import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
 import { runOnce } from "./migration_runs.ts";
@@ -99,4 +100,12 @@ Deno.test("a topic with a conflict keeps its pause in the partitions that have m
   for (const log of ["split", "split/1"]) await write(log);
   assert.match(await run("split"), /^blocked\n.*both clusters have new/);
   for (const log of ["split", "split/1"]) assert.ok(await pauseOf(log), log);
+});
+
+Deno.test("a record that the target cannot store has a remedy", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run } = createFixture(cluster);
+  const batch = storedBatch([{ ...record(0), timeMs: 2 ** 60 }]);
+  source.add("nanos", [batch]);
+  assert.match(await run("nanos"), /^blocked\n.*timestamp.*`--exclude TOPIC`/);
 });

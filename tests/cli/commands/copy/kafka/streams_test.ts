@@ -75,6 +75,24 @@ Deno.test("a copy of Streams applications", async (t) => {
   );
 
   await t.step(
+    "blocks a moved application whose state was never copied in full",
+    async () => {
+      source.add("cut-input", batches(0, 4));
+      const [state] = source.add("cut-s-changelog", batches(0, 2));
+      source.groups.set("cut", new Map([["cut-input/0", 2]]));
+      await run("cut-*");
+      state.batches.push(...batches(2, 4));
+      source.groups.set("cut", new Map([["cut-input/0", 4]]));
+      await client.groups.reset("cut", { topics: ["cut-input"], offset: 4 });
+      assert.match(
+        await run("cut-input"),
+        /^blocked\n.*lacks its latest offsets or state in cut-s-changelog/s,
+      );
+      source.groups.delete("cut");
+    },
+  );
+
+  await t.step(
     "moves a Streams application only with its current state and offsets",
     async () => {
       source.add("input", batches(0, 10));

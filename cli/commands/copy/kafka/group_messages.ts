@@ -101,7 +101,8 @@ export function describeStale(partitions: readonly string[]): string {
 export function describeExceeded(
   { planned }: PlannedGroup,
 ): string | undefined {
-  const keys = planned.filter(({ isBeyondEnd }) => isBeyondEnd).map(toKey);
+  const keys = planned.filter((it) => it.isBeyondEnd && !isTruncated(it))
+    .map(toKey);
   if (keys.length === 0) return undefined;
   const names = formatNames(keys, keys.length);
   return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
@@ -168,15 +169,17 @@ export function describePassed(
   }\``;
 }
 
+/** Reports whether the source has lost records below an offset. */
+function isTruncated({ offset, validOffset }: PlannedOffset): boolean {
+  return validOffset >= 0 && validOffset < offset;
+}
+
 /** Returns a problem if the source has lost records that a group had read. */
 export function describeTruncated(
   name: string,
   offsets: readonly PlannedOffset[],
 ): string | undefined {
-  const commands = offsets
-    .filter(({ offset, validOffset }) =>
-      validOffset >= 0 && validOffset < offset
-    )
+  const commands = offsets.filter(isTruncated)
     .map((item) => formatReset({ ...item, name, resetTo: item.validOffset }));
   if (commands.length === 0) return undefined;
   return `The leader epoch of its offset shows that the source was truncated below that offset, so it could skip the records that were written there since. Stop its consumers, and run ${

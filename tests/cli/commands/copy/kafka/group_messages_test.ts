@@ -1,6 +1,7 @@
 /** Tests the remedies for the groups of a copy from Kafka. */
 import assert from "node:assert/strict";
 import {
+  describeExceeded,
   describePassed,
   describeShareGroup,
 } from "../../../../../cli/commands/copy/kafka/group_messages.ts";
@@ -30,4 +31,12 @@ Deno.test("describeShareGroup() names the compacted topics that the group reads"
     describeShareGroup({ name: "g", subscribedTopics }, selected);
   assert.match(describe("jobs", "table"), /it will fail in table\. /);
   assert.doesNotMatch(describe("jobs"), /compacted/);
+});
+
+Deno.test("describeExceeded() leaves a truncated offset to its own remedy", () => {
+  const item = { topic: "t", partition: 0, offset: 40, isBeyondEnd: true };
+  const describe = (validOffset) =>
+    describeExceeded({ planned: [{ ...item, validOffset }] });
+  assert.match(describe(40), /Reset it on the source/);
+  assert.equal(describe(20), undefined);
 });

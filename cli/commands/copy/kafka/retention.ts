@@ -7,7 +7,11 @@
  * exist, because a new reader needs none of them.
  */
 import { PAUSE_LABEL } from "../../../../core/cluster/logs/retention_pause.ts";
-import type { LogChanges, ProglogClient } from "../../../../net/client/mod.ts";
+import type {
+  LogChanges,
+  Plan,
+  ProglogClient,
+} from "../../../../net/client/mod.ts";
 import { parseCursorName } from "../../../../net/group_cursor_names.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { isImported, listUncommittedGroups } from "./readers.ts";
@@ -29,6 +33,11 @@ export interface RetainedTopic {
   /** The settings of the source. */
   readonly settings: TopicSettings;
 }
+
+/** The records that a limit would delete, and the cursors that have not read them. */
+type Expiry = Pick<Plan, "records" | "cursors" | "cursorCount">;
+
+const NO_EXPIRY: Expiry = { records: 0, cursors: [], cursorCount: 0 };
 
 /** The change that ends the pause of a log. */
 export const RELEASE: LogChanges = { labels: { [PAUSE_LABEL]: "" } };
@@ -75,22 +84,45 @@ export async function listLateReaders(
   );
   const lagBytesMax = getSafeLagBytes(targetConfigs);
   if (cursorLagMsMax === Infinity && lagBytesMax === Infinity) return [];
-  const cursors = target.cursors.list({ log: partition.log.name });
-  const committed = (await Array.fromAsync(cursors)).filter((it) =>
-    (readers === "all" || isImported(it)) && it.lagRecords > 0 &&
-    (it.lagMs >= cursorLagMsMax || it.lagBytes >= lagBytesMax)
+  const log = partition.log.name;
+  const lagging = (await Array.fromAsync(target.cursors.list({ log })))
+    .filter((it) => (readers === "all" || isImported(it)) && it.lagRecords > 0);
+  const plan = lagging.length > 0
+    ? await planExpiry(target, log, cursorLagMsMax)
+    : NO_EXPIRY;
+  const isListCut = plan.cursorCount > plan.cursors.length;
+  const committed = lagging.filter((it) =>
+    it.lagMs >= cursorLagMsMax || it.lagBytes >= lagBytesMax || isListCut ||
+    plan.cursors.some(({ cursor }) => cursor === it.cursor)
   );
   const groups = await listUncommittedGroups(target, partition);
+  const hasOldRecords = groups.length > 0 &&
+    (await planExpiry(target, log, lagMsMax)).records > 0;
   const uncommitted = groups.filter(({ topics, memberCount }) => {
     if (readers === "copied" && memberCount > 0) return false;
     const lag = topics.find(({ topic }) => topic === partition.topic)
       ?.uncommittedLag;
-    return lag !== undefined && lag.records > 0 && lag.ageMs >= lagMsMax;
+    return lag !== undefined && lag.records > 0 &&
+      (hasOldRecords || lag.ageMs >= lagMsMax);
   });
   return [
     ...committed.map(({ cursor }) => parseCursorName(cursor) ?? cursor),
     ...uncommitted.map(({ name }) => name),
   ];
+}
+
+/**
+ * Returns what an age limit would delete. That is exact, while the age in a lag is an
+ * estimate for packed records, and may be far too low. Any lag reaches a limit of 0.
+ */
+async function planExpiry(
+  target: ProglogClient,
+  log: string,
+  ageMs: number,
+): Promise<Expiry> {
+  if (ageMs === 0 || !isLimited(ageMs)) return NO_EXPIRY;
+  const change = { ...RELEASE, retentionMs: toLimit(ageMs) };
+  return (await target.logs.alter(log, change, "dry_run")).plan;
 }
 
 /** Converts a lag to a retention limit, in which 0 would mean that there is no limit. */

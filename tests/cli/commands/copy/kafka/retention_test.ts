@@ -240,3 +240,16 @@ Deno.test("a long run does not claim the records that the target has since compa
   await advance(copy);
   assert.match(judge(copy).text, /^Producers can switch.*may have removed/);
 });
+
+Deno.test("a group is late by the real age of its packed records", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run, pauseOf } = createFixture(cluster);
+  // An estimate from the ends of the pack gives offset 18 an age of a day.
+  source.add("burst", aged(...Array(19).fill(6.9), 0, 0, 0));
+  source.configs.set("burst", { "retention.ms": `${7 * DAY_MS}` });
+  source.groups.set("g", new Map([["burst/0", 18]]));
+  await run("burst");
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
+  await run("burst", "release", ["deletions"]);
+  assert.ok(await pauseOf("burst"));
+});

@@ -10,8 +10,9 @@ const LATEST = -1;
 const READ_UNCOMMITTED = 0;
 /** The isolation level that hides open and aborted transactions. */
 export const READ_COMMITTED = 1;
-/** The replica IDs of a consumer, and of a tool, for which a log ends after its high watermark. */
+/** The replica ID of a consumer, for which a log ends at its high watermark. */
 const CONSUMER_ID = -1;
+/** The replica ID of a debugging tool, which also sees the unreplicated end of a log. */
 const DEBUGGING_ID = -2;
 
 /** A search for the first offset with at least a timestamp. */

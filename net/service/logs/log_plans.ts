@@ -298,7 +298,7 @@ function addRemarks(plan: Plan, remarks: readonly string[]): Plan {
   return { ...plan, remarks: [...trimRemarks, ...remarks] };
 }
 
-/** Returns a remark on what a pause has kept from compaction. Counting them would read the whole log. */
+/** Returns a remark on the records that a pause has kept from compaction. Counting them would read the whole log. */
 function describeResumedCompaction({ log, cursors }: LogWithCursors): string[] {
   if (!isCompacted(log) || log.startOffset === log.nextOffset) return [];
   const behind = cursors.filter(({ offset }) => offset < log.nextOffset);

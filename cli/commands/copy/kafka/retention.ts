@@ -1,6 +1,6 @@
 /**
  * Decides whether the retention of a copied partition can resume. A reader is _late_ if it
- * has little time to catch up, as the functions `getSafe...` of topic_settings.ts define it.
+ * has little time to catch up, as the safe lags in topic_settings.ts define it.
  *
  * Without consent, not even a reader at the start may be late, because a group can be created,
  * copied or rewound at any time. Only superseded records are kept just for the readers that
@@ -113,7 +113,8 @@ export async function listLateReaders(
 
 /**
  * Returns what an age limit would delete. That is exact, while the age in a lag is an
- * estimate for packed records, and may be far too low. Any lag reaches a limit of 0.
+ * estimate for packed records, and may be far too low. It skips a limit of 0, because
+ * every estimate reaches that.
  */
 async function planExpiry(
   target: ProglogClient,

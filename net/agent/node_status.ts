@@ -10,7 +10,10 @@ import { digestSet } from "../auth/digest.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { sleep } from "../../core/timing/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
-import { estimateAppendTimeMs } from "../service/append_times.ts";
+import {
+  estimateAppendTimeMs,
+  type TimedLog,
+} from "../service/append_times.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -106,7 +109,7 @@ function digestLimits(rules: readonly LimitRule[]): string {
  * request must succeed even if the record is corrupt or the disk has stalled.
  */
 export async function readOldestAppendTimeMs(
-  replica: Pick<Replica, "read" | "lowestOffset" | "estimatePackedTimeMs">,
+  replica: TimedLog & Pick<Replica, "lowestOffset">,
   scheduler: Scheduler,
 ): Promise<number> {
   const finished = new AbortController();

@@ -21,6 +21,7 @@ import type { CommittedReadRequest } from "../../log/read/record_run.ts";
 import type { RecordSpan } from "../../log/read/size_search.ts";
 import type { PackedBatch } from "../../pack/batch_builder.ts";
 import { type Extent, isLost, type Manifest } from "../../pack/manifest.ts";
+import { LOCAL } from "../../pack/names.ts";
 import {
   estimateAppendTimeMs,
   findNewestPacked,
@@ -404,6 +405,11 @@ export class ReplicaReader {
   estimatePackedTimeMs(logId: LogId, recordOffset: number): number | undefined {
     const extent = this.#manifest.findExtent(logId, recordOffset);
     return extent && estimateAppendTimeMs(extent, recordOffset);
+  }
+
+  /** Reports whether a record is in a pack that every node keeps on its own disk. */
+  isInLocalPack(logId: LogId, recordOffset: number): boolean {
+    return this.#manifest.findExtent(logId, recordOffset)?.pack.home === LOCAL;
   }
 
   get #manifest(): Manifest {

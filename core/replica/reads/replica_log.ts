@@ -105,6 +105,11 @@ export class ReplicaLog {
     return this.#reader.estimatePackedTimeMs(this.#id, recordOffset);
   }
 
+  /** Reports whether a record is in a local pack. See `ReplicaReader`. */
+  isInLocalPack(recordOffset: number): boolean {
+    return this.#reader.isInLocalPack(this.#id, recordOffset);
+  }
+
   /** Returns the shortest suffix of the log that has at least `bytes` bytes. */
   newest(bytes: number): Promise<NewestRecords> {
     return this.#reader.newest(this.#id, bytes);

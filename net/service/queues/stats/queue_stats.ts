@@ -12,6 +12,7 @@ import {
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
+import { readOrEstimateTimeMs } from "../../append_times.ts";
 import {
   type GroupReplica,
   readSingleRecord,
@@ -211,7 +212,7 @@ function listOldestStored(
   return ageMs > 0 || isAlone ? [job] : [];
 }
 
-/** Returns the time at which a job first became due. It reads no pack. */
+/** Returns the time at which a job first became due. It never reads the archive. */
 function readDueTime(
   { replica, state, log, queue }: QueueStatsInput,
   offset: number,
@@ -226,12 +227,15 @@ function readDueTime(
     if (isCold(job)) return job;
     return Math.max(job.dueMs, job.appendTimeMs) || undefined;
   }
-  const packedTimeMs = log.estimatePackedTimeMs(offset);
-  if (packedTimeMs !== undefined) {
-    return Math.max(packedTimeMs, queue?.estimateDueMs(offset) ?? 0);
-  }
-  const batch = readSingleRecord(log, offset);
-  if (batch === undefined || isCold(batch)) return batch;
-  const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
-  return Math.max(batch.appendTimeMs, parseNotBefore(headers));
+  const timeMs = readOrEstimateTimeMs(log, offset, () => {
+    const batch = readSingleRecord(log, offset);
+    if (batch === undefined || isCold(batch)) return batch;
+    const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
+    return Math.max(batch.appendTimeMs, parseNotBefore(headers));
+  });
+  if (timeMs === undefined || isCold(timeMs)) return timeMs;
+  // An estimate lacks the delay that the header of the record sets.
+  return offset < log.packedOffset
+    ? Math.max(timeMs, queue?.estimateDueMs(offset) ?? 0)
+    : timeMs;
 }

@@ -145,7 +145,8 @@ export type Cursor = Message<"proglog.v1.Cursor"> & {
 
   /**
    * Records that are not done: their number, their approximate bytes, and the age of the
-   * first. In a compacted log the number is an upper bound.
+   * first. In a compacted log the number is an upper bound, and the age of an archived
+   * record is an estimate.
    *
    * @generated from field: uint64 lag_records = 10;
    */

@@ -137,7 +137,7 @@ export type Lag = Message<"proglog.v1.Lag"> & {
   bytes: bigint;
 
   /**
-   * The age of the oldest.
+   * The age of the oldest, which is an estimate if that record is archived.
    *
    * @generated from field: uint64 age_ms = 3;
    */

@@ -253,3 +253,23 @@ Deno.test("a group is late by the real age of its packed records", async () => {
   await run("burst", "release", ["deletions"]);
   assert.ok(await pauseOf("burst"));
 });
+
+Deno.test("the lag of a copied group has the same times before and after packing", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run } = createFixture(cluster);
+  source.add("burst", aged(...Array(19).fill(6.5), 0, 0, 0));
+  source.configs.set("burst", { "retention.ms": `${7 * DAY_MS}` });
+  source.groups.set("g", new Map([["burst/0", 18]]));
+  await run("burst");
+  await cluster.run(["topics", "release", "burst", "--yes"]);
+  const readHours = async () => {
+    const { out } = await cluster.run(["groups", "describe", "g", "--json"]);
+    const { lag } = JSON.parse(out);
+    return [lag.age_ms, lag.time_to_loss_ms].map((ms) =>
+      Math.round(ms / 3_600_000)
+    );
+  };
+  assert.deepEqual(await readHours(), [156, 12]);
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
+  assert.deepEqual(await readHours(), [156, 12]);
+});

@@ -31,6 +31,7 @@ const READ_ONLY_KEYS = [
   48, // DescribeClientQuotas
   50, // DescribeUserScramCredentials
   69, // ConsumerGroupDescribe
+  74, // ListConfigResources
   90, // DescribeShareGroupOffsets
 ];
 /** Maximum size of a response. The first bytes of TLS, HTTP and SSH announce more. */

@@ -18,6 +18,7 @@ import {
   compareSides,
   copyUnderLoad,
   fillAndPreview,
+  noteGroupSettings,
   noteSubscriptions,
   reportConflicts,
   switchClients,
@@ -40,6 +41,7 @@ const LIVE_STEPS = {
   "clients continue on proglog": switchClients,
   "conflicts are reported, and stop no other topic": reportConflicts,
   "a subscription without an offset has a note": noteSubscriptions,
+  "the settings of a group have a note": noteGroupSettings,
 };
 
 /**

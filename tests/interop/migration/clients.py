@@ -20,6 +20,8 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import (
     AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
     ConfigResource,
     NewPartitions,
     NewTopic,
@@ -238,6 +240,16 @@ class Broker:
             resource.name: {name: entry.value for name, entry in entries.items()}
             for resource, entries in wait_for_all(self.admin.describe_configs(resources)).items()
         }
+
+    def configure_group(self, group, name, value):
+        entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource("group", group, incremental_configs=[entry])
+        wait_for_all(self.admin.incremental_alter_configs([resource]))
+
+        def is_stored():
+            return wait_for_all(self.admin.describe_configs([resource]))[resource][name].value == value
+
+        until(f"{group} has the setting {name}", is_stored)
 
     @waits_for_leader
     def groups(self):

@@ -67,6 +67,24 @@ export async function noteSubscriptions(migration: Migration): Promise<void> {
   );
 }
 
+/** Checks that a copy names the settings of a group that it copies, and of no other. */
+export async function noteGroupSettings(migration: Migration): Promise<void> {
+  const { source } = migration;
+  const [topic, name] = ["configured", "consumer.session.timeout.ms"];
+  await source.call("create", { topic });
+  await source.call("commit", { group: "patient", topic, offset: 0 });
+  for (const group of ["patient", "unrelated"]) {
+    await source.call("configure_group", { group, name, value: "55000" });
+  }
+  const options = { flags: ["--dry-run"], pattern: topic };
+  const { problems } = await migration.copy(0, options);
+  assert.deepEqual(
+    problems.filter(({ message }) => message.includes(`: ${name}=55000.`))
+      .map(({ name }) => name),
+    ["patient"],
+  );
+}
+
 /** Follows the source through faults and changes, until its producers have stopped. */
 export async function copyUnderLoad(migration: Migration): Promise<void> {
   const { source, target, cluster } = migration;

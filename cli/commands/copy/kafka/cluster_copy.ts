@@ -29,6 +29,7 @@ import { pause } from "../../../terminal/lines.ts";
 import { type CopiedAccess, copyAccess } from "./access.ts";
 import { QUIET_MS, SourceActivity } from "./activity.ts";
 import { describeStale } from "./group_messages.ts";
+import { readGroupSettings } from "./group_settings.ts";
 import {
   type CopiedGroups,
   copyGroups,
@@ -88,6 +89,8 @@ export class ClusterCopy {
   /** The problems of target topics that have lost their source. */
   deletions: Problem[] = [];
   scope: SourceScope = { sizes: new Map(), problems: [] };
+  /** The notices about the target that concern the whole run. */
+  targetNotices: Problem[] = [];
   /** The result of the last copy of the groups. */
   groups: CopiedGroups = createCopiedGroups();
   /** The topics whose source was not quiet at the last refresh. */
@@ -97,6 +100,8 @@ export class ClusterCopy {
   readonly #activity: SourceActivity;
   /** The notices of `findStaleGroups`. */
   #staleGroups: Problem[] = [];
+  /** The notices of `readGroupSettings`, for all groups of the source. */
+  #groupSettings: Problem[] = [];
   /** The names of the topics and logs of both clusters at the last refresh. */
   #takenNames: ReadonlySet<string> = new Set();
   #access: CopiedAccess | undefined;
@@ -172,7 +177,9 @@ export class ClusterCopy {
         this.metadata.topics.keys(),
         (topic) => this.#hasOffsets(group, topic),
       );
+    const listed = new Set([...groups, ...groupProblems].map((it) => it.name));
     const problems = [
+      ...this.targetNotices,
       ...this.topics.length === 0
         ? blockIfHidden(this.scope.problems)
         : this.scope.problems,
@@ -186,6 +193,9 @@ export class ClusterCopy {
       ),
       ...this.deletions,
       ...groupProblems,
+      ...this.#groupSettings.filter(({ name }) =>
+        listed.has(name) || this.options.selection === "*"
+      ),
       ...this.#staleGroups,
       ...omitsOutages ? [] : missingGroups,
       ...this.#access?.problems ?? [],
@@ -238,10 +248,11 @@ export class ClusterCopy {
     );
   }
 
-  /** Finds out what the source stores, and what it hides. */
+  /** Finds out what the source stores, and what it hides or the copy leaves out. */
   async readScope(): Promise<void> {
     const isSelected = (name: string): boolean => this.#isSelected(name);
     this.scope = await readScope(this.clusters, this.metadata, isSelected);
+    this.#groupSettings = await readGroupSettings(this.clusters);
   }
 
   /** Finds the groups with copied offsets that the last copy of the groups did not see. */

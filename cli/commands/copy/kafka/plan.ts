@@ -3,6 +3,7 @@ import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
+import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The work that remains. A size is null if its cluster does not report it. */
@@ -23,6 +24,8 @@ type TopicSize = {
 const IS_SELF = "the source is the target; select another target with --to";
 const NO_SPACE =
   "It lacks the space; add space or an archive, or select fewer topics";
+const OLD_COMPACTION =
+  "Its agents compact a copied topic without waiting for its readers, which may then miss superseded records that the source still has. Upgrade them to 0.9.0 first";
 
 /** Returns the plan of a copy. Throws if the target cannot take any copy. */
 export async function planCopy(copy: ClusterCopy): Promise<Plan> {
@@ -45,6 +48,7 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
     throw cannotCopy(`the source shows no topic "${selection}"${suffix}`);
   }
   await copy.readScope();
+  copy.targetNotices = checkVersion(copy, status?.featureLevel?.supportedLevel);
   const { sizes } = copy.scope;
   const problems: Problem[] = [];
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
@@ -82,6 +86,20 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   } else if (lacksSpace && !status?.storage?.archive) block(NO_SPACE);
   const needed = sizes.size > 0 ? neededBytes : null;
   return { topics, neededBytes: needed, freeBytes, problems };
+}
+
+/** Returns a notice if the target's agent is too old to protect the readers of compacted topics. */
+function checkVersion(
+  { topics, options }: ClusterCopy,
+  supportedLevel: number = Infinity,
+): Problem[] {
+  // The wait needs no feature level, but came with the same version as this one.
+  const isOld = supportedLevel < FEATURES.importsByOffset.level;
+  const isAtRisk = isOld && !options.include?.includes("deletions") &&
+    topics.some(({ settings }) => getTombstoneMs(settings) < Infinity);
+  return isAtRisk
+    ? [{ kind: "target", name: "", message: OLD_COMPACTION, isBlocking: false }]
+    : [];
 }
 
 function cannotCopy(reason: string): ProglogError {

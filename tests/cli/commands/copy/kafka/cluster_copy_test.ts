@@ -714,4 +714,26 @@ Deno.test("ClusterCopy", async (t) => {
     );
     await assert.rejects(client.topics.describe("plan"), /no topic/);
   });
+
+  await t.step(
+    "planCopy() warns of agents that compact too early",
+    async () => {
+      source.add("old-log", batches(0, 1));
+      source.add("old-table", batches(0, 1));
+      source.configs.set("old-table", { "cleanup.policy": "compact" });
+      const warns = async (topic, supportedLevel, include = []) => {
+        const featureLevel = { level: 14, supportedLevel };
+        const status = async () => ({ ...await client.status(), featureLevel });
+        const copy = await start(topic, { status, include });
+        await planCopy(copy);
+        return copy.listFindings().problems.some(({ message }) =>
+          message.includes("Upgrade them to 0.9.0")
+        );
+      };
+      assert.equal(await warns("old-table", 14), true);
+      assert.equal(await warns("old-table", 14, ["deletions"]), false);
+      assert.equal(await warns("old-table", 15), false);
+      assert.equal(await warns("old-log", 14), false);
+    },
+  );
 });

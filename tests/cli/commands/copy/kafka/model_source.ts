@@ -9,6 +9,8 @@ const DEFAULTS = { "cleanup.policy": "delete", "retention.ms": "-1" };
 export class ModelSource extends KafkaSource {
   /** The settings of each topic that differ from the defaults. */
   readonly configs = new Map();
+  /** The settings of the groups that have any. */
+  readonly groupConfigs = new Map();
   /** The offsets of each group, by "TOPIC/PARTITION". */
   readonly groups = new Map<string, Map<string, number>>();
   /** The metadata of all offsets of a group, if it has any. */
@@ -40,6 +42,12 @@ export class ModelSource extends KafkaSource {
     switch (api.name) {
       case "DescribeConfigs":
         return { results: request.resources.map((it) => this.#describe(it)) };
+      case "ListConfigResources":
+        return {
+          resources: [...this.groupConfigs.keys()].map((resourceName) => (
+            { resourceName }
+          )),
+        };
       case "DescribeLogDirs":
         return { results: this.describesBrokers ? [this.#listFiles()] : [] };
       case "ListGroups": {
@@ -74,10 +82,13 @@ export class ModelSource extends KafkaSource {
     }
   }
 
-  #describe({ resourceName }) {
-    const values = { ...DEFAULTS, ...this.configs.get(resourceName) };
+  #describe({ resourceType, resourceName }) {
+    const isGroup = resourceType === 32;
+    const values = isGroup
+      ? this.groupConfigs.get(resourceName)
+      : { ...DEFAULTS, ...this.configs.get(resourceName) };
     const configs = Object.entries(values).map(([name, value]) => (
-      { name, value, configSource: 1 }
+      { name, value, configSource: isGroup ? 8 : 1 }
     ));
     return { resourceName, errorCode: 0, configs };
   }

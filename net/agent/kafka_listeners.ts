@@ -88,7 +88,7 @@ function checkPair(first: LocalListener, { name, bound }: LocalListener): void {
     [bound, first.bound].some(({ host }) => WILDCARD_HOSTS.includes(host));
   if (bound.port === 0 || bound.port !== first.bound.port || !overlaps) return;
   reject(
-    `The Kafka listeners "${first.name}" and "${name}" both use port ${bound.port}`,
+    `The Kafka listeners "${first.name}" and "${name}" both use port ${bound.port}: give each a port of its own, or remove one of them`,
   );
 }
 

@@ -1,6 +1,9 @@
 /** Records the offsets that the source has deleted before a run could copy them. */
 import type { PartitionCopy } from "./partition_copy.ts";
 
+const GAPS_GROW =
+  ". Those records are lost for every reader that has not read them on the source. More are lost while the copy is stopped, so first raise the topic's retention on the source";
+
 /** The gaps of one partition. */
 interface Gaps {
   /** The start of the first gap. */
@@ -50,6 +53,22 @@ export class TopicGaps {
       },
     ).join(". ");
   }
+}
+
+/**
+ * Returns the sentences for the gaps of partitions that another failure has stopped. No remedy
+ * for that failure brings their records back, and each delay adds to them.
+ */
+export function formatGrowingGaps(
+  partitions: readonly PartitionCopy[],
+): string {
+  const gaps = partitions.flatMap(({ partition, uncopiedDeletion }) => {
+    const { fromOffset, endOffset } = uncopiedDeletion;
+    return fromOffset < endOffset
+      ? formatGap(partition, `offsets ${fromOffset} to ${endOffset - 1}`)
+      : [];
+  });
+  return gaps.length === 0 ? "" : `. ${gaps.join(". ")}${GAPS_GROW}`;
 }
 
 /** Returns the sentence for the deleted offsets of a partition. */

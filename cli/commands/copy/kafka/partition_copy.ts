@@ -127,6 +127,16 @@ export class PartitionCopy {
     return this.nextOffset < this.ends.startOffset;
   }
 
+  /** The offsets that the source has deleted, and that no run can have copied. It may be empty. */
+  get uncopiedDeletion(): OffsetRange {
+    const { offset, doubt } = this.ownRecordsStart;
+    const endOffset = this.labels.sourceId === "" ? 0 : this.ends.startOffset;
+    // A killed copy may have added all records of the target.
+    const copiedEnd = doubt === "too_low" ? this.log.nextOffset : 0;
+    const fromOffset = Math.max(offset, this.labels.offset, copiedEnd);
+    return { fromOffset: Math.min(fromOffset, endOffset), endOffset };
+  }
+
   /** Whether the source's leader has records that no consumer can read yet. */
   get isUnreplicated(): boolean {
     return this.leaderEnd > this.ends.endOffset;

@@ -31,7 +31,7 @@ import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { formatNames } from "../../../text/names.ts";
 import { growTarget } from "../topic_target.ts";
 import { findRunningOwner } from "./early_consumers.ts";
-import { formatGap, TopicGaps } from "./gaps.ts";
+import { formatGap, formatGrowingGaps, TopicGaps } from "./gaps.ts";
 import { formatLabels, readLabels } from "./labels.ts";
 import { findOwnRecords, type OwnRecords } from "./own_records.ts";
 import { describeLeader, PartitionCopy } from "./partition_copy.ts";
@@ -609,9 +609,14 @@ export class TopicCopy {
         ({ error, verdict }) => [error, verdict?.error].find(isReported) ?? [],
       );
     if (errors.length > 0) {
-      const text = [...new Set(errors.map(({ message }) => message))].join(
-        ". ",
-      ) + (errors.some(isGap) ? this.#gapRemedy : "");
+      const stopped = this.partitions.filter(({ error }) =>
+        error !== undefined && !isGap(error) && !isOutage(error)
+      );
+      const text = [
+        [...new Set(errors.map(({ message }) => message))].join(". "),
+        errors.some(isGap) ? this.#gapRemedy : "",
+        formatGrowingGaps(stopped),
+      ].join("");
       const hasConflict = errors.some(({ code }) => code === "conflict");
       // A remedy that omitted the readers would lose their positions.
       const positions = this.#positions;

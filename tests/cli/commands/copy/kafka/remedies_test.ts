@@ -31,6 +31,34 @@ Deno.test("the remedies of a copy", async (t) => {
     },
   );
 
+  await t.step("names the gap that a conflict leaves", async () => {
+    const loss = (offsets) =>
+      new RegExp(
+        `deleted offsets ${offsets} before .* lost .* raise the topic's retention on the source\\. If`,
+      );
+    const [killed] = source.add("killed", batches(0, 5));
+    const copy = await start("killed");
+    await advance(copy);
+    killed.batches.push(...batches(5, 30));
+    // The run is killed after an append, and before it stores its label.
+    await client.importBatches({
+      log: "killed",
+      fromOffset: 5,
+      nextOffset: 8,
+      batches: [],
+    });
+    killed.startOffset = 20;
+    assert.match(await run("killed"), loss("8 to 19"));
+
+    const [written] = source.add("written", batches(0, 5));
+    await run("written");
+    await write("written");
+    written.batches.push(...batches(5, 30));
+    assert.doesNotMatch(await run("written"), /before they were copied/);
+    written.startOffset = 20;
+    assert.match(await run("written"), loss("5 to 19"));
+  });
+
   await t.step("saves a topic under names that are valid and new", async () => {
     const long = "l".repeat(249);
     source.add("taken-backup", []);

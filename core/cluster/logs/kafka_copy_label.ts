@@ -16,7 +16,7 @@ const KEEPS_UNREAD = "keeps-unread";
 export interface KafkaCopyLabel {
   /** The source's cluster and topic, or "" if the log is not a copy. */
   readonly sourceId: string;
-  /** The end of the copied offsets when a run last caught up or ended, or of the last gap. */
+  /** The end of the copied offsets at the last refresh of a run, or of the gap that follows them. */
   readonly offset: number;
   /** Whether a verdict has let the producers switch. */
   readonly isSwitched: boolean;

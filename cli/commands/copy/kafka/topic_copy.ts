@@ -367,14 +367,9 @@ export class TopicCopy {
       const needsPause = sourceId === "" || changesSettings ||
         partition.nextOffset < partition.ends.stableOffset ||
         (this.options.follow && this.phase !== "moved");
-      // The label precedes a gap, which would otherwise pass for another writer's records.
-      let offset = partition.isOvertaken
-        ? partition.ends.startOffset
-        : partition.labels.offset;
       // After a kill, only the label can vouch for records that the source has deleted.
-      if (partition.nextOffset >= partition.ends.stableOffset) {
-        offset = partition.nextOffset;
-      }
+      // It also precedes a gap, which would otherwise pass for another writer's records.
+      const offset = Math.max(partition.nextOffset, partition.ends.startOffset);
       await this.#label(partition, needsPause ? pauses.UNCHECKED : pause, {
         offset,
         isClosed: partition.labels.isClosed && !needsPause,

@@ -59,6 +59,18 @@ Deno.test("the remedies of a copy", async (t) => {
     assert.match(await run("written"), loss("5 to 19"));
   });
 
+  await t.step("resumes a killed copy that had never caught up", async () => {
+    const [partition] = source.add("steady", batches(0, 5));
+    const copy = await start("steady");
+    await copy.refresh("do");
+    await copy.transfer(() => true);
+    // With a steady producer, each refresh finds new records.
+    partition.batches.push(...batches(5, 30));
+    await copy.refresh("do");
+    partition.startOffset = 20;
+    assert.match(await run("steady"), /^can_switch.*offsets 5 to 19 before/s);
+  });
+
   await t.step("saves a topic under names that are valid and new", async () => {
     const long = "l".repeat(249);
     source.add("taken-backup", []);

@@ -364,12 +364,13 @@ Deno.test("verifyCopy()", async (t) => {
         const { source, verify } = await setUp(target, "frozen", options);
         let attemptCount = 0;
         const { now } = performance;
+        // The agent shares this clock, which must never go back, so it stays replaced.
         performance.now = () => now.call(performance) + attemptCount * 30_000;
         source.fetchMetadata = () => {
           attemptCount++;
           return Promise.reject(new ProglogError("unavailable", "no response"));
         };
-        const [row] = await verify().finally(() => performance.now = now);
+        const [row] = await verify();
         assert.equal(row.error.code, "unavailable");
         assert.equal(attemptCount, 2);
       },

@@ -28,7 +28,7 @@ import type {
 import { pause } from "../../../terminal/lines.ts";
 import { type CopiedAccess, copyAccess } from "./access.ts";
 import { QUIET_MS, SourceActivity } from "./activity.ts";
-import { describeStale } from "./group_messages.ts";
+import { AWAITS_TOPICS, describeStale } from "./group_messages.ts";
 import { readGroupSettings } from "./group_settings.ts";
 import {
   type CopiedGroups,
@@ -200,36 +200,45 @@ export class ClusterCopy {
       ...omitsOutages ? [] : missingGroups,
       ...this.#access?.problems ?? [],
     ];
+    const current = groups.filter(({ state }) => state === "current");
+    const blocked = new Set(
+      current.filter(({ name }) => this.#isBlocked(name, problems)),
+    );
+    const waiting = current.filter((group) =>
+      !blocked.has(group) && this.#awaitsTopics(group.name)
+    );
+    for (const { name, hasMembers } of waiting) {
+      if (hasMembers) continue;
+      const message = AWAITS_TOPICS;
+      problems.push({ kind: "group", name, message, isBlocking: false });
+    }
+    const heldBack = new Set([...blocked, ...waiting]);
     return {
       groups: groups.map((group) =>
-        group.state === "current" &&
-          this.#isHeldBack(group.name, { problems, owners })
-          ? { ...group, state: "behind" }
-          : group
+        heldBack.has(group) ? { ...group, state: "behind" } : group
       ),
       accessChanges: this.#access?.changes ?? [],
       problems,
     };
   }
 
-  /** Reports whether a group must not move, because of a problem or an incomplete copy. */
-  #isHeldBack(
-    group: string,
-    { problems, owners }: {
-      readonly problems: readonly Problem[];
-      readonly owners: StateOwners;
-    },
-  ): boolean {
-    const isBlocked = problems.some(({ kind, name, isBlocking }) =>
+  /** Reports whether a problem keeps a group from moving. */
+  #isBlocked(group: string, problems: readonly Problem[]): boolean {
+    const { owners } = this.groups;
+    return problems.some(({ kind, name, isBlocking }) =>
       isBlocking &&
       (kind === "group"
         ? name === group
         : owners.isStateOf(group, name) || this.#hasOffsets(group, name))
     );
+  }
+
+  /** Reports whether a group is a Streams application, and the copy is incomplete. */
+  #awaitsTopics(group: string): boolean {
+    const { owners } = this.groups;
     // Any topic may be an application's output, and an open transaction hides committed records.
-    return isBlocked ||
-      (this.topics.some(({ name }) => owners.isStateOf(group, name)) &&
-        !this.isComplete);
+    return this.topics.some(({ name }) => owners.isStateOf(group, name)) &&
+      !this.isComplete;
   }
 
   /** Reports whether a group has offsets in a topic of the source. */

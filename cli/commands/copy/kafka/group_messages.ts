@@ -17,6 +17,9 @@ export const DIVERGED =
 /** The notice of a group whose members the copy has not seen. */
 export const COMMITS_ALONE =
   "It has committed while the source showed no members, as consumers do that use `assign` or run only briefly. This run therefore cannot confirm that they have stopped";
+/** The notice of a Streams application that has stopped before the other producers. */
+export const AWAITS_TOPICS =
+  `${IS_STREAMS}. It can move when all producers have stopped, and all selected topics are copied to their ends`;
 /** The notice of a group whose offset may still change. */
 export const IN_TRANSACTION =
   "An open transaction on the source has an offset of it. Copy again when that has ended";

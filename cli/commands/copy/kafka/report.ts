@@ -10,7 +10,7 @@ import { StatusLine } from "../../../terminal/status_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import { formatTable } from "../../../text/table.ts";
 import type { ClusterCopy, Findings } from "./cluster_copy.ts";
-import { IN_TRANSACTION } from "./group_messages.ts";
+import { AWAITS_TOPICS, IN_TRANSACTION } from "./group_messages.ts";
 import type { CopiedGroup } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
@@ -167,11 +167,8 @@ export class Reporter {
 
   /** Shows how far the copy is from catching up. */
   showProgress(): void {
-    const { partitions, copiedBytes } = this.copy;
-    const counts = partitions.map((p) => (p.goalOffset ?? 0) - p.nextOffset);
-    const left = counts.reduce((sum, count) => sum + Math.max(count, 0), 0);
-    const text = `copied ${formatSize(copiedBytes)}; ${left} offsets are left`;
-    if (left > 0) this.#status.show(text);
+    const text = formatProgress(this.copy);
+    if (text !== undefined) this.#status.show(text);
   }
 
   /** Shows the progress of a verification, unless it only follows the copy. */
@@ -318,6 +315,19 @@ function describeRetention({ topics }: ClusterCopy): string {
     : "";
 }
 
+/** Formats the backlog of a copy, unless it has caught up or waits for a remedy. */
+export function formatProgress(
+  { partitions, copiedBytes, isSettled, options }: ClusterCopy,
+): string | undefined {
+  const counts = partitions.map(({ goalOffset = 0, nextOffset, ends }) =>
+    (options.follow ? ends.stableOffset : goalOffset) -
+    Math.max(nextOffset, ends.startOffset)
+  );
+  const left = counts.reduce((sum, count) => sum + Math.max(count, 0), 0);
+  if (isSettled || left === 0) return undefined;
+  return `copied ${formatSize(copiedBytes)}; ${left} offsets are left`;
+}
+
 /** Formats one line for each state of a group, and for each distinct problem. */
 function formatFindings(
   findings: Findings,
@@ -357,10 +367,10 @@ function describeGroup(
     return "can move after their consumers stop on the source, and their last offsets are copied";
   }
   if (state === "behind") {
-    const isInTransaction = problems.some((it) =>
-      it.name === name && it.message === IN_TRANSACTION
+    const hasOtherReason = problems.some((it) =>
+      it.name === name && [IN_TRANSACTION, AWAITS_TOPICS].includes(it.message)
     );
-    return isInTransaction ? "cannot move yet" : "wait for their records";
+    return hasOtherReason ? "cannot move yet" : "wait for their records";
   }
   // A dry run stores no offset.
   const canMove = event === "plan" ? "a real run would let move" : "can move";

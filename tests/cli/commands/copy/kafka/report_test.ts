@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { createCopiedGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import {
+  formatProgress,
   insertTopic,
   judge,
 } from "../../../../../cli/commands/copy/kafka/report.ts";
@@ -71,4 +72,18 @@ Deno.test("insertTopic() puts a name with a leading dash after the options", () 
     "`proglog topics create --partitions 2 -- -a-own`, `proglog topics delete -- -a`, `proglog topics delete --dry-run`",
   );
   assert.equal(insertTopic(message, "a"), message.replaceAll("TOPIC", "a"));
+});
+
+Deno.test("formatProgress() counts the offsets that the run will copy", () => {
+  const ends = { startOffset: 10, stableOffset: 50 };
+  const format = (follow, isSettled = false) =>
+    formatProgress({
+      partitions: [{ nextOffset: 4, goalOffset: 20, ends }],
+      copiedBytes: 0,
+      isSettled,
+      options: { follow },
+    });
+  assert.match(format(false), /; 10 offsets are left/);
+  assert.match(format(true), /; 40 offsets are left/);
+  assert.equal(format(true, true), undefined);
 });

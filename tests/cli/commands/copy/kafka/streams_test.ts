@@ -1,5 +1,6 @@
 /** Tests the copy of Kafka Streams applications, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
+import { Reporter } from "../../../../../cli/commands/copy/kafka/report.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import {
   KAFKA_LOOPBACK,
@@ -40,6 +41,23 @@ Deno.test("a copy of Streams applications", async (t) => {
       );
     },
   );
+
+  await t.step("says why a stopped application cannot move yet", async () => {
+    const [input] = source.add("early-input", batches(0, 4));
+    source.add("early-s-changelog", batches(0, 2));
+    source.groups.set("early", new Map([["early-input/0", 2]]));
+    const copy = await start("early-*");
+    assert.equal(await advance(copy), "can_switch");
+    input.batches.push(...batches(4, 6));
+    await copy.refresh("do");
+    let lines;
+    new Reporter(copy, (_, text) => lines = text).printVerdict();
+    assert.match(
+      lines.join("\n"),
+      /cannot move yet: early\n.*early: .*when all producers have stopped/,
+    );
+    source.groups.delete("early");
+  });
 
   await t.step(
     "restarts a Streams application that has run on both clusters",

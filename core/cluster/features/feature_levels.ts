@@ -179,6 +179,11 @@ export const FEATURES = {
     version: "0.9.0",
     name: "imports into groups that are in use",
   },
+  copyPositions: {
+    level: 15,
+    version: "0.9.0",
+    name: "the exact position of a copy from Kafka",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

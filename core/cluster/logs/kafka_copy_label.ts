@@ -4,6 +4,9 @@
  *   copy.kafka   CLUSTER_ID/TOPIC_ID OFFSET [switched] [closed] [keeps-unread]
  *
  * The format is permanent. Versions before 0.9.0 omit and ignore the optional words.
+ *
+ * The copy stores the label every few seconds. From feature level 15, each imported entry
+ * also advances its offset, which is then exact even if the copy is killed.
  */
 
 /** The key of the label. */
@@ -16,7 +19,7 @@ const KEEPS_UNREAD = "keeps-unread";
 export interface KafkaCopyLabel {
   /** The source's cluster and topic, or "" if the log is not a copy. */
   readonly sourceId: string;
-  /** The end of the copied offsets at the last refresh of a run, or of the gap that follows them. */
+  /** The end of the copied offsets, or of the gap that follows them. */
   readonly offset: number;
   /** Whether a verdict has let the producers switch. */
   readonly isSwitched: boolean;
@@ -47,4 +50,10 @@ export function formatKafkaCopyLabel(
   if (isClosed) words.push(CLOSED);
   if (keepsUnread) words.push(KEEPS_UNREAD);
   return words.join(" ");
+}
+
+/** Returns a label whose offset is at least `offset`. It keeps all other words. */
+export function advanceKafkaCopyLabel(text: string, offset: number): string {
+  const [sourceId, old, ...words] = text.split(" ");
+  return [sourceId, Math.max(Number(old) || 0, offset), ...words].join(" ");
 }

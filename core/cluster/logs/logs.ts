@@ -19,6 +19,7 @@ import { LOG_COUNT_MAX } from "../../limits.ts";
 import { DEFAULT_LOG } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { ALLOW_GAPS, mayHaveGaps } from "./compaction_settings.ts";
+import { advanceKafkaCopyLabel, KAFKA_COPY_LABEL } from "./kafka_copy_label.ts";
 import { findLedgerOwner } from "./ledger_names.ts";
 import {
   createRejection,
@@ -112,12 +113,16 @@ export class Logs implements TableSection {
   readonly #getCapacity: () => number;
   /** Reports whether the label limits ignore the labels that describe the cluster. */
   readonly exemptsClusterLabels: () => boolean;
+  /** Reports whether an imported entry advances the label of its copy. */
+  readonly #tracksImports: () => boolean;
 
   /** Creates a section with the default log. `getCapacity` bounds the other logs. */
   constructor(
     getCapacity: () => number = () => LOG_COUNT_MAX,
     exemptsClusterLabels: () => boolean = () => false,
+    tracksImports: () => boolean = () => false,
   ) {
+    this.#tracksImports = tracksImports;
     this.exemptsClusterLabels = exemptsClusterLabels;
     this.#getCapacity = getCapacity;
     this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, DEFAULT_LOG_SETTINGS);
@@ -514,10 +519,21 @@ export class Logs implements TableSection {
     });
     table.nextOffset[row] = Math.max(next, endOffset);
     if (entry.isCarried) return undefined;
+    if (imported && this.#tracksImports()) this.#advanceCopy(row, endOffset);
     table.sizeBytes[row]! += entry.sizeBytes + (entry.expansionBytes ?? 0);
     const latestMs = Math.max(table.appendedMs[row]!, entry.appendTimeMs);
     table.appendedMs[row] = latestMs;
     return undefined;
+  }
+
+  /** Records in the label of a copy from Kafka that it has reached an offset. */
+  #advanceCopy(row: number, offset: number): void {
+    const settings = this.#table.settings(row);
+    const label = settings.labels.get(KAFKA_COPY_LABEL);
+    if (label === undefined) return;
+    const labels = new Map(settings.labels)
+      .set(KAFKA_COPY_LABEL, advanceKafkaCopyLabel(label, offset));
+    this.#table.setSettings(row, { ...settings, labels });
   }
 
   /**

@@ -107,6 +107,14 @@ export class PartitionCopy {
     return readLabels(this.log);
   }
 
+  /** The end of the copied offsets. Before a check, the label may know of a later append. */
+  get copiedEnd(): number {
+    const { state, nextOffset, labels } = this;
+    return state === "unchecked"
+      ? Math.max(nextOffset, labels.offset)
+      : nextOffset;
+  }
+
   /** The start of a target whose own clients may have deleted records, or else 0. */
   get ownStart(): number {
     const { nextOffset, lowestOffset = 0 } = this.log;
@@ -247,7 +255,7 @@ export class PartitionCopy {
     const tailEnd = Math.min(end, ends.stableOffset);
     if (tailEnd > ends.startOffset) return tailEnd;
     // The source has deleted the tail, so only the label can vouch for it.
-    const knownEnd = Math.max(copied, this.labels.offset);
+    const knownEnd = this.copiedEnd;
     if (tailEnd > knownEnd && !this.#mayResumeUnseen) {
       const reason =
         `another writer or a killed copy has added records to the target from offset ${knownEnd} on, and the source has deleted its own, so they cannot be compared`;
@@ -283,7 +291,7 @@ export class PartitionCopy {
     }
     if (error === undefined) {
       // Without a compared record, only the label can vouch for what the target has deleted.
-      const copied = Math.max(this.nextOffset, this.labels.offset);
+      const copied = this.copiedEnd;
       const deletedEnd = Math.min(this.deleted.endOffset, nextOffset);
       const isVouched = sourceCount > 0 ||
         deletedEnd <= Math.max(copied, this.ends.startOffset);

@@ -568,7 +568,7 @@ export class TopicCopy {
     {
       isSwitched = false,
       isClosed = partition.labels.isClosed,
-      offset = partition.nextOffset,
+      offset = partition.copiedEnd,
     },
   ): Promise<void> {
     const { log } = partition;

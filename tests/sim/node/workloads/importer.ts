@@ -4,6 +4,7 @@
  * readers get with the source. Retention may delete only the expired prefix.
  */
 import { Buffer } from "node:buffer";
+import { KAFKA_COPY_LABEL } from "../../../../core/cluster/logs/kafka_copy_label.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -47,13 +48,12 @@ export class Importer implements Workload {
   }
 
   async step(): Promise<boolean> {
-    const { client, world, nowMs } = this.#machine;
+    const { world, nowMs } = this.#machine;
     if (world.isSafetyPhase || this.#sourceEnd === 0) this.#extendSource();
     try {
-      this.#isCreated ||= !!await client.topics.ensure(TOPIC, {
-        configs: CONFIGS,
-      });
+      if (!this.#isCreated) await this.#create();
       const start = await this.#import();
+      await this.#checkLabel();
       await this.#readNatively(start);
       return await this.#fetch(start);
     } catch (error) {
@@ -70,6 +70,25 @@ export class Importer implements Workload {
 
   close(): void {
     this.#session.close();
+  }
+
+  async #create(): Promise<void> {
+    const { client } = this.#machine;
+    await client.topics.ensure(TOPIC, { configs: CONFIGS });
+    const labels = { [KAFKA_COPY_LABEL]: "source 0" };
+    await client.logs.alter(TOPIC, { labels });
+    this.#isCreated = true;
+  }
+
+  /** Checks that the label follows the imports. It stays at 0 below feature level 15. */
+  async #checkLabel(): Promise<void> {
+    const { client, world } = this.#machine;
+    const label = (await client.logs.describe(TOPIC)).labels[KAFKA_COPY_LABEL];
+    if (label === `source ${this.#sourceEnd}`) {
+      world.countEvent("import_tracked");
+    } else if (label !== "source 0") {
+      fail(`Import: the label is "${label}" at offset ${this.#sourceEnd}`);
+    }
   }
 
   #extendSource(): void {

@@ -18,8 +18,17 @@ import { batches, createFixture } from "./copy_fixture.ts";
 
 Deno.test("ClusterCopy", async (t) => {
   await using cluster = await TestCluster.start();
-  const { client, source, start, advance, run, ends, pauseOf, write } =
-    createFixture(cluster);
+  const {
+    client,
+    source,
+    start,
+    advance,
+    run,
+    ends,
+    pauseOf,
+    write,
+    keepLabel,
+  } = createFixture(cluster);
 
   await t.step("follows ends, starts, partitions and settings", async () => {
     const [first, second] = source.add("a1", batches(0, 9), batches(0, 4), []);
@@ -386,10 +395,11 @@ Deno.test("ClusterCopy", async (t) => {
         assert.equal(await run(name, "release"), "can_switch");
         // The target has compacted its own record at offset 1.
         const { id: expectLogId } = await client.logs.describe(name);
-        await client.importBatches({
-          ...{ log: name, expectLogId, fromOffset: 1, nextOffset: 3 },
-          batches: [keyed(2, "own")],
-        });
+        await keepLabel(name, () =>
+          client.importBatches({
+            ...{ log: name, expectLogId, fromOffset: 1, nextOffset: 3 },
+            batches: [keyed(2, "own")],
+          }));
         partition.batches.push(keyed(1, value));
         assert.match(
           await run(name),

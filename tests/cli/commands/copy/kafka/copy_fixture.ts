@@ -1,6 +1,7 @@
 /** Runs copies from a model of Kafka to an agent, round by round. */
 import { ClusterCopy } from "../../../../../cli/commands/copy/kafka/cluster_copy.ts";
 import { judge } from "../../../../../cli/commands/copy/kafka/report.ts";
+import { KAFKA_COPY_LABEL } from "../../../../../core/cluster/logs/kafka_copy_label.ts";
 import { PAUSE_LABEL } from "../../../../../core/cluster/logs/retention_pause.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { ModelSource } from "./model_source.ts";
@@ -62,6 +63,14 @@ export function createFixture(cluster) {
   const pauseOf = async (log: string) =>
     (await client.logs.describe(log)).labels[PAUSE_LABEL];
   const write = (log: string) => client.produce(["foreign"], { log });
+  /** Runs imports that leave no trace in the label, like a producer or an agent below level 15. */
+  const keepLabel = async (log: string, append: () => Promise<unknown>) => {
+    const { labels } = await client.logs.describe(log);
+    await append();
+    await client.logs.alter(log, {
+      labels: { [KAFKA_COPY_LABEL]: labels[KAFKA_COPY_LABEL] },
+    });
+  };
 
   return {
     client,
@@ -72,5 +81,6 @@ export function createFixture(cluster) {
     ends,
     pauseOf,
     write,
+    keepLabel,
   };
 }

@@ -24,9 +24,10 @@ Deno.test("ClusterCopy and another run", async (t) => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,
   });
-  const { client, source, start, advance, run, ends, pauseOf } = createFixture(
-    cluster,
-  );
+  const { client, source, start, advance, run, ends, pauseOf, keepLabel } =
+    createFixture(
+      cluster,
+    );
   /** Copies a compacted topic with a run that never ends, and returns the run and the source. */
   const startCompacted = async (name: string) => {
     const [partition] = source.add(name, [keyed(0)]);
@@ -63,7 +64,10 @@ Deno.test("ClusterCopy and another run", async (t) => {
         if (isClosed) await copy.forEachTopic((it) => it.finish("keep"));
         // As an aborted transaction does, this advances the end without a record.
         const gap = { fromOffset: 1, nextOffset: 3, batches: [] };
-        await client.importBatches({ log: name, ...gap });
+        await keepLabel(
+          name,
+          () => client.importBatches({ log: name, ...gap }),
+        );
         partition.batches.push(keyed(1), keyed(2), keyed(3));
         assert.match(
           await run(name),

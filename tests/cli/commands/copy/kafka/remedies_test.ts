@@ -14,8 +14,17 @@ Deno.test("the remedies of a copy", async (t) => {
     kafkaAddress: KAFKA_LOOPBACK,
   });
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
-  const { client, source, start, advance, run, ends, pauseOf, write } =
-    createFixture(cluster);
+  const {
+    client,
+    source,
+    start,
+    advance,
+    run,
+    ends,
+    pauseOf,
+    write,
+    keepLabel,
+  } = createFixture(cluster);
 
   await t.step(
     "stops the target's producers before it saves a topic",
@@ -39,14 +48,9 @@ Deno.test("the remedies of a copy", async (t) => {
     const [killed] = source.add("killed", batches(0, 5));
     const copy = await start("killed");
     await advance(copy);
-    killed.batches.push(...batches(5, 30));
-    // The run is killed after an append, and before it stores its label.
-    await client.importBatches({
-      log: "killed",
-      fromOffset: 5,
-      nextOffset: 8,
-      batches: [],
-    });
+    killed.batches.push(...batches(5, 8));
+    await keepLabel("killed", () => copy.transfer(() => true));
+    killed.batches.push(...batches(8, 30));
     killed.startOffset = 20;
     assert.match(await run("killed"), loss("8 to 19"));
 
@@ -59,11 +63,23 @@ Deno.test("the remedies of a copy", async (t) => {
     assert.match(await run("written"), loss("5 to 19"));
   });
 
+  await t.step("resumes a copy that was killed after an append", async () => {
+    const [partition] = source.add("purged", batches(0, 5));
+    await run("purged", "release");
+    partition.batches.push(...batches(5, 8));
+    const copy = await start("purged");
+    await copy.refresh("do");
+    await copy.transfer(() => true);
+    partition.batches.push(...batches(8, 30));
+    partition.startOffset = 20;
+    assert.match(await run("purged"), /^can_switch.*offsets 8 to 19 before/s);
+  });
+
   await t.step("resumes a killed copy that had never caught up", async () => {
     const [partition] = source.add("steady", batches(0, 5));
     const copy = await start("steady");
     await copy.refresh("do");
-    await copy.transfer(() => true);
+    await keepLabel("steady", () => copy.transfer(() => true));
     // With a steady producer, each refresh finds new records.
     partition.batches.push(...batches(5, 30));
     await copy.refresh("do");
@@ -320,7 +336,7 @@ Deno.test("the remedies of a copy", async (t) => {
     source.configs.set("cutoff", { "cleanup.policy": "compact" });
     const killed = await start("cutoff");
     await killed.refresh("do");
-    await killed.transfer(() => true);
+    await keepLabel("cutoff", () => killed.transfer(() => true));
     await client.produce([{ key: "own", value: "a" }], { log: "cutoff" });
     partition.batches.push(...batches(10, 12));
     assert.match(
@@ -336,7 +352,7 @@ Deno.test("the remedies of a copy", async (t) => {
       const killed = await start("unsure");
       await advance(killed);
       partition.batches.push(...batches(5, 10));
-      await killed.transfer(() => true);
+      await keepLabel("unsure", () => killed.transfer(() => true));
       await client.topics.grow("unsure", 2);
       for (const log of ["unsure", "unsure/1"]) await write(log);
       source.add("unsure", partition.batches, batches(0, 1));
@@ -443,7 +459,7 @@ Deno.test("the remedies of a copy", async (t) => {
       const killed = await start("expired");
       await advance(killed);
       partition.batches.push(...batches(3, 9));
-      await killed.transfer(() => true);
+      await keepLabel("expired", () => killed.transfer(() => true));
       partition.batches.splice(5, 1);
       const result = await run("expired");
       assert.match(

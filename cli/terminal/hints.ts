@@ -22,6 +22,8 @@ const RESEND_HINT =
   "Before resending, check with `proglog consume --offset -10` whether the records were appended";
 const TRIM_RANGE_HINT =
   "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
+const KEYLESS_COPY_HINT =
+  "Copy to a topic that is not compacted, or leave out the records without a key: `proglog consume --topic SOURCE --json | jq -c 'select(.key or .key_base64)' | proglog produce --topic TARGET --json-input`. Leave out any that were already copied, too";
 
 const CHANGED_JOBS_HINT =
   "Some jobs may have been changed: check with `proglog queues jobs`, and repeat the command for the rest";
@@ -39,6 +41,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   }
   const changesJobs = ["queues retry", "queues discard"].includes(commandName);
   if (changesJobs && isOutcomeUnknown) return CHANGED_JOBS_HINT;
+  if (commandName === "copy" && error.details.kind === "missing_key") {
+    return KEYLESS_COPY_HINT;
+  }
   const isAclMissing = error.code === "not_found" &&
     error.details.kind === "acl";
   if (commandName === "agent" && isAclMissing) return MISSING_ACL_HINT;

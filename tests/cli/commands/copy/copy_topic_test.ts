@@ -193,3 +193,13 @@ Deno.test("copy --topic", async (t) => {
     assert.deepEqual(await read("g2"), [["1", "2"], [], ["3"]]);
   });
 });
+
+Deno.test("a copy of a record without a key to a compacted topic names a remedy", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("plain", "no key");
+  await cluster.run(["topics", "create", "table", "--compact"]);
+  const args = ["copy", "--topic", "plain", "--to", "table"];
+  const { code, err } = await cluster.run(args);
+  assert.equal(code, 1);
+  assert.match(err, /has no key\. Copy to a topic that is not compacted/);
+});

@@ -551,7 +551,7 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
       "records[0].(key|value|timestamp|producer.*)": ["*", "*"],
     },
     reason:
-      "Aborted records are never sent, because packs drop them. At the end of the log, a control batch moves the consumer past them.",
+      "Aborted records are never sent, because packs drop them. At the end of the log, a control batch moves the consumer past them. As on Kafka, librdkafka 2.14 with automatic offsets can commit past unread records if it closes after it has prefetched such a batch.",
   },
   {
     apis: ["ListOffsets"],

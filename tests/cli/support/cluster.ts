@@ -67,8 +67,9 @@ export class TestCluster {
   }
 
   /** Runs a command against this cluster. */
-  run(args: string[], env: Record<string, string> = {}) {
+  run(args: string[], env: Record<string, string> = {}, input?: string) {
     return proglog(args, {
+      input,
       env: {
         PROGLOG_CONFIG_DIR: this.directory,
         PROGLOG_ADDR: this.address,

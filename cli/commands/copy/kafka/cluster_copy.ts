@@ -89,8 +89,8 @@ export class ClusterCopy {
   /** The problems of target topics that have lost their source. */
   deletions: Problem[] = [];
   scope: SourceScope = { sizes: new Map(), problems: [] };
-  /** The notices about the target that concern the whole run. */
-  targetNotices: Problem[] = [];
+  /** The notices of the plan that the verdict repeats. */
+  planNotices: Problem[] = [];
   /** The result of the last copy of the groups. */
   groups: CopiedGroups = createCopiedGroups();
   /** The topics whose source was not quiet at the last refresh. */
@@ -179,7 +179,7 @@ export class ClusterCopy {
       );
     const listed = new Set([...groups, ...groupProblems].map((it) => it.name));
     const problems = [
-      ...this.targetNotices,
+      ...this.planNotices,
       ...this.topics.length === 0
         ? blockIfHidden(this.scope.problems)
         : this.scope.problems,
@@ -245,6 +245,15 @@ export class ClusterCopy {
   #hasOffsets(group: string, topic: string): boolean {
     const keys = this.groups.sourceOffsets.get(group)?.keys();
     return keys?.some((key) => key.startsWith(`${topic}/`)) ?? false;
+  }
+
+  /** Returns the patterns of --exclude that match no topic of the source. */
+  listUnusedExclusions(): string[] {
+    const { exclude = [] } = this.options;
+    return exclude.filter((pattern) => {
+      const matcher = toRegExp([pattern]);
+      return !this.metadata.topics.keys().some((name) => matcher.test(name));
+    });
   }
 
   /** Returns the time until all topics are quiet, unless producers write again. */

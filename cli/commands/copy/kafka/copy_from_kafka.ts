@@ -103,7 +103,7 @@ export async function runCopy(
 /** The steps of one run, and their retries. */
 class CopyRun {
   /** The reporter of the current outage. It is replaced after a recovery, so the next one is printed. */
-  onWait: OutageReporter = createOutageReporter();
+  onWait: OutageReporter = this.#createReporter();
   /** Aborted by Ctrl-C, or when the command ends. */
   readonly stopped: AbortSignal;
   readonly #stop = new AbortController();
@@ -113,6 +113,8 @@ class CopyRun {
   #isRefreshed = false;
   /** Whether an outage has used up the time limit, so that no later step waits again. */
   #hasTimedOut = false;
+  /** The last reporter that has received a failure. */
+  #usedReporter: OutageReporter | undefined;
 
   constructor(copy: ClusterCopy, reporter: Reporter) {
     this.#copy = copy;
@@ -269,11 +271,26 @@ class CopyRun {
     const { outage } = copy;
     if (outage === undefined) {
       const { outages } = copy.groups;
-      if (outages.length === 0) this.onWait = createOutageReporter();
+      if (outages.length === 0) this.#endOutage();
       return outages.forEach((error) => this.onWait(error));
     }
     if (this.stopped.aborted || copy.copiedBytes === bytes) throw outage;
     this.onWait(outage);
+  }
+
+  #createReporter(): OutageReporter {
+    const report = createOutageReporter();
+    const reporter: OutageReporter = (error) => {
+      this.#usedReporter = reporter;
+      report(error);
+    };
+    return reporter;
+  }
+
+  /** Reports the end of the current outage, if there is one. */
+  #endOutage(): void {
+    if (this.#usedReporter === this.onWait) printNotice("the outage has ended");
+    this.onWait = this.#createReporter();
   }
 }
 

@@ -29,11 +29,20 @@ const MAY_BE_COPIED =
   ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 const MAY_BE_OMITTED =
   ". The records after the difference count as those of a killed copy, so if a producer has written to the target since, take its records from the backup";
-const ADD_SAVED =
-  ". After the verdict, add the records that were set aside with `proglog copy --topic TOPIC-own --to TOPIC`, unless they are the output of a Streams application that starts again, and so writes them anew. They get new offsets, so readers that have processed them get them again";
+/** The command that adds each saved record to the partition that it had. */
+const ADD_BY_PARTITION = "`proglog copy --topic TOPIC-own --to TOPIC`";
+/** The command that adds each saved record to the partition of its key. */
+const ADD_BY_KEY =
+  "`proglog consume --topic TOPIC-own --json | proglog produce --topic TOPIC --json-input`";
+const OTHER_PARTITIONER =
+  ". The source has more partitions, so that command places keys as Kafka's Java client does, and a second run adds the records again. If the producers use another partitioner, as librdkafka does by default, send the records with one of them instead";
+const NEW_OFFSETS =
+  ". They get new offsets, so readers that have processed them get them again";
 const FREE_NAME = ". When that has succeeded, delete TOPIC-own";
 const REPLACES_VALUES =
   ". They become the latest values of their keys, even if the source has newer ones";
+const KEEPS_OTHER_VALUES =
+  ". They become the latest values of their keys only in their own partitions. The source has fewer, so a key may keep another value in another partition, also after a tombstone";
 
 /** Returns the own records of a topic's logs. A log without a partition has only its label. */
 export function findOwnRecords(
@@ -93,11 +102,25 @@ export function formatSaving(
 
 /** Returns the step that adds the saved records to a new copy. */
 export function formatAdding(
-  { starts }: OwnRecords,
-  { isCompacted }: { readonly isCompacted: boolean },
+  { starts, partitionCount }: OwnRecords,
+  { isCompacted, sourcePartitionCount }: {
+    readonly isCompacted: boolean;
+    readonly sourcePartitionCount: number;
+  },
 ): string {
   if (starts.size === 0) return "";
-  return ADD_SAVED + (isCompacted ? REPLACES_VALUES : "") + FREE_NAME;
+  const movesKeys = partitionCount < sourcePartitionCount;
+  const command = movesKeys ? ADD_BY_KEY : ADD_BY_PARTITION;
+  const effect = partitionCount > sourcePartitionCount
+    ? KEEPS_OTHER_VALUES
+    : REPLACES_VALUES;
+  return [
+    `. After the verdict, add the records that were set aside with ${command}, unless they are the output of a Streams application that starts again, and so writes them anew`,
+    movesKeys ? OTHER_PARTITIONER : "",
+    NEW_OFFSETS,
+    isCompacted ? effect : "",
+    FREE_NAME,
+  ].join("");
 }
 
 /** Replaces TOPIC-backup and TOPIC-own in a remedy where those names are taken or too long. */

@@ -2,6 +2,7 @@
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
+import { quoteForShell } from "../../../text/command_line.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
@@ -48,7 +49,10 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
     throw cannotCopy(`the source shows no topic "${selection}"${suffix}`);
   }
   await copy.readScope();
-  copy.targetNotices = checkVersion(copy, status?.featureLevel?.supportedLevel);
+  copy.planNotices = [
+    ...checkVersion(copy, status?.featureLevel?.supportedLevel),
+    ...copy.listUnusedExclusions().map(describeUnusedExclusion),
+  ];
   const { sizes } = copy.scope;
   const problems: Problem[] = [];
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
@@ -100,6 +104,13 @@ function checkVersion(
   return isAtRisk
     ? [{ kind: "target", name: "", message: OLD_COMPACTION, isBlocking: false }]
     : [];
+}
+
+function describeUnusedExclusion(pattern: string): Problem {
+  const option = `--exclude ${quoteForShell(pattern)}`;
+  const message =
+    `It shows no topic that \`${option}\` matches. The only wildcard is *`;
+  return { kind: "source", name: "", message, isBlocking: false };
 }
 
 function cannotCopy(reason: string): ProglogError {

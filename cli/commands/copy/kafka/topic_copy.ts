@@ -107,8 +107,8 @@ export class TopicCopy {
   hasLateRecords = false;
   /** The former number of partitions, if this run adds some after the switch. */
   grownFromCount: number | undefined;
-  /** The number of partitions of the target, if it has more than the source. */
-  grownToCount: number | undefined;
+  /** The number of partitions of the source. */
+  sourcePartitionCount = 0;
   /** The readers on the target, as of the last `inspect`. */
   readers: TopicReaders;
   /** The logs of the target, in the order of their partitions. */
@@ -144,6 +144,12 @@ export class TopicCopy {
     if (added.some(({ nextOffset }) => nextOffset > 0)) return "moved";
     const isSwitched = partitions.some(({ labels }) => labels.isSwitched);
     return isSwitched ? "switched" : "mirroring";
+  }
+
+  /** The number of partitions of the target, if it has more than the source. */
+  get grownToCount(): number | undefined {
+    const { length } = this.#logs;
+    return length > this.sourcePartitionCount ? length : undefined;
   }
 
   /** The total of the source's end offsets. */
@@ -236,7 +242,7 @@ export class TopicCopy {
     const problem = problems.find(({ isBlocking }) => isBlocking);
     if (problem) throw new ProglogError("invalid_argument", problem.message);
     this.#logs = logs;
-    this.grownToCount = logs.length > partitionCount ? logs.length : undefined;
+    this.sourcePartitionCount = partitionCount;
     const conflict = findOtherOwner(logs, { sourceId, partitionCount });
     if (conflict !== undefined) {
       this.#positions = await listForeignPositions(target, name, logs);

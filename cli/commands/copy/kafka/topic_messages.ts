@@ -109,10 +109,13 @@ export interface Applications extends SourcePositions {
 }
 
 /** The state of a topic from which the remedy for its conflict follows. */
-export interface ConflictingTopic
-  extends Pick<NoticedTopic, "phase" | "partitions" | "targetConfigs"> {
+export interface ConflictingTopic extends
+  Pick<
+    NoticedTopic,
+    "phase" | "partitions" | "targetConfigs" | "grownToCount"
+  > {
   readonly name: string;
-  readonly grownToCount: number | undefined;
+  readonly sourcePartitionCount: number;
   readonly settings: TopicSettings;
   readonly ownRecords: OwnRecords;
 }
@@ -136,6 +139,7 @@ export interface NoticedTopic {
   readonly keepsLess: boolean;
   readonly deletesSooner: boolean;
   readonly grownFromCount: number | undefined;
+  readonly grownToCount: number | undefined;
   includes(kind: "settings" | "deletions"): boolean;
   follows(kind: "settings" | "deletions"): boolean;
 }
@@ -220,7 +224,7 @@ export function formatConflictRemedy(
   const applications = positions.filter(isApplication);
   const others = positions.filter((it) => !isApplication(it));
   const hasOnePartition = (grownToCount ?? partitions.length) === 1;
-  const { ownRecords, settings } = conflicting;
+  const { ownRecords, settings, sourcePartitionCount } = conflicting;
   const isCompacted = getTombstoneMs(settings) < Infinity;
   const ownChanges = formatOwnChanges(conflicting);
   const isStreamsTopic = STREAMS_TOPIC.test(topic);
@@ -235,7 +239,7 @@ export function formatConflictRemedy(
     formatDeletion([...new Set(names)]),
     ownChanges.first,
     formatRestoration(others, { hasOnePartition }),
-    formatAdding(ownRecords, { isCompacted }),
+    formatAdding(ownRecords, { isCompacted, sourcePartitionCount }),
     formatMissedDeletions(others),
     ownChanges.last,
   ];
@@ -303,6 +307,11 @@ export function listNotices(
   if (topic.grownFromCount !== undefined) {
     notices.push(
       `It grows from ${topic.grownFromCount} to ${partitions.length} partitions, as on the source, which changes the partitions of keys for producers on the target`,
+    );
+  }
+  if (topic.grownToCount !== undefined && phase !== "moved") {
+    notices.push(
+      `It has ${topic.grownToCount} partitions on the target and ${partitions.length} on the source, so producers that switch choose other partitions for the copied keys`,
     );
   }
   if (staysPaused) notices.push(describePause(partitions));

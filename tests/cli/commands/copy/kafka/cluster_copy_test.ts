@@ -726,6 +726,22 @@ Deno.test("ClusterCopy", async (t) => {
   });
 
   await t.step(
+    "planCopy() notes an exclusion that matches nothing",
+    async () => {
+      source.add("kept-1", batches(0, 1));
+      const copy = await start("kept-1");
+      copy.options.exclude = ["kept-?", "pla*"];
+      await planCopy(copy);
+      assert.deepEqual(
+        copy.listFindings().problems.flatMap(({ message }) =>
+          message.match(/`--exclude .*`/) ?? []
+        ),
+        ["`--exclude 'kept-?'`"],
+      );
+    },
+  );
+
+  await t.step(
     "planCopy() warns of agents that compact too early",
     async () => {
       source.add("old-log", batches(0, 1));

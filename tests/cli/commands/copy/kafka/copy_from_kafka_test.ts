@@ -85,7 +85,7 @@ Deno.test("copy from Kafka", async (t) => {
   });
 
   await t.step("copies all topics, and ends with the verdict", async () => {
-    const { code, out, err } = await copy("", "--exclude", "x,def*");
+    const { code, out, err } = await copy("", "--exclude", "default,def*");
     assert.deepEqual([code, err], [0, ""]);
     assert.deepEqual(out.replace(/(It is proglog).*/, "$1").split("\n"), [
       "Verified 3 records: 1 of 1 partitions are equal",

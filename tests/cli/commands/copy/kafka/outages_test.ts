@@ -86,6 +86,7 @@ Deno.test("a copy reports an outage that follows a recovery", async () => {
     end.abort();
   });
   assert.equal(stderr.match(/no response\. Retrying/g).length, 2);
+  assert.equal(stderr.match(/the outage has ended/g).length, 2);
 });
 
 Deno.test("a verdict does not call a partition equal that the copy could not read", async () => {

@@ -1,5 +1,6 @@
 /** Tests that the remedies of a copy name all that they could lose, with a model of Kafka as its source. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../../net/protocol/kafka/messages/share_groups.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import {
@@ -298,6 +299,60 @@ Deno.test("the remedies of a copy", async (t) => {
   });
 
   await t.step(
+    "places own records by key if the source has more partitions",
+    async () => {
+      source.add("narrow", [], [], []);
+      source.configs.set("narrow", { "cleanup.policy": "compact" });
+      await client.topics.create("narrow");
+      const binary = Uint8Array.of(0xff, 0);
+      await client.produce([
+        { key: "a", value: binary },
+        { key: "b", value: "new", timestampMs: 5_000, headers: { h: "1" } },
+        { key: "f", tombstone: true },
+      ], { log: "narrow" });
+      const [, steps] = (await run("narrow")).split("in order");
+      for (const [, command] of steps.matchAll(/`proglog ([^`]*)`/g)) {
+        const text = command.replaceAll("TOPIC", "narrow");
+        let stdin = "";
+        for (const part of text.split(" | proglog ")) {
+          const { code, out, err } = await cluster.run(
+            part.split(" "),
+            {},
+            stdin,
+          );
+          assert.equal(code, 0, err);
+          stdin = out;
+        }
+        if (text.startsWith("topics delete")) await run("narrow", "release");
+      }
+      const read = (log) =>
+        Array.fromAsync(
+          client.records({ log }),
+          ({ key, value, tombstone }) => [
+            Buffer.from(key).toString(),
+            tombstone ? null : Buffer.from(value).toString("hex"),
+          ],
+        );
+      const [{ timestampMs, headers }] = await Array.fromAsync(
+        client.records({ log: "narrow/2" }),
+      );
+      assert.deepEqual([timestampMs, headers.length], [5_000, 1]);
+      // These are the partitions that Kafka's Java client chooses.
+      assert.deepEqual(await read("narrow"), [["f", null]]);
+      assert.deepEqual(await read("narrow/1"), [["a", "ff00"]]);
+      assert.deepEqual(await read("narrow/2"), [["b", "6e6577"]]);
+    },
+  );
+
+  await t.step("promises no latest values across partitions", async () => {
+    source.add("broad", batches(0, 1));
+    source.configs.set("broad", { "cleanup.policy": "compact" });
+    await client.topics.create("broad", { partitionCount: 2 });
+    await write("broad/1");
+    assert.match(await run("broad"), /only in their own partitions/);
+  });
+
+  await t.step(
     "sets large records aside in a topic that accepts them",
     async () => {
       const configs = { "max.message.bytes": "8000000" };
@@ -323,7 +378,10 @@ Deno.test("the remedies of a copy", async (t) => {
       const [partition] = source.add("wider", batches(0, 3));
       await run("wider", "release");
       await client.topics.grow("wider", 2);
-      assert.equal(await run("wider"), "can_switch");
+      assert.match(
+        await run("wider"),
+        /^can_switch\n.*2 partitions on the target and 1 on/,
+      );
       await write("wider/1");
       partition.batches.push(...batches(3, 5));
       assert.match(await run("wider"), /It has moved.*Stop any producer/s);

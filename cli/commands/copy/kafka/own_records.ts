@@ -36,8 +36,10 @@ const ADD_BY_KEY =
   "`proglog consume --topic TOPIC-own --json | proglog produce --topic TOPIC --json-input`";
 const OTHER_PARTITIONER =
   ". The source has more partitions, so that command places keys as Kafka's Java client does, and a second run adds the records again. If the producers use another partitioner, as librdkafka does by default, send the records with one of them instead";
+const STREAMS_OUTPUT =
+  ". Skip that only for the output of a Streams application whose group and state you have deleted on the target, because it then writes that output anew. One that only restarts does not";
 const NEW_OFFSETS =
-  ". They get new offsets, so readers that have processed them get them again";
+  ". The added records get new offsets, so readers that have processed them get them again";
 const FREE_NAME = ". When that has succeeded, delete TOPIC-own";
 const REPLACES_VALUES =
   ". They become the latest values of their keys, even if the source has newer ones";
@@ -115,8 +117,9 @@ export function formatAdding(
     ? KEEPS_OTHER_VALUES
     : REPLACES_VALUES;
   return [
-    `. After the verdict, add the records that were set aside with ${command}, unless they are the output of a Streams application that starts again, and so writes them anew`,
+    `. After the verdict, add the records that were set aside with ${command}`,
     movesKeys ? OTHER_PARTITIONER : "",
+    STREAMS_OUTPUT,
     NEW_OFFSETS,
     isCompacted ? effect : "",
     FREE_NAME,

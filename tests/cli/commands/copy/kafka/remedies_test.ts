@@ -399,7 +399,7 @@ Deno.test("the remedies of a copy", async (t) => {
     partition.batches.push(...batches(10, 12));
     assert.match(
       await run("cutoff"),
-      /--to TOPIC-own --offset 10`.*become the latest values/,
+      /--to TOPIC-own --offset 10`.*group and state you have deleted.*become the latest values/,
     );
   });
 

@@ -101,12 +101,12 @@ async function listChanges(
   }
   const expiredCount = await sum(topic, (it) => countExpired(copy, topic, it));
   if (expiredCount > 0) {
-    const records = `about ${formatRecordCount(expiredCount)}`;
-    changes.push(
-      topic.includes("deletions")
-        ? `After the verdict, retention will delete ${records} at once, unless a reader still needs them`
-        : `Its retention will stay paused, because it would delete ${records} at once`,
-    );
+    // The target measures ages and sizes in its own way, so the estimate decides nothing.
+    const count = formatRecordCount(expiredCount);
+    const effect = topic.includes("deletions")
+      ? "After the verdict, retention will delete any such records at once, unless a reader still needs them"
+      : "Its retention will stay paused if it would delete any";
+    changes.push(`Its limits may be exceeded by about ${count}. ${effect}`);
   } else if (topic.includes("deletions") && mayExceedSizeLimit(topic)) {
     changes.push(MAY_EXCEED_SIZE);
   }
@@ -191,7 +191,7 @@ async function countReleased(
 
 /** Estimates the number of records that retention deletes when its pause ends. */
 async function countExpired(
-  { clusters: { source, signal }, metadata, scope }: ClusterCopy,
+  copy: ClusterCopy,
   topic: TopicCopy,
   partition: PartitionCopy,
 ): Promise<number> {
@@ -205,17 +205,34 @@ async function countExpired(
     ? topic.settings.configs
     : topic.targetConfigs;
   const count = stableOffset - startOffset;
-  const sizeBytes = scope.sizes.get(toKey(partition)) ?? 0;
+  const sizeBytes = copy.scope.sizes.get(toKey(partition)) ?? 0;
   const bytesMax = Number(configs["retention.bytes"] ?? -1);
   const excessCount = bytesMax >= 0 && sizeBytes > bytesMax
     ? Math.ceil(count * (1 - bytesMax / sizeBytes))
     : 0;
-  const timestamp = Date.now() - Number(configs["retention.ms"] ?? -1);
-  const expires = timestamp > 0 && Number(configs["retention.ms"]) >= 0;
-  const [kept] = expires
-    ? await listOffsets(source, metadata, [partition], { timestamp, signal })
-    : [startOffset];
-  if (isProglogError(kept)) throw kept;
-  const agedCount = kept! < 0 ? count : kept! - startOffset;
+  const retentionMs = Number(configs["retention.ms"] ?? -1);
+  const agedCount = await countAged(copy, partition, retentionMs);
   return Math.max(storedCount, excessCount, agedCount);
+}
+
+/** Estimates the number of the source's records that are older than a topic's `retention.ms`. */
+async function countAged(
+  { clusters: { source, signal }, metadata }: ClusterCopy,
+  partition: PartitionCopy,
+  retentionMs: number,
+): Promise<number> {
+  const findByTime = async (timestamp: number): Promise<number | undefined> => {
+    const query = { timestamp, signal };
+    const [offset] = await listOffsets(source, metadata, [partition], query);
+    if (isProglogError(offset)) throw offset;
+    return offset! < 0 ? undefined : offset;
+  };
+  const cutoffMs = Date.now() - retentionMs;
+  if (retentionMs < 0 || cutoffMs <= 0) return 0;
+  const { startOffset, stableOffset } = partition.ends;
+  const keptOffset = await findByTime(cutoffMs);
+  if (keptOffset !== undefined) return keptOffset - startOffset;
+  // Records without a timestamp age from the time of their copy.
+  const hasTimestamps = await findByTime(1) !== undefined;
+  return hasTimestamps ? stableOffset - startOffset : 0;
 }

@@ -273,3 +273,25 @@ Deno.test("the lag of a copied group has the same times before and after packing
   assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
   assert.deepEqual(await readHours(), [156, 12]);
 });
+
+Deno.test("a dry run does not take a missing timestamp for an old one", async () => {
+  await using cluster = await TestCluster.start();
+  const fixture = createFixture(cluster);
+  const { source, pauseOf } = fixture;
+  const untimed = (offset) => storedBatch([{ ...record(offset), timeMs: -1 }]);
+  const cases = {
+    untimed: [[untimed(0)], undefined, /^$/],
+    // The old record expires with the first one, which only a copy can find out.
+    mixed: [[untimed(0), aged(0, 8)[1]], undefined, /stay paused if it would/],
+    old: [aged(8, 8), "confirmed", /about 2 records.*stay paused if it would/],
+  };
+  for (const [selection, [content, pause, notice]] of Object.entries(cases)) {
+    source.add(selection, content);
+    source.configs.set(selection, { "retention.ms": `${7 * DAY_MS}` });
+    const { problems } = await runOnce(fixture, { selection, dryRun: true });
+    const notices = problems.filter(({ name }) => name === selection);
+    assert.match(notices.map(({ message }) => message).join("\n"), notice);
+    await runOnce(fixture, { selection });
+    assert.equal(await pauseOf(selection), pause, selection);
+  }
+});

@@ -42,10 +42,12 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
     );
   }
   await copy.refresh("dry_run");
-  const { selection, follow } = copy.options;
-  const mayAppear = selection === "*" || (follow && selection.includes("*"));
-  if (copy.topics.length + copy.deletions.length === 0 && !mayAppear) {
-    const suffix = copy.options.exclude ? " that is not excluded" : "";
+  const { selection, exclude, follow } = copy.options;
+  const mayBeEmpty = follow
+    ? selection.includes("*")
+    : selection === "*" && !exclude;
+  if (copy.topics.length + copy.deletions.length === 0 && !mayBeEmpty) {
+    const suffix = exclude ? " that is not excluded" : "";
     throw cannotCopy(`the source shows no topic "${selection}"${suffix}`);
   }
   await copy.readScope();

@@ -65,6 +65,10 @@ Deno.test("copy from Kafka", async (t) => {
       /properties file missing: it does not exist\.\n$/,
     );
     assert.match((await copy("/order")).err, /shows no topic "order"/);
+    assert.match(
+      (await copy("", "--exclude", "*")).err,
+      /shows no topic "\*" that is not excluded/,
+    );
     const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     const closed = `kafka://127.0.0.1:${listener.addr.port}`;
     listener.close();

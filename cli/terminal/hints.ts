@@ -225,7 +225,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   kafka_source: "",
   "kafka_source unavailable": "Check the brokers, and their address in --from",
   foreign_address:
-    "Use an address of this machine; behind NAT, use --bind-addr 0.0.0.0:8401 with --advertise-addr",
+    "Use an address of this machine; behind NAT, listen on 0.0.0.0, and name the outer address in --advertise-addr, --advertise-kafka-addr or KAFKA_ADVERTISED_LISTENERS",
   second_agent:
     "To run a second agent on this machine, add --data-dir DIR --node-name NAME FLAGS",
   listen:

@@ -353,6 +353,13 @@ allow.everyone.if.no.acl.found=true
 async function bareService(createProject): Promise<void> {
   await using compose = createProject({ kafka: {} });
   const container = await compose.start("kafka");
+  await shell(compose, "cub kafka-ready -b localhost:9092 1 60").output();
+  const { code, text } = await shell(
+    compose,
+    "cub kafka-ready -b localhost:9092 3 1",
+  ).exited;
+  assert.equal(code, 1);
+  assert.match(text, /fewer than 3 brokers/);
   await compose.untilLogged("kafka", READY);
   assert.match(container.text, /only from inside .* set KAFKA_LISTENERS=/);
   await shell(compose, "echo one | kcat -P -b localhost:9092 -t events")
@@ -435,6 +442,10 @@ async function unusableServices(createProject): Promise<void> {
           volumes: ["root:/data"],
         },
         /Cannot create \/data\/proglog.*set `user:` to "\d+", the owner of \/data\b/,
+      ],
+      [
+        { environment: { KAFKA_LISTENERS: "PLAINTEXT://192.0.2.7:9092" } },
+        /Cannot listen on 192\.0\.2\.7:9092.*an address of this machine/,
       ],
       [
         { environment, command: ["kafka-server-start", "/missing.properties"] },

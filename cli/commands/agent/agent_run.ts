@@ -117,6 +117,9 @@ export async function runAgent(
     }
     const cause = await ended;
     logger.info(LOG_MESSAGES.stopping, { cause });
+  } catch (error) {
+    // In a container, the Kafka listeners open after the start.
+    throw withStartHint(error, options);
   } finally {
     unregister();
   }

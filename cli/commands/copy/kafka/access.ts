@@ -37,6 +37,8 @@ const NAME_TAKEN =
   "on the target, the name is that of a default certificate or an administrator. With --insecure, every name is an administrator, so start the agents with certificates";
 const NO_AUTHORIZER =
   "The source has no authorizer, so its clients need grants on the target";
+const NO_PASSWORD =
+  "The user needs a password on the target, because Kafka does not reveal it";
 const OPEN_GROUPS =
   "Unlike on Kafka, groups and transactional IDs need no grant until you run `proglog access grants-only on`";
 
@@ -142,7 +144,7 @@ async function listPasswords({ source, target, report }: Run): Promise<void> {
   for (const { user } of results ?? []) {
     const filter = { subject: user, kinds: ["password"] } as const;
     if ((await target.access.listPage(filter)).entries.length > 0) continue;
-    report(`User:${user}`, "Set its password again: Kafka does not reveal it");
+    report(`User:${user}`, NO_PASSWORD);
   }
 }
 

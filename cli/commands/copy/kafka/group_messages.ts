@@ -121,7 +121,7 @@ export function describeOtherTopics(
   const start = otherTopics.every((topic) => read.has(topic))
     ? "It also uses"
     : "By its offsets and the names that Kafka Streams gives to topics, it may also use";
-  return `${start} ${names}, which this run does not check. Move a consumer only when all of its topics have been copied since it stopped`;
+  return `${start} ${names}, which this run does not check. Move a consumer only when all topics that it reads or writes have been copied since it stopped`;
 }
 
 /** Returns a problem if a group is beyond the end of some partitions. Each has the offset to reset it to. */

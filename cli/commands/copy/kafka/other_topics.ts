@@ -65,7 +65,9 @@ export class OtherTopics {
     const reason = group.hasState
       ? `${IS_STREAMS}. The target lacks its latest offsets or state in ${names}`
       : `The target lacks its offsets in ${names}`;
-    return `${reason}, which this run does not select. Copy those topics again before it moves`;
+    // The source does not show which topics an application writes.
+    const outputs = group.hasState ? ", with its output topics," : "";
+    return `${reason}, which this run does not select. Copy those topics again${outputs} before it moves`;
   }
 
   /** Returns the problem of an application that was reset on the source after its state was copied. */

@@ -38,6 +38,10 @@ const LIMIT_REMEDIES = [
     /^Cannot import .*(header name that|the timestamp of record)/,
     "The target cannot store this record. Leave the topic out with `--exclude TOPIC`, and move it with a program that corrects the record",
   ],
+  [
+    /^Cannot import .*decompresses to more than/,
+    "No setting raises that limit. Leave the topic out with `--exclude TOPIC`, and move it with MirrorMaker, which writes smaller batches",
+  ],
 ] as const;
 
 type Range = Omit<CommittedRange, "ends">;

@@ -1,9 +1,12 @@
 /** Tests the state machine of one partition of a copy from Kafka. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { gzipSync } from "node:zlib";
 import { PartitionCopy } from "../../../../../cli/commands/copy/kafka/partition_copy.ts";
 import { createCopiedGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import { findOwnRecords } from "../../../../../cli/commands/copy/kafka/own_records.ts";
 import { formatConflictRemedy } from "../../../../../cli/commands/copy/kafka/topic_messages.ts";
+import { seal } from "../../../../net/protocol/kafka/records/reference.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
@@ -108,4 +111,15 @@ Deno.test("a record that the target cannot store has a remedy", async () => {
   const batch = storedBatch([{ ...record(0), timeMs: 2 ** 60 }]);
   source.add("nanos", [batch]);
   assert.match(await run("nanos"), /^blocked\n.*timestamp.*`--exclude TOPIC`/);
+});
+
+Deno.test("a batch that decompresses beyond the target's limit has a remedy", async () => {
+  await using cluster = await TestCluster.start();
+  const { source, run } = createFixture(cluster);
+  const value = "v".repeat(1_000_000);
+  const records = Array.from({ length: 34 }, (_, n) => record(n, "k", value));
+  const plain = storedBatch(records, { attributes: 1 });
+  const parts = [plain.subarray(0, 61), gzipSync(plain.subarray(61))];
+  source.add("dense", [seal(Buffer.concat(parts))]);
+  assert.match(await run("dense"), /^blocked\n.*decompresses.*MirrorMaker/);
 });

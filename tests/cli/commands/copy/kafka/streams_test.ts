@@ -104,7 +104,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       await client.groups.reset("cut", { topics: ["cut-input"], offset: 4 });
       assert.match(
         await run("cut-input"),
-        /^blocked\n.*lacks its latest offsets or state in cut-s-changelog/s,
+        /^blocked\n.*lacks its latest offsets or state in cut-s-changelog.*its output topics/s,
       );
       source.groups.delete("cut");
     },

@@ -25,6 +25,8 @@ const COMMANDS_MAX = 4;
 const STEM_CHARS_MAX = 236;
 /** The setting without which a new topic may reject some of the records. */
 const LIMIT_KEY = "max.message.bytes";
+/** The options without which a new topic has the agents' default retention. */
+const NO_RETENTION = "--retention-age none --retention-bytes none";
 const MAY_BE_COPIED =
   ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 const MAY_BE_OMITTED =
@@ -74,6 +76,15 @@ export function findOwnRecords(
   return { partitionCount: logs.length, starts, doubts, isWithheld };
 }
 
+/** Returns the step that backs up a topic with `configs`. */
+export function formatBackup(
+  { partitionCount }: OwnRecords,
+  configs: Readonly<Record<string, string>>,
+): string {
+  const creation = formatCreation("TOPIC-backup", { partitionCount, configs });
+  return `. If only the target has some records, back them up in a new topic with ${creation} and \`proglog copy --topic TOPIC --to TOPIC-backup\` once no transaction is open`;
+}
+
 /** Returns the steps that save the own records of a topic with `configs` in a new one. */
 export function formatSaving(
   { partitionCount, starts, doubts }: OwnRecords,
@@ -94,12 +105,24 @@ export function formatSaving(
   const rest = others.length === 0
     ? ""
     : `, and do the same from offset ${others.join(", ")}`;
+  const creation = formatCreation("TOPIC-own", { partitionCount, configs });
+  return `. To set aside those that were written to the target, in a topic that must be new, run ${creation} and ${
+    commands.join(" and ")
+  }${rest}${doubts.has("too_low") ? MAY_BE_COPIED : ""}${omission}`;
+}
+
+/** Returns the command that creates a topic which accepts and keeps all records of one with `configs`. */
+function formatCreation(
+  name: string,
+  { partitionCount, configs }: {
+    readonly partitionCount: number;
+    readonly configs: Readonly<Record<string, string>>;
+  },
+): string {
   const limit = LIMIT_KEY in configs
     ? ` --config ${LIMIT_KEY}=${configs[LIMIT_KEY]}`
     : "";
-  return `. To set aside those that were written to the target, in a topic that must be new, run \`proglog topics create TOPIC-own --partitions ${partitionCount}${limit}\` and ${
-    commands.join(" and ")
-  }${rest}${doubts.has("too_low") ? MAY_BE_COPIED : ""}${omission}`;
+  return `\`proglog topics create ${name} --partitions ${partitionCount} ${NO_RETENTION}${limit}\``;
 }
 
 /** Returns the step that adds the saved records to a new copy. */

@@ -5,6 +5,7 @@ import { formatNames } from "../../../text/names.ts";
 import {
   chooseNewNames,
   formatAdding,
+  formatBackup,
   formatSaving,
   type OwnRecords,
 } from "./own_records.ts";
@@ -45,9 +46,9 @@ export const START_AGAIN = ". To start again, take these steps in order";
 /** The text in place of those steps while a backup would be incomplete. */
 const AWAIT_TRANSACTION =
   ". To start again, stop its producers on the target, and wait until their open transaction has ended or timed out. The next copy then lists the steps";
-/** The steps that stop the producers and back up the topic. */
-const SAVE_TOPIC =
-  ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed. If only the target has some records, back them up in a new topic with `proglog copy --topic TOPIC --to TOPIC-backup` once no transaction is open";
+/** The steps that precede the backup of a topic. */
+const STOP_PRODUCERS =
+  ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed";
 /**
  * The step that replaces the topic. It advises against consent to deletions, with which
  * retention could overtake a group before its reset.
@@ -61,7 +62,7 @@ const DELETE_STATE =
   "stop it on both clusters, wait until its group has no members, which takes a session timeout, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there";
 /** The precautions for the other users of that application's output. */
 const PROTECT_OUTPUTS =
-  ". Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
+  ". Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic` in a topic that you have created with `--retention-age none --retention-bytes none`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
   `${DELETE_STATE}. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source${PROTECT_OUTPUTS}`;
@@ -234,7 +235,8 @@ export function formatConflictRemedy(
     START_AGAIN,
     formatCatchUp(readers.filter((it) => !isApplication(it))),
     formatPreparation(others),
-    SAVE_TOPIC,
+    STOP_PRODUCERS,
+    formatBackup(ownRecords, conflicting.targetConfigs),
     formatSaving(ownRecords, conflicting.targetConfigs),
     formatDeletion([...new Set(names)]),
     ownChanges.first,

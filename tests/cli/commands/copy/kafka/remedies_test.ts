@@ -296,6 +296,15 @@ Deno.test("the remedies of a copy", async (t) => {
       [await tail("carried"), await tail("carried/1"), await tail("carried/2")],
       ["late,late,a,b,c", "", "d"],
     );
+    // The agents' default retention must not apply to the only copies of those records.
+    for (const name of ["carried-backup", "carried-own"]) {
+      const { configs } = await client.topics.describe(name);
+      assert.deepEqual(
+        [configs["retention.ms"], configs["retention.bytes"]],
+        ["-1", "-1"],
+        name,
+      );
+    }
   });
 
   await t.step(
@@ -366,7 +375,7 @@ Deno.test("the remedies of a copy", async (t) => {
         await write(name);
         assert.match(
           await run(name),
-          /create TOPIC-own --partitions 1 --config max.message.bytes=8000000`/,
+          /create TOPIC-backup [^`]*bytes=8000000`.*create TOPIC-own [^`]*bytes=8000000`/,
         );
       }
     },

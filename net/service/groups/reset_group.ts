@@ -322,7 +322,9 @@ function planReset(
   const hasPendingOffsets = moves.some(({ logId }) =>
     raftGroup.replica.transactions.hasPendingOffset(id, logId)
   );
-  const ownedBy = owner === "" ? "" : `, and ${owner} becomes its owner`;
+  const ownedBy = owner === ""
+    ? ""
+    : `, and ${owner} becomes its owner; for consumers with another subject, run \`proglog access grant SUBJECT consume:group:NAME\``;
   const plan = {
     ...planCursorMoves(`reset consumer group ${quoteName(id)}`, cursors),
     remarks: [

@@ -84,7 +84,10 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
           /would reset group "g2"/,
         );
         await expect("groups describe g2", /no consumer group/, { code: 1 });
-        await expect("groups reset g2 --from g", /creates the group/);
+        await expect(
+          "groups reset g2 --from g",
+          /creates the group.*access grant SUBJECT/,
+        );
         assert.deepEqual(await readOffsets("g2"), [2, 2]);
         await expect(
           "groups reset g2 --from c --topic t",

@@ -46,6 +46,12 @@ export const START_AGAIN = ". To start again, take these steps in order";
 /** The text in place of those steps while a backup would be incomplete. */
 const AWAIT_TRANSACTION =
   ". To start again, stop its producers on the target, and wait until their open transaction has ended or timed out. The next copy then lists the steps";
+/** The warning for a compacted topic whose producers may have deleted keys on the target. */
+const RESTORES_KEYS =
+  ". The target drops the tombstones of its producers after delete.retention.ms, and a new copy then restores the keys that they deleted, so either keep the target, or finally delete again each copied key that TOPIC-backup lacks, unless the source has a newer value";
+/** The warning for a topic that starts later on the target than on the source. */
+const RESTORES_RECORDS =
+  ". A new copy restores the records that only the target has deleted, so if they must stay deleted, trim them again afterward";
 /** The steps that precede the backup of a topic. */
 const STOP_PRODUCERS =
   ". Stop its producers on the target, and keep them stopped until producers can switch. If any were running, copy again, because the steps may have changed";
@@ -233,6 +239,8 @@ export function formatConflictRemedy(
   const names = isStreamsTopic ? [] : applications.map(({ name }) => name);
   const steps = [
     START_AGAIN,
+    isCompacted && ownRecords.starts.size > 0 ? RESTORES_KEYS : "",
+    partitions.some(hasDeletedRecords) ? RESTORES_RECORDS : "",
     formatCatchUp(readers.filter((it) => !isApplication(it))),
     formatPreparation(others),
     STOP_PRODUCERS,
@@ -250,6 +258,11 @@ export function formatConflictRemedy(
     : chooseNewNames(steps.join(""), { topic, takenNames });
   if (isStreamsTopic) return RESTART_STREAMS + IF_NEVER_RUN + remedy;
   return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy;
+}
+
+/** Reports whether the target has deleted offsets that the source still has. */
+function hasDeletedRecords({ deleted }: PartitionCopy): boolean {
+  return deleted.fromOffset < deleted.endOffset;
 }
 
 /** Returns the steps that replace a topic. It gets no records while `applications` have state. */

@@ -398,6 +398,25 @@ Deno.test("the remedies of a copy", async (t) => {
     },
   );
 
+  await t.step("names the deletions that a new copy would undo", async () => {
+    const cases = {
+      "undo-keys": [/in order\. The target drops .* TOPIC-backup lacks/, true],
+      "undo-trim": [/in order\. A new copy restores .* trim them again/],
+      "undo-none": [/in order\. Stop its producers/],
+    };
+    for (const [name, [warning, isCompacted]] of Object.entries(cases)) {
+      const [partition] = source.add(name, batches(0, 5));
+      if (isCompacted) {
+        source.configs.set(name, { "cleanup.policy": "compact" });
+      }
+      await run(name, "release");
+      await client.produce([{ key: "k0", tombstone: true }], { log: name });
+      if (name === "undo-trim") await client.trim({ log: name, before: 2 });
+      partition.batches.push(...batches(5, 6));
+      assert.match(await run(name), warning);
+    }
+  });
+
   await t.step("finds the own records after a killed copy", async () => {
     const [partition] = source.add("cutoff", batches(0, 10));
     source.configs.set("cutoff", { "cleanup.policy": "compact" });

@@ -12,6 +12,7 @@
  * 3. A compacted partition is verified again from its start if a tombstone may have
  *    expired before it was copied.
  * 4. Retention resumes only after all groups are copied, because one of them may be late.
+ * 5. A Streams application that runs on the target gets no input while a changelog waits.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
@@ -49,7 +50,7 @@ import {
   listLogs,
   TopicCopy,
 } from "./topic_copy.ts";
-import { formatHeldTopic } from "./topic_messages.ts";
+import { formatHeldTopic, formatRunningOwner } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";
@@ -337,10 +338,7 @@ export class ClusterCopy {
       !this.#partitionsWithGroups.has(partition)
     );
     if (lacksGroups) await this.#copyGroups();
-    for (const topic of this.topics) {
-      const group = this.groups.heldTopics.get(topic.name);
-      if (group !== undefined) topic.stopAppends(formatHeldTopic(group));
-    }
+    this.#holdTopics();
     await this.forEachTopic((topic) => topic.protectLateReaders());
     const retention = this.#hasAllGroups ? "release" : "keep";
     await this.forEachTopic((topic) => topic.recordMove(retention));
@@ -424,6 +422,19 @@ export class ClusterCopy {
 
   #isSelected(name: string): boolean {
     return this.#selected.test(name) && !this.#excluded.test(name);
+  }
+
+  /** Stops the topics whose records a group would repeat, skip, or process without its state. */
+  #holdTopics(): void {
+    const owners = this.topics.flatMap(({ runningOwner }) =>
+      runningOwner ?? []
+    );
+    for (const topic of this.topics) {
+      const group = this.groups.heldTopics.get(topic.name);
+      if (group !== undefined) topic.stopAppends(formatHeldTopic(group));
+      const owner = owners.find((name) => this.#hasOffsets(name, topic.name));
+      if (owner !== undefined) topic.stopAppends(formatRunningOwner(owner));
+    }
   }
 
   /** Copies the groups after the previous call has, and then trims the target. */

@@ -109,6 +109,8 @@ export class TopicCopy {
   grownFromCount: number | undefined;
   /** The number of partitions of the source. */
   sourcePartitionCount = 0;
+  /** The application that runs without this changelog's records, as of the last `inspect`. */
+  runningOwner: string | undefined;
   /** The readers on the target, as of the last `inspect`. */
   readers: TopicReaders;
   /** The logs of the target, in the order of their partitions. */
@@ -322,8 +324,10 @@ export class TopicCopy {
 
   /** Stops the partitions of a changelog that a running application would not read (invariant 5). */
   async #checkOwner(readOwners: () => Promise<StateOwners>): Promise<void> {
-    if (this.#listGrowing().length === 0) return;
-    const owner = await findRunningOwner(this.target, this.name, readOwners);
+    const owner = this.#listGrowing().length === 0
+      ? undefined
+      : await findRunningOwner(this.target, this.name, readOwners);
+    this.runningOwner = owner;
     if (owner !== undefined) this.stopAppends(formatRunningOwner(owner));
   }
 

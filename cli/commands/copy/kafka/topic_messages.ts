@@ -170,7 +170,7 @@ export function formatDeletions(
   return `The copy has deleted ${offsetCount} ${noun}, as the source has. These groups had not read all of them: ${names}`;
 }
 
-/** Returns the problem of a changelog whose application has started on the target too early. */
+/** Returns the problem of a changelog or input whose application has started on the target too early. */
 export function formatRunningOwner(group: string): string {
   return `The Streams application ${
     formatNames([group], 1)

@@ -375,6 +375,29 @@ Deno.test("a copy of Streams applications", async (t) => {
   );
 
   await t.step(
+    "adds no input under an application that runs without its state",
+    async () => {
+      const [input] = source.add("bare-in", batches(0, 4));
+      source.add("bare-other", batches(0, 4));
+      source.groups.set("bare", new Map([["bare-in/0", 4]]));
+      await run("bare-in");
+      input.batches.push(...batches(4, 9));
+      source.add("bare-s-changelog", batches(0, 2));
+      const member = new GroupClient(kafka, "bare");
+      const claim = await member.join("bare-in");
+
+      assert.match(await run("bare-*"), /^blocked\nbare-in: .*bare runs on/);
+      assert.equal(await ends("bare-in"), "0-4");
+      assert.equal(await ends("bare-other"), "0-4");
+
+      await member.leave(claim);
+      assert.match(await run("bare-*"), /^can_switch/);
+      assert.equal(await ends("bare-in"), "0-9");
+      source.groups.delete("bare");
+    },
+  );
+
+  await t.step(
     "adds no input that a started application has processed on the source",
     async () => {
       const [input] = source.add("eager-in", batches(0, 4));

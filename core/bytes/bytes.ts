@@ -6,6 +6,7 @@
 import { assert, failAssertion } from "../assert.ts";
 
 const TWO_POW_32 = 0x1_0000_0000;
+const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** A shared empty byte array. Its buffer must not be transferred. */
 export const EMPTY_BYTES: Uint8Array<ArrayBuffer> = new Uint8Array(0);
@@ -99,6 +100,14 @@ export function writeText(
 export function readText({ bytes }: ByteWindow, at: number): string {
   const length = bytes[at] ?? 0;
   return new TextDecoder().decode(bytes.subarray(at + 1, at + 1 + length));
+}
+
+/**
+ * Decodes the UTF-8 of a record, and replaces invalid bytes. Unlike a default
+ * `TextDecoder`, it keeps a leading U+FEFF, which is part of the data.
+ */
+export function decodeUtf8(bytes: Uint8Array): string {
+  return utf8Decoder.decode(bytes);
 }
 
 /** Copies `parts` into one new array. */

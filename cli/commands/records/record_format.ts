@@ -2,6 +2,7 @@
  * Format strings for `consume --format`, such as '%o %t %k %v\n'. The field
  * letters match those of kcat where possible.
  */
+import { decodeUtf8 } from "../../../core/bytes/bytes.ts";
 import type { RecordHeader } from "../../../core/log/record/record.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatLocalTime } from "../../text/times.ts";
@@ -29,7 +30,6 @@ type FieldRenderer = (record: FormattableRecord) => Uint8Array;
 type Part = FieldRenderer | Uint8Array;
 
 const utf8 = new TextEncoder();
-const decoder = new TextDecoder();
 const textField =
   (format: (record: FormattableRecord) => string): FieldRenderer => (record) =>
     utf8.encode(format(record));
@@ -46,7 +46,7 @@ const FIELDS: Readonly<Record<string, FieldRenderer>> = {
     `${isTombstone ? -1 : value.length}`
   ),
   h: textField(({ headers }) =>
-    headers().map(({ name, value }) => `${name}=${decoder.decode(value)}`).join(
+    headers().map(({ name, value }) => `${name}=${decodeUtf8(value)}`).join(
       ",",
     )
   ),
@@ -95,7 +95,7 @@ export class RecordFormat implements RecordFormatter {
 
 /** Decodes UTF-8, and escapes all control characters except newline and tab. */
 export function toSafeText(bytes: Uint8Array): string {
-  return decoder.decode(bytes).replace(/[^\n\t]+/g, escapeInvisible);
+  return decodeUtf8(bytes).replace(/[^\n\t]+/g, escapeInvisible);
 }
 
 /** Parses a format string. Fails on an unknown field. */

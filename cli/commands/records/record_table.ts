@@ -2,6 +2,7 @@
  * Human-readable output of records: a table, and plain lines that are safe to
  * print on a terminal.
  */
+import { decodeUtf8 } from "../../../core/bytes/bytes.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import {
   type FormattableRecord,
@@ -13,7 +14,6 @@ import { formatLocalTime } from "../../text/times.ts";
 import { alignLeft, elideEnd } from "../../text/width.ts";
 
 const utf8 = new TextEncoder();
-const decoder = new TextDecoder();
 const OFFSET_WIDTH = 9;
 const KEY_WIDTH = 12;
 /**
@@ -50,10 +50,8 @@ export class RecordTable implements RecordFormatter {
       partition: `${partition ?? ""}`,
       offset: `${offset}`,
       time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
-      key: elideEnd(escapeInvisible(decoder.decode(key)), KEY_WIDTH),
-      value: isTombstone
-        ? TOMBSTONE_TEXT
-        : escapeInvisible(decoder.decode(value)),
+      key: elideEnd(escapeInvisible(decodeUtf8(key)), KEY_WIDTH),
+      value: isTombstone ? TOMBSTONE_TEXT : escapeInvisible(decodeUtf8(value)),
     });
     const headingRow = this.#hasPrintedHeadings ? "" : this.#formatRow({
       ...HEADINGS,

@@ -1,5 +1,6 @@
 /** The environment variables that describe a record to the command of `--exec`. */
 import { isUtf8 } from "node:buffer";
+import { decodeUtf8 } from "../../../core/bytes/bytes.ts";
 import { warnOnce } from "../../../net/os/options.ts";
 
 /**
@@ -8,8 +9,6 @@ import { warnOnce } from "../../../net/os/options.ts";
  * character.
  */
 const KEY_BYTES_MAX = 32 * 1024;
-
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The record that is passed to a command, or the first record of a batch. */
 export interface CommandRecord {
@@ -57,5 +56,5 @@ function formatKey({ offset, key }: CommandRecord): string {
   if (!isUtf8(key)) {
     warn("is not UTF-8", "has U+FFFD in place of invalid bytes");
   }
-  return decoder.decode(key);
+  return decodeUtf8(key);
 }

@@ -3,6 +3,7 @@
  * `RecordCursor` reads them without allocating an object per record.
  */
 import { assert } from "../../assert.ts";
+import { decodeUtf8 } from "../../bytes/bytes.ts";
 import {
   EMPTY_KEY_FLAG,
   FLAGS_TAG,
@@ -23,8 +24,6 @@ import {
   VALUE_TAG,
   ZERO_TIMESTAMP_FLAG,
 } from "./record.ts";
-
-const decoder = new TextDecoder();
 
 /** The reason why bytes are not valid records. */
 export type RecordFault =
@@ -316,7 +315,7 @@ export class RecordCursor {
       const bodyAt = this.#at;
       at = this.#skipField(tag, bodyAt, end);
       const content = this.bytes.subarray(skipVarint(this.bytes, bodyAt), at);
-      if (tag === HEADER_NAME_TAG) name = decoder.decode(content);
+      if (tag === HEADER_NAME_TAG) name = decodeUtf8(content);
       if (tag === HEADER_VALUE_TAG) value = content;
       if (tag === HEADER_NULL_TAG) isNull = this.#readVarint(bodyAt, end) !== 0;
     }

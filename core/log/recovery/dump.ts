@@ -2,6 +2,7 @@
  * Converts the content of a log directory to JSON-compatible objects, one per
  * segment, entry and record.
  */
+import { decodeUtf8 } from "../../bytes/bytes.ts";
 import type { Disk } from "../../env.ts";
 import { decodeEntryRecords } from "../compressed_batch.ts";
 import { TOMBSTONE_FLAG } from "../record/record.ts";
@@ -10,8 +11,6 @@ import { type LogFinding, walkLog } from "./verify.ts";
 
 /** One line of `proglog repair dump`. */
 export type DumpLine = Readonly<Record<string, unknown>>;
-
-const decoder = new TextDecoder();
 
 /**
  * Yields the content of a log in order. Keys and values are decoded as UTF-8,
@@ -46,13 +45,13 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
     yield {
       kind: "record",
       offset: offset++,
-      value: decoder.decode(value),
-      ...(key.length > 0 ? { key: decoder.decode(key) } : {}),
+      value: decodeUtf8(value),
+      ...(key.length > 0 ? { key: decodeUtf8(key) } : {}),
       ...(headers.length > 0
         ? {
           headers: headers.map((header) => ({
             name: header.name,
-            value: header.isNull ? null : decoder.decode(header.value),
+            value: header.isNull ? null : decodeUtf8(header.value),
           })),
         }
         : {}),

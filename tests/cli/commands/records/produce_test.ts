@@ -90,6 +90,17 @@ Deno.test("produce counts blank JSON lines in its line numbers", () =>
     assert.match(err, /lines 1 to 4 are in the log\. Resume at line 5/);
   }));
 
+Deno.test("consume keeps a U+FEFF at the start of a header", () =>
+  withAddress(async (flags) => {
+    const headers = [{ name: "\ufeffname", value: "\ufeffvalue" }];
+    const input = JSON.stringify({ value: "v", headers });
+    await proglog(["produce", "--json-input", ...flags], { input });
+    const json = await proglog(["consume", "--json", ...flags]);
+    assert.deepEqual(JSON.parse(json.out).headers, headers);
+    const text = await proglog(["consume", "--format", "[%h]", ...flags]);
+    assert.equal(text.out, "[\ufeffname=\ufeffvalue]");
+  }));
+
 Deno.test("produce appends the lines before invalid JSON and reports them", () =>
   withAddress(async (flags) => {
     const { code, out, err } = await proglog(

@@ -19,6 +19,7 @@ import { printWithheldNotice } from "../../shared/withheld.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import { copyTopic } from "./copy_topic.ts";
+import { readTargetFlags } from "./kafka/target_flags.ts";
 import { topicOption, withTopicWarning } from "../../shared/topic_option.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
@@ -199,6 +200,7 @@ async function copyKafkaCluster(
     ...command.opts(),
     selection: path.join("/") || "*",
     outageMsMax: readReconnectTimeoutMs(command),
+    targetFlags: readTargetFlags(command, { to, addrs: target.addrs }),
   });
 }
 

@@ -15,6 +15,7 @@ import type { CopiedGroup } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
+import { addTargetFlags } from "./target_flags.ts";
 import { RESTORE_REPLICAS, START_AGAIN } from "./topic_messages.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
@@ -40,6 +41,9 @@ export interface Conclusion {
   readonly text: string;
   readonly pendingTopics: string[];
 }
+
+/** The fields of an event of the JSON output. */
+type Facts = Partial<Findings> & Readonly<Record<string, unknown>>;
 
 /** Decides whether the producers can switch. */
 export function judge(
@@ -285,11 +289,17 @@ export class Reporter {
     return event === "blocked" ? EXIT.failed : EXIT.needsAttention;
   }
 
-  #print(facts: object, lines: readonly string[]): void {
+  #print(facts: Facts, lines: readonly string[]): void {
     if (this.output !== undefined) return this.output(facts, lines);
     this.#status.clear();
-    if (this.copy.options.json) printJson(toPlainJson(facts));
-    else lines.forEach(printEscaped);
+    const { json, targetFlags: flags } = this.copy.options;
+    const complete = (text: string): string =>
+      flags === undefined ? text : addTargetFlags(text, flags);
+    if (!json) return lines.map(complete).forEach(printEscaped);
+    const problems = facts.problems?.map((problem) => (
+      { ...problem, message: complete(problem.message) }
+    ));
+    printJson(toPlainJson({ ...facts, problems }));
   }
 }
 

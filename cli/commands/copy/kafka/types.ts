@@ -2,6 +2,7 @@
 import type { OffsetRange } from "../../../../core/pack/run.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";
 import type { KafkaClient } from "../../../../net/kafka_client/types.ts";
+import type { TargetFlags } from "./target_flags.ts";
 
 /** The two clusters of a copy. */
 export interface Clusters {
@@ -20,6 +21,8 @@ export interface CopyOptions {
   /** The optional parts: "acls", "quotas", "settings" and "deletions". */
   readonly include?: readonly string[];
   readonly outageMsMax: number;
+  /** The flags that the commands of a remedy need. By default, they need none. */
+  readonly targetFlags?: TargetFlags;
   /** Replaces `QUIET_MS`. */
   readonly quietMs?: number;
 }

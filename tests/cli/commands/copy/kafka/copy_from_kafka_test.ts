@@ -137,7 +137,8 @@ Deno.test("copy from Kafka", async (t) => {
       Deno.writeTextFileSync(`${directory}/token`, user.out);
       const line = `copy --from ${url}/orders --token-file ${directory}/token`;
       for (const action of ["create", "admin", "produce", "consume"]) {
-        const remedy = `access grant mover ${action}:orders`;
+        const remedy =
+          `access grant --addr ${env.PROGLOG_ADDR} mover ${action}:orders`;
         for (const flag of [" --dry-run", ""]) {
           const { code, out, err } = await run(line + flag);
           assert.ok(out.includes(remedy), out + err);
@@ -148,6 +149,39 @@ Deno.test("copy from Kafka", async (t) => {
       const { code, out } = await run(line);
       assert.equal(code, 0, out);
     });
+  });
+
+  await t.step("names the target in the commands of a remedy", async () => {
+    await using other = await TestCluster.start();
+    await source.create("twin", "theirs");
+    await target.create("twin", "healthy");
+    const file = `${target.directory}/my contexts.yaml`;
+    Deno.writeTextFileSync(
+      file,
+      `contexts:\n  other:\n    addr: ${other.address}\n    insecure: true\n`,
+    );
+    for (
+      const [args, env] of [
+        [["--to", other.address]],
+        [["--addr", other.address]],
+        [["--to", "other", "--config-file", file]],
+        [[], { PROGLOG_ADDR: other.address }],
+      ]
+    ) {
+      await other.create("twin", "ours");
+      const line = ["copy", "--from", `${url}/twin`, ...args];
+      const { out } = await target.run(line, env);
+      const [, deletion] = /Run `proglog (topics delete .*?)`/.exec(out);
+      const words = deletion.match(/'.*?'|\S+/g)
+        .map((word) => word.replaceAll("'", ""));
+      assert.equal((await target.run(words)).code, 0, deletion);
+      assert.deepEqual(await target.values("twin"), ["healthy"], deletion);
+      await assert.rejects(other.client.topics.describe("twin"));
+      for (const [command] of out.matchAll(/`proglog (?!backup).*?`/g)) {
+        assert.ok(command.includes(`--addr ${other.address}`), command);
+      }
+    }
+    await source.client.topics.delete("twin");
   });
 
   await t.step("ends although a producer keeps writing", async () => {

@@ -22,8 +22,10 @@ const RESEND_HINT =
   "Before resending, check with `proglog consume --offset -10` whether the records were appended";
 const TRIM_RANGE_HINT =
   "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
+/** The command that drops the JSON records without a key. */
+const KEY_FILTER = "jq -c 'select(.key or .key_base64)'";
 const KEYLESS_COPY_HINT =
-  "Copy to a topic that is not compacted, or leave out the records without a key: `proglog consume --topic SOURCE --json | jq -c 'select(.key or .key_base64)' | proglog produce --topic TARGET --json-input`. Leave out any that were already copied, too";
+  `Copy to a topic that is not compacted, or leave out the records without a key: \`proglog consume --topic SOURCE --json | ${KEY_FILTER} | proglog produce --topic TARGET --json-input\`. Leave out any that were already copied, too`;
 
 const CHANGED_JOBS_HINT =
   "Some jobs may have been changed: check with `proglog queues jobs`, and repeat the command for the rest";
@@ -243,7 +245,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Start their agents as usual: they form a majority, and other nodes can join them",
   memory_budget:
     "An operator can see the tables and pools with `proglog cluster usage`",
-  missing_key: "Give every record a key, with --key or --key-separator",
+  missing_key:
+    `Give every record a key, with --key or --key-separator. In JSON input, add the field "key", or leave out the records without one by piping it through \`${KEY_FILTER}\``,
   not_compacted:
     "Enable compaction with `proglog topics set NAME --compact`, or scan the log with `proglog consume --key KEY`",
   no_archive:

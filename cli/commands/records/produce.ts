@@ -50,7 +50,11 @@ import { checkDelayApplies } from "./produce_delay.ts";
 import { jobIdOptions, produceJobs } from "./produce_ids.ts";
 import { produceOnce, type RecordSource } from "./produce_once.ts";
 import { idempotencyOptions } from "../../options/idempotency_options.ts";
-import { recordOptions, toCommonFields } from "./produce_options.ts";
+import {
+  createReplacementWarner,
+  recordOptions,
+  toCommonFields,
+} from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";
 import { checkValueIsNoTarget, warnOfUnusedInput } from "./unused_input.ts";
@@ -383,10 +387,12 @@ function createJsonParser(
   if (!options.jsonInput && !options.jsonBase64) return undefined;
   // --partition overrides the field explicitly.
   let shouldWarn = options.partition === undefined;
+  const warnOfReplacedFields = createReplacementWarner(options);
   return new JsonRecordParser({
     isBase64: options.jsonBase64,
     warn: printNotice,
     onRecord(record, partition): void {
+      warnOfReplacedFields(record);
       if (producer instanceof ImportProducer) {
         return producer.place(record, partition);
       }

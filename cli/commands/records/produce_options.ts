@@ -234,3 +234,20 @@ function splitKeyAndValue(separator: Uint8Array, line: Uint8Array): NewRecord {
   }
   return { value: line };
 }
+
+/** Returns a function that warns, once for each field, if an option replaces that of a record. */
+export function createReplacementWarner(
+  options: OptionsOf<typeof recordOptions>,
+): (record: NewRecord) => void {
+  const pending = new Set(Object.keys(toCommonFields(options) ?? {}));
+  return ({ key, headers }) => {
+    if (key?.length && pending.delete("key")) {
+      printNotice('--key replaces the field "key" of each record');
+    }
+    if (headers?.length && pending.delete("headers")) {
+      printNotice(
+        '--header, --delay and --due replace the field "headers" of each record',
+      );
+    }
+  };
+}

@@ -30,6 +30,13 @@ Deno.test("findHint() blames the part that has failed", () => {
     ],
     ["agent", new ProglogError("not_found", "a", acl), /model.conf/],
     ["produce", unknown, /records were appended/],
+    [
+      "produce",
+      new ProglogError("invalid_argument", "a", {
+        details: { kind: "missing_key" },
+      }),
+      /In JSON input.*jq -c/,
+    ],
     ["cluster transfer-leader", unknown, /whether the command took effect/],
   ];
   for (const [command, error, expected] of rows) {

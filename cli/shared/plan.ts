@@ -143,7 +143,12 @@ export async function confirmChange(
 ): Promise<void> {
   const options = readClientOptions(command);
   if (options.json) return;
-  await confirm(command, () => withClient(options, fetchLines), prompter);
+  await confirm(command, async () => {
+    const lines = await withClient(options, fetchLines);
+    // A pasted command may lack the flags of the cluster that it was meant for.
+    const cluster = `in the cluster at ${options.addrs.join(", ")}:`;
+    return lines.length === 0 ? [] : [cluster, ...lines];
+  }, prompter);
 }
 
 /** Prompts like `confirmChange`, for a command that has no client. */

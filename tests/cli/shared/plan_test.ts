@@ -61,7 +61,7 @@ async function runPrompt(
 Deno.test("confirmPlan() shows the plan, and cancels unless the user confirms", async () => {
   assert.equal(
     await runPrompt({}),
-    "would delete log payments\nwould delete 3,000,000 records, about 1.2 GB\nDelete log payments? [y/N] ",
+    "in the cluster at 127.0.0.1:8400:\nwould delete log payments\nwould delete 3,000,000 records, about 1.2 GB\nDelete log payments? [y/N] ",
   );
   for (const reply of ["", "n", "nyes", "end of input"]) {
     assert.equal(await runPrompt({ reply }), "Nothing was changed", reply);

@@ -30,7 +30,9 @@ const BLOCKED = "Producers cannot switch until the problems are solved";
 const WRITERS_WAIT =
   "An application that also writes records must wait until producers can switch";
 const READERS_WAIT =
-  "A group that moves gets new records only while a copy runs. Use `--follow`, so that the source does not delete or compact them first";
+  "A group that moves gets new records only while a copy runs";
+const USE_FOLLOW =
+  ". Use `--follow`, so that the source does not delete or compact them first";
 const MAY_BE_COMPACTED =
   ". In compacted topics, it may have removed superseded records since they were verified";
 const CORRECT = "The copy is correct so far";
@@ -279,7 +281,7 @@ export class Reporter {
       (this.copy.isComplete ? "" : ", as far as they are copied"),
       ...formatFindings(findings, event),
       ...event === "caught_up" && findings.groups.length > 0
-        ? [READERS_WAIT]
+        ? [this.copy.options.follow ? READERS_WAIT : READERS_WAIT + USE_FOLLOW]
         : [],
       canSwitch
         ? text

@@ -645,6 +645,9 @@ Deno.test("the positions of groups in a copy", async (t) => {
     );
     assert.equal(lines[1], "Groups that can move now: partial");
     assert.match(lines[2], /also writes records must wait/);
+    assert.match(lines[3], /only while a copy runs$/);
+    copy.options.follow = false;
+    new Reporter(copy, (_, text) => lines = text).printVerdict();
     assert.match(lines[3], /only while a copy runs.*--follow/);
     source.groups.delete("partial");
   });

@@ -16,7 +16,7 @@ import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
 import { addTargetFlags } from "./target_flags.ts";
-import { RESTORE_REPLICAS, START_AGAIN } from "./topic_messages.ts";
+import { IN_ORDER, RESTORE_REPLICAS } from "./topic_messages.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
@@ -396,10 +396,11 @@ function describeGroup(
 
 /** Puts each step of a remedy on its own line. */
 function splitSteps(line: string): string[] {
-  const [start, steps] = line.split(`${START_AGAIN}. `);
-  if (steps === undefined) return [line];
-  const sentences = steps.split(/\. (?=[A-Z][a-z]* )/);
-  return [`${start}${START_AGAIN}:`, ...sentences.map((it) => `  - ${it}`)];
+  const position = line.indexOf(`${IN_ORDER}. `);
+  if (position < 0) return [line];
+  const end = position + IN_ORDER.length;
+  const sentences = line.slice(end + 2).split(/\. (?=[A-Z][a-z]* )/);
+  return [`${line.slice(0, end)}:`, ...sentences.map((it) => `  - ${it}`)];
 }
 
 function formatProblem(equals: readonly Problem[]): string {
@@ -419,11 +420,7 @@ export function insertTopic(message: string, name: string): string {
   // These commands name their topic before any option.
   const command =
     /(`proglog topics (?:create|delete|grow|release|set)) (-[^ `]*)([^`]*)`/g;
-  return text.replace(
-    command,
-    (whole, start, argument, options) =>
-      argument === "--dry-run" ? whole : `${start}${options} -- ${argument}\``,
-  );
+  return text.replace(command, "$1$3 -- $2`");
 }
 
 function formatKnownSize(bytes: number | null): string {

@@ -41,8 +41,10 @@ export const RESTORE_REPLICAS =
 
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`. If its retention is paused, then run `proglog topics release TOPIC` when its readers have caught up";
+/** The end of a sentence after which each sentence is a step. */
+export const IN_ORDER = "take these steps in order";
 /** The sentence that precedes the steps of a new copy. */
-export const START_AGAIN = ". To start again, take these steps in order";
+const START_AGAIN = `. To start again, ${IN_ORDER}`;
 /** The text in place of those steps while a backup would be incomplete. */
 const AWAIT_TRANSACTION =
   ". To start again, stop its producers on the target, and wait until their open transaction has ended or timed out. The next copy then lists the steps";
@@ -63,15 +65,15 @@ const DELETE_TOPIC =
   ". Run `proglog topics delete TOPIC` on the target, and copy again without `--include deletions`";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
-/** The step that removes a Streams application from the target. */
+/** The steps that remove a Streams application from the target, and spare the other users of its output. */
 const DELETE_STATE =
-  "stop it on both clusters, wait until its group has no members, which takes a session timeout, and delete its state directory, its group on the target (`proglog groups delete`) and every topic that it has written there";
-/** The precautions for the other users of that application's output. */
-const PROTECT_OUTPUTS =
-  ". Before you delete a topic, stop any other producers of it on the target, save their records with `proglog copy --topic` in a topic that you have created with `--retention-age none --retention-bytes none`, and stop the readers that `proglog topics delete --dry-run` lists for it. Readers that have never run on the target get their offsets from the copy. Of the others, a Streams application with state needs all of these steps too, and any other group needs `proglog groups reset NAME --topic OUTPUT --to earliest` after the copy";
+  ". Stop the application on both clusters, and wait until its group has no members, which takes a session timeout. For each topic OUTPUT that it has written on the target, stop any other producers, save their records with `proglog copy --topic OUTPUT --to SAVED` in a topic that you have created with `--retention-age none --retention-bytes none`, and stop the readers that `proglog topics delete OUTPUT --dry-run` lists. If one of those that have run on the target is a Streams application with state, it needs all of these steps too. Delete the application's state directory, its group on the target with `proglog groups delete APPLICATION_ID`, and every topic that it has written there";
+/** The step for the readers of that output, which follows the new copy. */
+const RESET_READERS =
+  ". Run `proglog groups reset NAME --topic OUTPUT --to earliest` for each other group that has read the output on the target; the rest get their offsets from the copy";
 /** The steps that give a Streams application the state, output and offsets of the source. */
 const RESET_STREAMS =
-  `${DELETE_STATE}. Then copy those topics and its inputs again, so that its state, output and offsets all come from the source${PROTECT_OUTPUTS}`;
+  `${IN_ORDER}${DELETE_STATE}. Copy those topics and its inputs again, so that its state, output and offsets all come from the source${RESET_READERS}`;
 /** The remedy for a Streams application whose state cannot be built again. */
 export const KEEP_STREAMS =
   "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
@@ -269,7 +271,7 @@ function hasDeletedRecords({ deleted }: PartitionCopy): boolean {
 function formatDeletion(applications: readonly string[]): string {
   if (applications.length === 0) return DELETE_TOPIC;
   const names = formatNames(applications, applications.length);
-  return `. The state of the Streams application ${names} depends on these records, so ${DELETE_STATE}${PROTECT_OUTPUTS}${DELETE_TOPIC}, together with the application's other topics, so that its state, output and offsets all come from the source`;
+  return `. The state of the Streams application ${names} depends on these records${DELETE_STATE}${DELETE_TOPIC}, together with the application's other topics, so that its state, output and offsets all come from the source${RESET_READERS}`;
 }
 
 /**

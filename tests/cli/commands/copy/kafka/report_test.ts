@@ -66,10 +66,10 @@ Deno.test("judge() does not blame the producers of a topic in which it has seen 
 
 Deno.test("insertTopic() puts a name with a leading dash after the options", () => {
   const message =
-    "`proglog topics create TOPIC-own --partitions 2`, `proglog topics delete TOPIC`, `proglog topics delete --dry-run`";
+    "`proglog topics create TOPIC-own --partitions 2`, `proglog topics delete TOPIC`, `proglog topics delete OUTPUT --dry-run`";
   assert.equal(
     insertTopic(message, "-a"),
-    "`proglog topics create --partitions 2 -- -a-own`, `proglog topics delete -- -a`, `proglog topics delete --dry-run`",
+    "`proglog topics create --partitions 2 -- -a-own`, `proglog topics delete -- -a`, `proglog topics delete OUTPUT --dry-run`",
   );
   assert.equal(insertTopic(message, "a"), message.replaceAll("TOPIC", "a"));
 });

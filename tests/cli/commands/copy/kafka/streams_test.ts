@@ -24,7 +24,10 @@ Deno.test("a copy of Streams applications", async (t) => {
     async () => {
       source.add("app-counts-changelog", batches(0, 2));
       await cluster.create("app-counts-changelog", "own");
-      assert.match(await run("app-*"), /^blocked\n.*`proglog groups delete`/);
+      assert.match(
+        await run("app-*"),
+        /^blocked\n.*in order\. Stop .*`proglog groups delete APPLICATION_ID`/,
+      );
     },
   );
 

@@ -48,6 +48,7 @@ export interface CompactionState {
   readonly manifest: Manifest;
   readonly logs: Pick<Logs, "scanNonEmptyLogs" | "get" | "startOffset">;
   readonly cursors: Pick<Cursors, "values">;
+  readonly topics: Pick<Topics, "findByLog">;
   /** The last erasure request, if all records that precede it are in packs. */
   readonly erasure: Pick<Erasure, "index" | "timeMs"> | undefined;
   /** The wall time, which shows the records that are stamped in the future. */
@@ -61,7 +62,6 @@ export interface CompactionInput extends CompactionState {
   readonly damaged: ReadonlySet<string>;
   readonly limits: PackLimits;
   readonly clock: CompactionTimes;
-  readonly topics: Pick<Topics, "findByLog">;
 }
 
 /** The result of `planCompaction`. */
@@ -194,14 +194,15 @@ export async function countLaggedLogs(state: CompactionState): Promise<number> {
  * packed records for a cursor has an infinite lag.
  */
 async function* listCompactedLogs(
-  { manifest, logs, cursors, nowMs, pause }: CompactionState,
+  input: CompactionState,
 ): AsyncGenerator<CompactedLog> {
+  const { manifest, logs, nowMs, pause } = input;
   const ids = logs.scanNonEmptyLogs(({ settings }) => isCompacted(settings));
   const step = pausePeriodically(pause);
-  let lowestOffsets: Map<LogId, number> | undefined;
+  let getNeededOffset: ((id: LogId) => number) | undefined;
   const isUnread = async (id: LogId, endOffset: number): Promise<boolean> => {
-    lowestOffsets ??= await findLowestOffsets(cursors, pause);
-    return (lowestOffsets.get(id) ?? Infinity) < endOffset;
+    getNeededOffset ??= await findNeededOffsets(input);
+    return getNeededOffset(id) < endOffset;
   };
   for (const id of ids) {
     await (id === undefined ? pause() : step());
@@ -237,18 +238,35 @@ async function* listCompactedLogs(
   }
 }
 
-/** Returns the lowest offset of a cursor in each log that has one. */
-async function findLowestOffsets(
-  cursors: CompactionState["cursors"],
-  pause: Pause,
-): Promise<Map<LogId, number>> {
+/**
+ * Returns the function that gives the lowest offset which a cursor needs in a log. One that
+ * exists only in other partitions of the topic needs all of the log.
+ */
+async function findNeededOffsets(
+  { cursors, topics, pause }: CompactionState,
+): Promise<(id: LogId) => number> {
   const step = pausePeriodically(pause);
-  const offsets = new Map<LogId, number>();
-  for (const { logId, offset } of cursors.values()) {
-    offsets.set(logId, Math.min(offset, offsets.get(logId) ?? Infinity));
+  const getTopicId = (id: LogId): LogId =>
+    topics.findByLog(id)?.topic.logIds[0] ?? id;
+  const byLog = new Map<LogId, { offset: number; count: number }>();
+  const namesByTopic = new Map<LogId, Set<string>>();
+  for (const { logId, name, offset } of cursors.values()) {
+    const seen = byLog.get(logId) ?? { offset, count: 0 };
+    byLog.set(logId, {
+      offset: Math.min(offset, seen.offset),
+      count: seen.count + 1,
+    });
+    const topicId = getTopicId(logId);
+    namesByTopic.set(
+      topicId,
+      (namesByTopic.get(topicId) ?? new Set<string>()).add(name),
+    );
     await step();
   }
-  return offsets;
+  return (id) => {
+    const { offset = Infinity, count = 0 } = byLog.get(id) ?? {};
+    return count < (namesByTopic.get(getTopicId(id))?.size ?? 0) ? 0 : offset;
+  };
 }
 
 /** Returns the logs that have live records in a pack that cannot be read. */

@@ -176,10 +176,9 @@ export class Packer {
     wantedIndex: number,
     pause: Pause,
   ): Promise<PackJob[]> {
-    const { storage, log, sections } = this.#parts;
+    const { storage, log } = this.#parts;
     const compaction = await planCompaction({
       ...this.getCompactionState(pause),
-      topics: sections.topics,
       damaged: storage.damaged,
       limits: storage.limits,
       clock: this.#parts.expiryClock,
@@ -295,7 +294,7 @@ export class Packer {
   /** Returns the state from which compaction is planned on this node. */
   getCompactionState(pause: Pause): CompactionState {
     const { manifests: { current: manifest }, sections, log } = this.#parts;
-    const { logs, cursors, storage: { erasure } } = sections;
+    const { logs, cursors, topics, storage: { erasure } } = sections;
     const isPacked = erasure.index > 0 &&
       (manifest.index >= erasure.index || log.firstIndex > erasure.index);
     const nowMs = Math.floor(this.#parts.options.clock.wallMs());
@@ -303,6 +302,7 @@ export class Packer {
       manifest,
       logs,
       cursors,
+      topics,
       erasure: isPacked ? erasure : undefined,
       nowMs,
       pause,

@@ -35,6 +35,11 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
     find: "isHeld ? Infinity : settings.lagMs",
     replace: "settings.lagMs",
   }),
+  mutant("compact_a_partition_without_an_offset", RETENTION_TEST, {
+    file: "core/replica/packs/compaction_planner.ts",
+    find: "?.size ?? 0) ? 0 : offset",
+    replace: "?.size ?? 0) ? offset : offset",
+  }),
   mutant("trim_what_a_moved_group_has_not_read", COPY_TEST, {
     file: "cli/commands/copy/kafka/topic_readers.ts",
     find: "end = offset;",

@@ -97,13 +97,13 @@ export async function listLateReaders(
   );
   const groups = await listUncommittedGroups(target, partition);
   const hasOldRecords = groups.length > 0 &&
-    (await planExpiry(target, log, lagMsMax)).records > 0;
+    (await planExpiry(target, log, cursorLagMsMax)).records > 0;
   const uncommitted = groups.filter(({ topics, memberCount }) => {
     if (readers === "copied" && memberCount > 0) return false;
     const lag = topics.find(({ topic }) => topic === partition.topic)
       ?.uncommittedLag;
     return lag !== undefined && lag.records > 0 &&
-      (hasOldRecords || lag.ageMs >= lagMsMax);
+      (hasOldRecords || lag.ageMs >= cursorLagMsMax);
   });
   return [
     ...committed.map(({ cursor }) => parseCursorName(cursor) ?? cursor),

@@ -229,6 +229,25 @@ Deno.test("a compacted copy keeps the records that a waiting group has not read"
   assert.ok(problems.some((it) => it.message.startsWith("Compaction may")));
 });
 
+Deno.test("a compacted copy keeps all of a partition in which a group has no offset", async () => {
+  await using cluster = await TestCluster.start();
+  const { client, source, run, pauseOf } = createFixture(cluster);
+  const timeMs = Date.now();
+  const records = [0, 1, 2].map((n) => ({ ...record(n, "k"), timeMs }));
+  source.add("half", [storedBatch(records)], [storedBatch(records)]);
+  source.configs.set("half", { "cleanup.policy": "compact" });
+  source.groups.set("half", new Map([["half/0", 3]]));
+  await run("half", "release");
+  assert.equal(await pauseOf("half"), undefined);
+  assert.equal(await pauseOf("half/1"), "confirmed");
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
+  const count = async (name) => (await readValues(client, name)).values.size;
+  assert.deepEqual([await count("half"), await count("half/1")], [1, 3]);
+  await client.groups.reset("half", { topics: ["half"], offset: 3 });
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
+  assert.equal(await count("half/1"), 1);
+});
+
 Deno.test("a long run does not claim the records that the target has since compacted", async () => {
   await using cluster = await TestCluster.start();
   const { source, start, advance } = createFixture(cluster);

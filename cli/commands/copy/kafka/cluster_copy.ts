@@ -81,7 +81,7 @@ const RESUME_RETENTION =
   ". `proglog topics release TOPIC` resumes its retention";
 const DELETE_COPY = ", and `proglog topics delete TOPIC` deletes it";
 const COPY_NO_MORE =
-  ". No topic is left to copy, so this run can give no verdict";
+  ". No topic is left to copy, so this run can give no verdict. A topic that has moved needs none, so leave it out of later runs";
 
 /** The copy of the topics of a cluster whose names match a pattern. */
 export class ClusterCopy {

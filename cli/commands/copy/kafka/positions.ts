@@ -183,6 +183,18 @@ export function formatCatchUp(readers: readonly Position[]): string {
   return `. Only the target has records that are unread by ${names}, so run them there until they have caught up, even if they cannot move yet, and copy again for their new positions`;
 }
 
+/** Returns the step for the moved readers whose unread records the source may delete at any time. */
+export function formatExposure(readers: readonly Position[]): string {
+  const exposed = new Set(
+    readers.filter(({ isIdle, skipsRecords, offset, limit }) =>
+      !isIdle && !skipsRecords && limit !== "earliest" && offset < limit
+    ).map(({ name }) => name),
+  );
+  if (exposed.size === 0) return "";
+  const names = formatNames([...exposed], exposed.size);
+  return `. A new copy lacks the records that the source deletes or compacts before it is complete, and some of those are unread by ${names}, so unless the source is sure to keep them, first run these readers on the target until they have caught up, and copy again for their new positions`;
+}
+
 /** Returns the steps that the readers of a topic need before it is deleted. */
 export function formatPreparation(readers: readonly Position[]): string {
   if (readers.length === 0) return "";
@@ -206,7 +218,7 @@ export function formatRestoration(
     }`
     : `run ${groups.map(formatReset).join(" and ")}`;
   const others = hasOnePartition ? "" : OTHER_PARTITIONS;
-  return `${cursors}. No group may be beyond the offsets that are known to be equal, so ${resets}${others}`;
+  return `${cursors}. No group may be beyond the offsets that are known to be equal, even if it then repeats records, so ${resets}${others}`;
 }
 
 /** Returns the step for the readers that no new copy can tell of a deleted key. */

@@ -12,6 +12,7 @@ import {
 import type { PartitionCopy } from "./partition_copy.ts";
 import {
   formatCatchUp,
+  formatExposure,
   formatMissedDeletions,
   formatMissingPositions,
   formatPreparation,
@@ -22,9 +23,10 @@ import {
 } from "./positions.ts";
 import { IS_STREAMS, type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
 import {
+  applyHarmlessChanges,
+  formatSetCommand,
   getTombstoneMs,
   hasSizeLimit,
-  splitChanges,
   type TopicSettings,
 } from "./topic_settings.ts";
 
@@ -141,6 +143,7 @@ export interface NoticedTopic {
   readonly phase: "mirroring" | "switched" | "moved";
   readonly partitions: readonly PartitionCopy[];
   readonly targetConfigs: Readonly<Record<string, string>>;
+  readonly settings: TopicSettings;
   readonly settingChanges: readonly string[];
   readonly adoptionChanges: readonly string[];
   readonly unprotectedReaders: readonly string[];
@@ -244,6 +247,7 @@ export function formatConflictRemedy(
     isCompacted && ownRecords.starts.size > 0 ? RESTORES_KEYS : "",
     partitions.some(hasDeletedRecords) ? RESTORES_RECORDS : "",
     formatCatchUp(readers.filter((it) => !isApplication(it))),
+    formatExposure(others),
     formatPreparation(others),
     STOP_PRODUCERS,
     formatBackup(ownRecords, conflicting.targetConfigs),
@@ -279,18 +283,19 @@ function formatDeletion(applications: readonly string[]): string {
  * removes records, so it must follow the readers.
  */
 function formatOwnChanges(
-  { phase, grownToCount, settings, targetConfigs }: ConflictingTopic,
+  { phase, partitions, grownToCount, settings, targetConfigs }:
+    ConflictingTopic,
 ): Record<"first" | "last", string> {
-  const { harmless, removing } = splitChanges(
-    settings.configs,
-    phase === "mirroring" ? settings.configs : targetConfigs,
-  );
-  const formatStep = (start: string, changes: readonly string[]): string =>
-    changes.length === 0
-      ? ""
-      : `. ${start} use \`proglog topics set TOPIC\` to change ${
-        changes.join(", ")
-      }`;
+  // A topic that is not a copy has no partitions here, and only the settings that it was given.
+  const own = partitions.length === 0 ? targetConfigs : {};
+  const wanted = phase === "mirroring"
+    ? { ...settings.configs, ...own }
+    : targetConfigs;
+  const between = applyHarmlessChanges(settings.configs, wanted);
+  const harmless = formatSetCommand(settings.configs, between);
+  const removing = formatSetCommand(between, wanted);
+  const formatStep = (start: string, command: string | undefined): string =>
+    command === undefined ? "" : `. ${start} run ${command}`;
   const grow = grownToCount === undefined
     ? ""
     : `. Run \`proglog topics grow TOPIC --partitions ${grownToCount}\``;
@@ -363,7 +368,9 @@ export function listKeptSettings(topic: NoticedTopic): string[] {
   return [
     ...topic.deletesSooner ? [DELETES_SOONER] : [],
     topic.phase === "moved"
-      ? `The copy no longer changes its settings. For those of the source, use \`proglog topics set TOPIC\` to change ${changes}`
+      ? `The copy no longer changes its settings. For those of the source, run ${
+        formatSetCommand(topic.targetConfigs, topic.settings.configs)
+      }, which changes ${changes}`
       : `The target keeps its settings; \`--include settings\` changes ${changes}`,
   ];
 }

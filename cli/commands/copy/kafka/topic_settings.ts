@@ -45,9 +45,28 @@ export function listChanges(
   to: Readonly<Record<string, string>>,
 ): string[] {
   const format = (value: string | undefined): string => value ?? "the default";
-  return Object.keys({ ...from, ...to }).sort()
-    .filter((key) => from[key] !== to[key])
+  return listChangedKeys(from, to)
     .map((key) => `${key} from ${format(from[key])} to ${format(to[key])}`);
+}
+
+/** Returns the command that changes the settings of TOPIC, or undefined if they are equal. */
+export function formatSetCommand(
+  from: Readonly<Record<string, string>>,
+  to: Readonly<Record<string, string>>,
+): string | undefined {
+  const flags = listChangedKeys(from, to).map((key) =>
+    to[key] === undefined ? `--unset ${key}` : `--config ${key}=${to[key]}`
+  );
+  if (flags.length === 0) return undefined;
+  return `\`proglog topics set TOPIC ${flags.join(" ")}\``;
+}
+
+function listChangedKeys(
+  from: Readonly<Record<string, string>>,
+  to: Readonly<Record<string, string>>,
+): string[] {
+  return Object.keys({ ...from, ...to }).sort()
+    .filter((key) => from[key] !== to[key]);
 }
 
 /** Returns the time for which a topic keeps its tombstones, or Infinity unless it is compacted. */
@@ -149,20 +168,17 @@ export function keepsLess(
   return retainsLess(configs, other) || compactsSooner(configs, other);
 }
 
-/** Like `listChanges`, but separates the changes that remove records earlier. */
-export function splitChanges(
+/** Returns the settings after those changes from one set to another that remove no record earlier. */
+export function applyHarmlessChanges(
   from: Readonly<Record<string, string>>,
   to: Readonly<Record<string, string>>,
-): Record<"harmless" | "removing", string[]> {
+): Record<string, string> {
   const between = { ...from };
   for (const key of Object.keys({ ...from, ...to })) {
     const changed = { ...from, [key]: to[key]! };
     if (!keepsLess(changed, from)) between[key] = to[key]!;
   }
-  return {
-    harmless: listChanges(from, between),
-    removing: listChanges(between, to),
-  };
+  return between;
 }
 
 function select(description: Description): TopicSettings {

@@ -240,10 +240,40 @@ Deno.test("the remedies of a copy", async (t) => {
       assert.match(result, steps);
       assert.match(
         result,
-        /topics set TOPIC` to change max.message.bytes from the default to 9000/,
+        /`proglog topics set TOPIC --config max.message.bytes=9000`/,
       );
       source.topics.get("enlarged").id = "recreated";
       assert.match(await run("enlarged"), steps);
+    },
+  );
+
+  await t.step(
+    "names the settings of a topic that was never a copy",
+    async () => {
+      source.add("foreign", batches(0, 3));
+      await cluster.create("foreign", "own");
+      const configs = { "max.message.bytes": "9000" };
+      await client.topics.set("foreign", { configs });
+      assert.match(
+        await run("foreign"),
+        /`proglog topics set TOPIC --config max.message.bytes=9000`/,
+      );
+    },
+  );
+
+  await t.step(
+    "lets a moved reader catch up before its topic is deleted",
+    async () => {
+      const [partition] = source.add("exposed", batches(0, 5));
+      await run("exposed", "release");
+      await write("exposed");
+      partition.batches.push(...batches(5, 6));
+      const reset = (offset) =>
+        client.groups.reset("behind", { topics: ["exposed"], offset });
+      await reset(2);
+      assert.match(await run("exposed"), /unread by behind, .*topics delete/);
+      await reset(5);
+      assert.doesNotMatch(await run("exposed"), /unread by/);
     },
   );
 
@@ -262,10 +292,10 @@ Deno.test("the remedies of a copy", async (t) => {
         "in a new topic",
         "topics delete TOPIC",
         "copy again",
-        "change max.message.bytes from the default to 9000\\.",
+        "--config max.message.bytes=9000`\\.",
         "groups reset slow",
         "copy --topic TOPIC-own --to TOPIC",
-        "caught up.* change retention.ms",
+        "caught up.* --config retention.ms=86400000`",
       ];
       assert.match(await run("brief"), new RegExp(steps.join(".*")));
     },

@@ -35,6 +35,7 @@ import { SETTING_NAMES } from "./options/setting_names.ts";
 import { HELP_CONFIGURATION } from "./options/help_format.ts";
 import { resolveAlias } from "./options/former_commands.ts";
 import { TOPICS } from "./commands/help/topics.ts";
+import { addOwnFlags } from "./shared/target_flags.ts";
 import { useLocalAgent } from "./shared/local_agent.ts";
 import {
   type ClientCommand,
@@ -144,6 +145,7 @@ async function runCommand(
   let parsedInput: InputCheck | undefined;
   // Hints depend on the command. An error may occur before it is known.
   let path = args[0];
+  let client: ClientCommand | undefined;
   try {
     const argv = expandShorthand(args);
     const name = selectCommandToLoad(argv);
@@ -162,6 +164,7 @@ async function runCommand(
         return;
       }
       if (isArchiveRestore(command)) return;
+      client = command;
       await useLocalAgent(command, getEnv);
     });
     program.hook("preAction", (_, command) => beforeAction(command));
@@ -179,7 +182,7 @@ async function runCommand(
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
     const failure = describeFailure(error, path);
-    printError(failure.text);
+    printError(client ? addOwnFlags(failure.text, client) : failure.text);
     return failure.exitCode;
   }
 }

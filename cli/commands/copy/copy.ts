@@ -19,7 +19,7 @@ import { printWithheldNotice } from "../../shared/withheld.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import { copyTopic } from "./copy_topic.ts";
-import { readTargetFlags } from "./kafka/target_flags.ts";
+import { readTargetFlags } from "../../shared/target_flags.ts";
 import { topicOption, withTopicWarning } from "../../shared/topic_option.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
@@ -74,7 +74,7 @@ function declareCopyCommand() {
   return addClientOptions(command)
     .option(
       "--from <log>",
-      "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs; or kafka://HOST:PORT[/TOPIC], where * matches any text",
+      "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs; or kafka://HOST:PORT[/TOPIC,...], where * matches any text",
     )
     .addOption(
       topicOption(

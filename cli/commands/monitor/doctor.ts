@@ -25,6 +25,7 @@ import {
   type ClusterSnapshot,
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
+import { addOwnFlags } from "../../shared/target_flags.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   checkCertificates,
@@ -107,7 +108,7 @@ export function doctorCommand(): AnyCommand {
           };
         }),
       ];
-      const cluster = await checkCluster(options);
+      const cluster = addFlags(await checkCluster(options), cmd);
       const diagnoses = [...localDiagnoses, ...cluster.diagnoses];
       if (options.json) {
         printJson({
@@ -137,6 +138,19 @@ function passOptionsOn(parent: AnyCommand, subcommand: AnyCommand): void {
     }
     subcommand.setOptionValueWithSource(key, parent.getOptionValue(key), "cli");
   }
+}
+
+/** Returns a report whose remedies select the cluster that `command` has checked. */
+function addFlags(
+  report: ClusterReport,
+  command: ClientCommand,
+): ClusterReport {
+  const diagnoses = report.diagnoses.map((diagnosis) =>
+    diagnosis.remedy === undefined
+      ? diagnosis
+      : { ...diagnosis, remedy: addOwnFlags(diagnosis.remedy, command) }
+  );
+  return { ...report, diagnoses };
 }
 
 async function checkCluster(

@@ -120,7 +120,7 @@ export class ClusterCopy {
     public metadata: ClusterMetadata,
     readonly options: CopyOptions,
   ) {
-    this.#selected = toRegExp([options.selection]);
+    this.#selected = toRegExp(options.selection.split(","));
     this.#excluded = toRegExp([...INTERNAL_TOPICS, ...options.exclude ?? []]);
     this.#activity = new SourceActivity(options.quietMs ?? QUIET_MS);
     this.#reader = new CommittedReader(clusters.source);
@@ -246,6 +246,22 @@ export class ClusterCopy {
   #hasOffsets(group: string, topic: string): boolean {
     const keys = this.groups.sourceOffsets.get(group)?.keys();
     return keys?.some((key) => key.startsWith(`${topic}/`)) ?? false;
+  }
+
+  /** Returns the reason why a pattern of the selection selects nothing, unless it does. */
+  explainEmptyPattern(pattern: string): string | undefined {
+    const matcher = toRegExp([pattern]);
+    const matches = (name: string): boolean => matcher.test(name);
+    const selected = [...this.topics, ...this.deletions];
+    if (selected.some(({ name }) => matches(name))) return undefined;
+    const found = [...this.metadata.topics].filter(([name]) => matches(name));
+    if (found.length === 0) return `the source shows no topic "${pattern}"`;
+    const isInternal = found.every(([name, { isInternal }]) =>
+      isInternal || INTERNAL_TOPICS.includes(name)
+    );
+    return isInternal
+      ? `"${pattern}" selects only Kafka's internal topics, which are never copied; the offsets of groups are copied with their topics`
+      : `the source shows no topic "${pattern}" that is not excluded`;
   }
 
   /** Returns the patterns of --exclude that match no topic of the source. */

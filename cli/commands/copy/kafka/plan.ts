@@ -43,12 +43,12 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   }
   await copy.refresh("dry_run");
   const { selection, exclude, follow } = copy.options;
-  const mayBeEmpty = follow
-    ? selection.includes("*")
-    : selection === "*" && !exclude;
-  if (copy.topics.length + copy.deletions.length === 0 && !mayBeEmpty) {
-    const suffix = exclude ? " that is not excluded" : "";
-    throw cannotCopy(`the source shows no topic "${selection}"${suffix}`);
+  for (const pattern of selection.split(",")) {
+    const mayBeEmpty = follow
+      ? pattern.includes("*")
+      : pattern === "*" && !exclude;
+    const reason = mayBeEmpty ? undefined : copy.explainEmptyPattern(pattern);
+    if (reason !== undefined) throw cannotCopy(reason);
   }
   await copy.readScope();
   copy.planNotices = [

@@ -15,7 +15,7 @@ import type { CopiedGroup } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
-import { addTargetFlags } from "./target_flags.ts";
+import { addTargetFlags } from "../../../shared/target_flags.ts";
 import { IN_ORDER, RESTORE_REPLICAS } from "./topic_messages.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";

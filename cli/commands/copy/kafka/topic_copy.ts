@@ -43,6 +43,7 @@ import {
 import { canResumeRetention, listLateReaders } from "./retention.ts";
 import type { StateOwners } from "./state_owners.ts";
 import {
+  ALL_GRANTS,
   type Applications,
   BOTH_WRITTEN,
   COMPACTS_SOONER,
@@ -620,6 +621,7 @@ export class TopicCopy {
       const text = [
         [...new Set(errors.map(({ message }) => message))].join(". "),
         errors.some(isGap) ? this.#gapRemedy : "",
+        errors.some(({ details }) => "grant" in details) ? ALL_GRANTS : "",
         formatGrowingGaps(stopped),
       ].join("");
       const hasConflict = errors.some(({ code }) => code === "conflict");

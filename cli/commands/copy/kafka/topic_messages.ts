@@ -37,6 +37,10 @@ export const BOTH_WRITTEN =
 export const COMPACTS_SOONER =
   "The target would compact its records sooner than the source does, so a reader may miss some. Copy this topic alone with `--include settings`, or accept that with `--include deletions`";
 
+/** The sentence that follows a denial on the target, which names only one missing grant. */
+export const ALL_GRANTS =
+  ". In all, a copy needs the permission describe,create,admin,produce,consume:TOPIC";
+
 /** The remedy for records that only the source's leader has. */
 export const RESTORE_REPLICAS =
   "No client can read them before that, so start any broker that is down, and wait until the replicas are in sync";

@@ -2,7 +2,7 @@
 import type { OffsetRange } from "../../../../core/pack/run.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";
 import type { KafkaClient } from "../../../../net/kafka_client/types.ts";
-import type { TargetFlags } from "./target_flags.ts";
+import type { TargetFlags } from "../../../shared/target_flags.ts";
 
 /** The two clusters of a copy. */
 export interface Clusters {
@@ -16,6 +16,7 @@ export interface CopyOptions {
   readonly follow: boolean;
   readonly dryRun: boolean;
   readonly json: boolean;
+  /** The patterns of the topics to copy, separated by commas. */
   readonly selection: string;
   readonly exclude?: readonly string[];
   /** The optional parts: "acls", "quotas", "settings" and "deletions". */

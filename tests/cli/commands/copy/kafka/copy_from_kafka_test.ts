@@ -65,6 +65,10 @@ Deno.test("copy from Kafka", async (t) => {
       /properties file missing: it does not exist\.\n$/,
     );
     assert.match((await copy("/order")).err, /shows no topic "order"/);
+    assert.match((await copy("/orders,x")).err, /shows no topic "x"/);
+    await source.create("__transaction_state");
+    assert.match((await copy("/__tr*")).err, /only Kafka's internal topics/);
+    await source.client.topics.delete("__transaction_state");
     assert.match(
       (await copy("", "--exclude", "*")).err,
       /shows no topic "\*" that is not excluded/,
@@ -86,6 +90,11 @@ Deno.test("copy from Kafka", async (t) => {
     );
     assert.equal(code, 0);
     await assert.rejects(target.client.topics.describe("orders"));
+  });
+
+  await t.step("selects a list of topics", async () => {
+    const { out } = await copy("/def*,orders", "--dry-run");
+    assert.match(out, /^orders .*\ndefault /m);
   });
 
   await t.step("copies all topics, and ends with the verdict", async () => {
@@ -142,6 +151,7 @@ Deno.test("copy from Kafka", async (t) => {
         for (const flag of [" --dry-run", ""]) {
           const { code, out, err } = await run(line + flag);
           assert.ok(out.includes(remedy), out + err);
+          if (flag === "") assert.match(out, /needs .*,consume:orders/);
           assert.equal(code, 1);
         }
         await run(remedy);

@@ -1,22 +1,32 @@
 /**
- * Makes the commands of a remedy name the target of the copy. Without its flags, they would
- * run on the default cluster, and could delete a topic of the same name there.
+ * Makes the commands that a message suggests name the cluster that it is about. Without its
+ * flags, they would run on the default cluster, and could delete a topic of the same name there.
  */
-import { optionSource } from "../../../options/commander.ts";
-import type { ClientCommand, ClientValues } from "../../../options/options.ts";
-import { quoteForShell } from "../../../text/command_line.ts";
+import { formatEndpoint } from "../../core/address.ts";
+import { optionSource } from "../options/commander.ts";
+import type { ClientCommand, ClientValues } from "../options/options.ts";
+import { quoteForShell } from "../text/command_line.ts";
 
 /** The flags with which another command reaches the target, each with a leading space. */
 export interface TargetFlags {
   /** The flags that select the cluster. */
   readonly cluster: string;
-  /** The flags that select the credentials of the copy. */
+  /** The flags that select the credentials. */
   readonly identity: string;
 }
 
-/** The start of each suggested command that acts on the target, and the word after "proglog". */
-const COMMAND =
-  /(?<=`|\| )proglog (?:copy|consume|produce|(access|groups|topics|cluster feature-level) [a-z-]+)/g;
+/** The patterns of the commands that read or change the data or the members of a cluster. */
+const PATHS = [
+  "copy|consume|produce",
+  "(?:groups|queues|topics|cluster feature-level|users cert) [a-z][a-z-]*",
+  "access (?:grants-only|grant|revoke|quotas set)",
+  "cluster remove|users delete",
+];
+/** The start of each suggested command, up to its arguments. */
+const COMMAND = new RegExp(
+  `(?<=\`|\\| )proglog (?:${PATHS.join("|")})\\b`,
+  "g",
+);
 
 /**
  * Returns the flags for the target, which is at `addrs`. They repeat what the command line has
@@ -59,9 +69,19 @@ export function readTargetFlags(
 export function addTargetFlags(message: string, flags: TargetFlags): string {
   return message.replace(
     COMMAND,
-    (start, group) =>
-      start + flags.cluster + (group === "access" ? "" : flags.identity),
+    (start) =>
+      start + flags.cluster +
+      (start.startsWith("proglog access") ? "" : flags.identity),
   );
+}
+
+/** Like `addTargetFlags`, for a command whose own command line may have selected a cluster. */
+export function addOwnFlags(message: string, command: ClientCommand): string {
+  const keys = ["addr", "context", "configFile"] as const;
+  if (!keys.some((key) => optionSource(command, key) === "cli")) return message;
+  const addrs = command.opts().addr.map(formatEndpoint);
+  const flags = readTargetFlags(command, { to: undefined, addrs });
+  return addTargetFlags(message, flags);
 }
 
 /** Formats the flag of an option, given its name in camel case. */

@@ -79,7 +79,7 @@ export function describeUnplaced(
 ): string | undefined {
   if (unplaced.length === 0) return undefined;
   const names = formatNames(unplaced, unplaced.length);
-  return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka. With \`earliest\` they skip no record that the target has`;
+  return `It has no offset within the source's records in ${names}, so its consumers may apply auto.offset.reset there, as on Kafka, unless the target has kept the records at its offset. With \`earliest\` they skip no record that the target has`;
 }
 
 /** Returns the problem of a group that has no offset where only the source has some records. */

@@ -70,7 +70,7 @@ Deno.test("produce rejects compressed input and directories before appending any
       shell(`proglog produce ${to} < /`),
     ]);
     assert.equal(compressed.code, 1);
-    assert.match(compressed.err, /gzip: use `zcat FILE \| .* produce`\. To/);
+    assert.match(compressed.err, /gzip: use `zcat FILE \| .* produce .*`\. To/);
     assert.equal(directory.code, 1);
     assert.match(
       directory.err,

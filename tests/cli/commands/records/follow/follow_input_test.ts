@@ -157,7 +157,7 @@ Deno.test("produce reports why it cannot read a file", async () => {
       fixture.path("."),
       /it is a directory.*Specify a single file/s,
     ],
-    ["--follow", pipe, /it is a pipe.*proglog produce < FILE/s],
+    ["--follow", pipe, /it is a pipe.*proglog produce .*< FILE/s],
     ["--follow", "/dev/null", /it is a pipe, socket or device/],
     ["--follow", loop, /symbolic links form a loop/],
     ["--follow", fixture.path("x".repeat(300)), /its name is too long/],

@@ -165,7 +165,8 @@ orders, and partition 1 is the log orders/1. --topic covers all partitions.
   2          usage error: an unknown option, or an invalid value
   3          status --check, doctor: the cluster works, but needs attention;
              access explain: denied; a revocation: a node has not confirmed it;
-             queues show --wait: the job is dead or canceled
+             queues show --wait: the job is dead or canceled;
+             copy from Kafka: it is correct so far, but producers cannot switch
   130, 143   interrupted by Ctrl-C or SIGTERM; everything reported until then
              was completed
 

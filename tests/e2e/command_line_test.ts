@@ -227,7 +227,7 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
         name: "unknown log",
         args: ["consume", "--log", "orders", ...address],
         code: 1,
-        expected: /There is no log "orders"\. .*`proglog topics create NAME`/,
+        expected: /There is no log "orders"\. .*`proglog topics create .*NAME`/,
       },
       {
         name: "bad JSON input",

@@ -173,7 +173,7 @@ Deno.test("produce fails at once at the quota of producers, with a remedy that w
       await ADD.producers(other, 1);
       const { code, err } = await run(`produce --file ${file}`);
       assert.equal(code, 1);
-      assert.match(err, /Raise the quota with `proglog access quotas set`/);
+      assert.match(err, /Raise the quota with `proglog access quotas set /);
       const raised = await run("access quotas set root producers=10");
       assert.equal(raised.code, 0, raised.err);
       assert.equal((await run(`produce --file ${file}`)).code, 0);

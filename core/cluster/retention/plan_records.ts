@@ -100,7 +100,7 @@ export function planTrim(
     ...summarizeAffectedCursors(
       movedCursors.map((cursor) => describeMove(log, cursor, start)),
     ),
-    remarks,
+    remarks: [...remarks, ...describeGaps(records > 0 ? [log] : [])],
   };
 }
 
@@ -163,7 +163,8 @@ export function planTopicTrim(
     : isEmptied
     ? ["no record is left in the topic"]
     : [];
-  return { change, ...totals, remarks };
+  const logs = totals.records > 0 ? partitions.map(({ log }) => log) : [];
+  return { change, ...totals, remarks: [...remarks, ...describeGaps(logs)] };
 }
 
 /** Returns the combined effect of the plans for several logs. */

@@ -20,6 +20,7 @@ import {
   type PlanRejection,
 } from "../../../core/cluster/retention/plan.ts";
 import {
+  describeGaps,
   type LogWithCursors,
   planDeletion,
   planTopicDeletion,
@@ -92,21 +93,27 @@ export async function planTopicAlteration(
   { topic, change }: { readonly topic: Topic; readonly change: LogChange },
 ): Promise<Plan> {
   const plans: Plan[] = [];
+  const trimmed: LogState[] = [];
   let remarks: readonly string[] = [];
   for (const partition of partitionsWithCursors(raftGroup, topic)) {
     await raftGroup.timeSlicer.yieldIfDue();
     call.signal.throwIfAborted();
     const { log } = partition;
     const findCursors = () => partition;
-    plans.push(
-      await planLogChange(raftGroup, call, { log, change, findCursors }),
-    );
+    const plan = await planLogChange(raftGroup, call, {
+      log,
+      change,
+      findCursors,
+    });
+    plans.push(plan);
+    if (plan.records > 0) trimmed.push(log);
     if (remarks.length > 0) continue;
     const before = { ...log, name: topic.name };
     const after = { ...before, ...applyLogChange(log, change) };
     remarks = describeCompactionEffect(before, after);
   }
   const description = `change the configuration of topic ${topic.name}`;
+  remarks = [...remarks, ...describeGaps(trimmed)];
   return { change: description, ...sumPlans(plans), remarks };
 }
 
@@ -174,6 +181,7 @@ async function planReleaseOfAll(
 ): Promise<Plan> {
   const { logs } = raftGroup.replica;
   const plans: Plan[] = [];
+  const trimmed: LogState[] = [];
   let hasCompaction = false;
   for (
     const view of partitionsWithCursors(raftGroup, { logIds: [...logs.ids()] })
@@ -181,12 +189,15 @@ async function planReleaseOfAll(
     await raftGroup.timeSlicer.yieldIfDue();
     call.signal.throwIfAborted();
     if (view.log.labels.has(PAUSE_LABEL)) continue;
-    plans.push(await planRelease(raftGroup, call, view));
+    const plan = await planRelease(raftGroup, call, view);
+    plans.push(plan);
+    if (plan.records > 0) trimmed.push(view.log);
     hasCompaction ||= describeResumedCompaction(view).length > 0;
   }
-  const remarks = hasCompaction
-    ? ["compaction can now delete old tombstones"]
-    : [];
+  const remarks = [
+    ...hasCompaction ? ["compaction can now delete old tombstones"] : [],
+    ...describeGaps(trimmed),
+  ];
   return { change: "release all logs", ...sumPlans(plans), remarks };
 }
 

@@ -438,8 +438,18 @@ Deno.test("ClusterCopy", async (t) => {
     await run("holes");
     const listed = await cluster.run(["topics", "list"]);
     assert.match(listed.out, /^holes +1 +<= 4 /m);
-    const plan = await cluster.run(["topics", "delete", "holes", "--dry-run"]);
-    assert.match(plan.out, /offsets without a record/);
+    const assertBound = async (line: string) => {
+      const plan = await cluster.run(`topics ${line} --dry-run`.split(" "));
+      assert.match(plan.out, /offsets without a record/, line + plan.err);
+    };
+    await assertBound("delete holes");
+    await assertBound("trim holes --before latest");
+    await assertBound("trim holes --partition 0 --before 4");
+    await client.topics.set("holes", { configs: { "retention.ms": "1" } });
+    await assertBound("release holes");
+    await client.topics.set("holes", { configs: { "retention.ms": "-1" } });
+    await cluster.run(["topics", "release", "holes"]);
+    await assertBound("set holes --retention-age 1ms");
   });
 
   await t.step("keeps the records of a group that is on its way", async () => {

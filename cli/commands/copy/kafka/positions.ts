@@ -227,7 +227,7 @@ export function formatMissedDeletions(readers: readonly Position[]): string {
     readers.filter((it) => it.keepsDeletedKey).map(({ name }) => name),
   );
   if (names.size === 0) return "";
-  return `. These readers may have missed the deletion of a key, so if they keep state, discard it and build it again from the earliest offset: ${
+  return `. These readers may have missed the deletion of a key, so if they keep state, discard it, and build it again after \`proglog groups reset NAME --topic TOPIC --to earliest\`, which replaces the reset above: ${
     formatNames([...names], names.size)
   }`;
 }

@@ -626,7 +626,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       partition.batches.splice(3, 1);
       assert.match(
         await run("missed"),
-        /^(?!.*--to TOPIC-own).*build it again from the earliest offset: unaware$/s,
+        /^(?!.*--to TOPIC-own).*build it again after .*--to earliest`.*: unaware$/s,
       );
     },
   );

@@ -37,7 +37,7 @@ const ADD_BY_PARTITION = "`proglog copy --topic TOPIC-own --to TOPIC`";
 const ADD_BY_KEY =
   "`proglog consume --topic TOPIC-own --json | proglog produce --topic TOPIC --json-input`";
 const OTHER_PARTITIONER =
-  ". The source has more partitions, so that command places keys as Kafka's Java client does, and a second run adds the records again. If the producers use another partitioner, as librdkafka does by default, send the records with one of them instead";
+  ". The source has more partitions, so that command places keys as Kafka's Java client does, and a second run adds the records again. Ignore its notice about `--keep-partitions`. If the producers use another partitioner, as librdkafka does by default, send the records with one of them instead";
 const STREAMS_OUTPUT =
   ". Skip that only for the output of a Streams application whose group and state you have deleted on the target, because it then writes that output anew. One that only restarts does not";
 const NEW_OFFSETS =

@@ -1,10 +1,11 @@
 /**
- * Makes the commands that a message suggests name the cluster that it is about. Without its
- * flags, they would run on the default cluster, and could delete a topic of the same name there.
+ * Adds connection flags to the commands that a message suggests. Without them, a pasted
+ * command would run on the default cluster, and could delete a topic of the same name there.
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { optionSource } from "../options/commander.ts";
 import type { ClientCommand, ClientValues } from "../options/options.ts";
+import { toSnakeCase } from "../terminal/output.ts";
 import { quoteForShell } from "../text/command_line.ts";
 
 /** The flags with which another command reaches the target, each with a leading space. */
@@ -65,7 +66,10 @@ export function readTargetFlags(
   };
 }
 
-/** Adds the flags to each command in a message. An administrator runs those of `access`. */
+/**
+ * Adds the flags to each command in a message. An `access` command gets no credentials,
+ * because an administrator must run it.
+ */
 export function addTargetFlags(message: string, flags: TargetFlags): string {
   return message.replace(
     COMMAND,
@@ -86,7 +90,7 @@ export function addOwnFlags(message: string, command: ClientCommand): string {
 
 /** Formats the flag of an option, given its name in camel case. */
 function formatFlag(key: string, value: unknown): string {
-  const name = key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+  const name = toSnakeCase(key).replaceAll("_", "-");
   if (value === true) return ` --${name}`;
   const text = `${value}`;
   // A shell takes a list of addresses as one word.

@@ -239,8 +239,8 @@ async function* listCompactedLogs(
 }
 
 /**
- * Returns the function that gives the lowest offset which a cursor needs in a log. One that
- * exists only in other partitions of the topic needs all of the log.
+ * Returns a function that gives the lowest offset that any cursor needs in a log. A cursor
+ * that exists only in other partitions of the topic needs the whole log.
  */
 async function findNeededOffsets(
   { cursors, topics, pause }: CompactionState,

@@ -248,7 +248,7 @@ export class ClusterCopy {
     return keys?.some((key) => key.startsWith(`${topic}/`)) ?? false;
   }
 
-  /** Returns the reason why a pattern of the selection selects nothing, unless it does. */
+  /** Returns the reason why a pattern selects no topic, or undefined if it selects one. */
   explainEmptyPattern(pattern: string): string | undefined {
     const matcher = toRegExp([pattern]);
     const matches = (name: string): boolean => matcher.test(name);

@@ -110,7 +110,7 @@ export class TopicCopy {
   grownFromCount: number | undefined;
   /** The number of partitions of the source. */
   sourcePartitionCount = 0;
-  /** The application that runs without this changelog's records, as of the last `inspect`. */
+  /** For a changelog with records to copy, its application if that runs on the target. */
   runningOwner: string | undefined;
   /** The readers on the target, as of the last `inspect`. */
   readers: TopicReaders;

@@ -44,13 +44,14 @@ import { listImportedGroups } from "./readers.ts";
 import { blockIfHidden, readScope, type SourceScope } from "./scope.ts";
 import { readGroups, type SourceGroup, toKey } from "./source_groups.ts";
 import type { StateOwners } from "./state_owners.ts";
+import { formatRunningOwner } from "./streams_messages.ts";
 import {
   CONCURRENCY,
   type LazyGroups,
   listLogs,
   TopicCopy,
 } from "./topic_copy.ts";
-import { formatHeldTopic, formatRunningOwner } from "./topic_messages.ts";
+import { formatHeldTopic } from "./topic_messages.ts";
 import { getTombstoneMs, readTopicSettings } from "./topic_settings.ts";
 import type { Clusters, CopiedTopic, CopyOptions, Problem } from "./types.ts";
 import { type Verdict, verifyCopy } from "./verify.ts";

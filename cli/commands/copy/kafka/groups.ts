@@ -59,12 +59,12 @@ import {
 } from "./source_groups.ts";
 import { IS_STREAMS, StateOwners } from "./state_owners.ts";
 import {
+  formatDiverged,
+  formatEarlyStart,
   formatNewerState,
   formatOlderState,
   KEEP_STREAMS,
-  STREAMS_DIVERGED,
-  STREAMS_EARLY,
-} from "./topic_messages.ts";
+} from "./streams_messages.ts";
 import type { Clusters, CopiedTopic, Problem } from "./types.ts";
 
 /** A consumer group that has offsets in the copied topics. */
@@ -309,9 +309,10 @@ function awaitStop(
 /** Holds back the inputs of a Streams application that has started too early (invariant 5). */
 async function holdInputs(
   { clusters: { target }, result }: Pass,
-  { name, planned }: PlannedGroup,
+  group: PlannedGroup,
   { moved }: Outcome,
 ): Promise<void> {
+  const { name, planned } = group;
   const offsets = planned.filter(({ stored = Infinity, offset }) =>
     stored < offset
   );
@@ -320,7 +321,8 @@ async function holdInputs(
   ) ?? [];
   for (const topic of topics) result.heldTopics.set(topic, name);
   if (topics.length === 0) return;
-  addProblem(result, { name, message: STREAMS_EARLY, isBlocking: true });
+  const message = formatEarlyStart(group);
+  addProblem(result, { name, message, isBlocking: true });
 }
 
 /** Holds back the topics in which a group is beyond records that are not copied (invariant 6). */
@@ -385,8 +387,8 @@ async function checkOwnState(
   const newer = await otherTopics.listNewerState(group).catch(ignoreDenial);
   for (
     const message of [
-      formatOlderState(older ?? []),
-      formatNewerState(newer ?? []),
+      formatOlderState(group, older ?? []),
+      formatNewerState(group, newer ?? []),
     ]
   ) {
     addProblem(result, { name: group.name, message, isBlocking: true });
@@ -521,7 +523,7 @@ function addGroup(
   if ((hasRun || passed.length > 0) && group.hasState) {
     const message = result.irreplaceable.has(name)
       ? `${IS_STREAMS}. It has run on both clusters. ${KEEP_STREAMS}`
-      : STREAMS_DIVERGED;
+      : formatDiverged(group);
     addProblem(result, { name, message, isBlocking: true });
   } else if (hasRun || (hasMembers && isWhollyMoved)) {
     addProblem(result, { name, message: DIVERGED });

@@ -60,6 +60,8 @@ export interface PlannedGroup extends SourceGroup {
   readonly planned: readonly PlannedOffset[];
   /** Whether it is a Streams application with state. */
   readonly hasState: boolean;
+  /** The topics of the source whose names mark them as its own, as in Kafka Streams. */
+  readonly internalTopics: readonly string[];
   /** The selected topics that hold its state. */
   readonly stateTopics: readonly string[];
   /** The partitions in which it has no offset, or one before the source's start. */
@@ -101,23 +103,24 @@ export async function planOffsets(
         isBeyondEnd: item.offset > (sourceEnds.get(toKey(item)) ?? Infinity),
       })
     );
-    const states = streamsTopics.filter((name) =>
-      owners.isStateOf(group.name, name)
-    );
+    const { internalTopics } = owners.describe(group.name, streamsTopics);
     const hasState = owners.hasState(
       group.name,
-      states,
+      internalTopics,
       (name) => group.offsets.some(({ topic }) => topic === name),
     );
     const used = new Set([
       ...group.offsets.map(({ topic }) => topic),
-      ...states,
+      ...internalTopics,
     ]);
     return {
       ...group,
       planned,
       hasState,
-      stateTopics: hasState ? states.filter((name) => copied.has(name)) : [],
+      internalTopics,
+      stateTopics: hasState
+        ? internalTopics.filter((name) => copied.has(name))
+        : [],
       unplaced: listUnplaced(planned, copied),
       otherTopics: [...used].filter((name) => !copied.has(name)).sort(),
     };

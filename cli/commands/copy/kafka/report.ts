@@ -16,7 +16,8 @@ import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
 import { toKey } from "./source_groups.ts";
 import { addTargetFlags } from "../../../shared/target_flags.ts";
-import { IN_ORDER, RESTORE_REPLICAS } from "./topic_messages.ts";
+import { splitSteps } from "./steps.ts";
+import { RESTORE_REPLICAS } from "./topic_messages.ts";
 import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 import { formatVerdict, toVerdictJson } from "./verify.ts";
@@ -362,7 +363,7 @@ function formatFindings(
   return [
     ...groupLines,
     ...shorten(accessChanges),
-    ...shorten(problemLines).flatMap(splitSteps),
+    ...splitSteps(shorten(problemLines)),
   ];
 }
 
@@ -392,15 +393,6 @@ function describeGroup(
   return isStopped
     ? `${canMove} now`
     : `${canMove} if their consumers have stopped, which the source cannot show`;
-}
-
-/** Puts each step of a remedy on its own line. */
-function splitSteps(line: string): string[] {
-  const position = line.indexOf(`${IN_ORDER}. `);
-  if (position < 0) return [line];
-  const end = position + IN_ORDER.length;
-  const sentences = line.slice(end + 2).split(/\. (?=[A-Z][a-z]* )/);
-  return [`${line.slice(0, end)}:`, ...sentences.map((it) => `  - ${it}`)];
 }
 
 function formatProblem(equals: readonly Problem[]): string {

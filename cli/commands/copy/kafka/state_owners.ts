@@ -13,6 +13,13 @@ export const STREAMS_TOPIC = /-(changelog|repartition)$/;
 export const IS_STREAMS =
   "By the names of some topics, it seems to be a Kafka Streams application";
 
+/** A Streams application, as a remedy names it. */
+export interface Application {
+  readonly name: string;
+  /** The topics whose names mark them as its changelogs and repartition topics. */
+  readonly internalTopics: readonly string[];
+}
+
 /** Returns the names that the application of a topic can have, longest first. */
 export function listPossibleOwners(topic: string): string[] {
   if (!STREAMS_TOPIC.test(topic)) return [];
@@ -50,6 +57,14 @@ export class StateOwners {
     return names.find((name) =>
       !hasApplication || groups.get(name) !== "other"
     ) === group;
+  }
+
+  /** Returns the application that has a group, with its internal topics among `topics`. */
+  describe(group: string, topics: Iterable<string>): Application {
+    const internalTopics = [...topics].filter((it) =>
+      this.isStateOf(group, it)
+    );
+    return { name: group, internalTopics: internalTopics.sort() };
   }
 
   /** Reports whether the source has the group of a topic's application. */

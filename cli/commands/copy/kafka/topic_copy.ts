@@ -42,6 +42,7 @@ import {
 } from "./positions.ts";
 import { canResumeRetention, listLateReaders } from "./retention.ts";
 import type { StateOwners } from "./state_owners.ts";
+import { formatRunningOwner } from "./streams_messages.ts";
 import {
   ALL_GRANTS,
   type Applications,
@@ -51,7 +52,6 @@ import {
   formatConflictRemedy,
   formatDeletions,
   formatGapRemedy,
-  formatRunningOwner,
   listKeptSettings,
   listNotices,
 } from "./topic_messages.ts";

@@ -21,7 +21,18 @@ import {
   selectPositions,
   type SourcePositions,
 } from "./positions.ts";
-import { IS_STREAMS, type StateOwners, STREAMS_TOPIC } from "./state_owners.ts";
+import {
+  type Application,
+  type StateOwners,
+  STREAMS_TOPIC,
+} from "./state_owners.ts";
+import { IN_ORDER } from "./steps.ts";
+import {
+  formatInternalRemedy,
+  formatStateDeletion,
+  KEEP_STREAMS,
+  RESET_READERS,
+} from "./streams_messages.ts";
 import {
   applyHarmlessChanges,
   formatSetCommand,
@@ -47,8 +58,6 @@ export const RESTORE_REPLICAS =
 
 const EXCLUDE =
   ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`. If its retention is paused, then run `proglog topics release TOPIC` when its readers have caught up";
-/** The end of a sentence after which each sentence is a step. */
-export const IN_ORDER = "take these steps in order";
 /** The sentence that precedes the steps of a new copy. */
 const START_AGAIN = `. To start again, ${IN_ORDER}`;
 /** The text in place of those steps while a backup would be incomplete. */
@@ -71,30 +80,9 @@ const DELETE_TOPIC =
   ". Run `proglog topics delete TOPIC` on the target, and copy again without `--include deletions`";
 const KEEP_DEFAULT =
   ". The target's default topic cannot be deleted. Leave it out with `--exclude default`, and move it with MirrorMaker, or copy into a new cluster";
-/** The steps that remove a Streams application from the target, and spare the other users of its output. */
-const DELETE_STATE =
-  ". Stop the application on both clusters, and wait until its group has no members, which takes a session timeout. For each topic OUTPUT that it has written on the target, stop any other producers, save their records with `proglog copy --topic OUTPUT --to SAVED` in a topic that you have created with `--retention-age none --retention-bytes none`, and stop the readers that `proglog topics delete OUTPUT --dry-run` lists. If one of those that have run on the target is a Streams application with state, it needs all of these steps too. Delete the application's state directory, its group on the target with `proglog groups delete APPLICATION_ID`, and every topic that it has written there";
-/** The step for the readers of that output, which follows the new copy. */
-const RESET_READERS =
-  ". Run `proglog groups reset NAME --topic OUTPUT --to earliest` for each other group that has read the output on the target; the rest get their offsets from the copy";
-/** The steps that give a Streams application the state, output and offsets of the source. */
-const RESET_STREAMS =
-  `${IN_ORDER}${DELETE_STATE}. Copy those topics and its inputs again, so that its state, output and offsets all come from the source${RESET_READERS}`;
-/** The remedy for a Streams application whose state cannot be built again. */
-export const KEEP_STREAMS =
-  "The source lacks its offsets, or the target may have deleted input that it has processed there, so the target may have the only correct state. Stop the application on the source, and leave its topics out with `--exclude`";
-/** The remedy for a topic of Kafka Streams. */
-const RESTART_STREAMS =
-  `. If its Streams application has moved for good, delete nothing, and leave its topics out with \`--exclude\`, which gives up any records that only the source has. If it has only been tried on the target, ${RESET_STREAMS}`;
-/** The sentence between that remedy and the steps for other topics, which delete. */
+/** The sentence between the remedy for a topic of Streams and the steps for other topics, which delete. */
 const IF_NEVER_RUN =
   ". The remaining steps apply only if it has never run there";
-/** The problem of a Streams application whose offsets on the target may not match its state. */
-export const STREAMS_DIVERGED =
-  `${IS_STREAMS}. It has run on both clusters, so its state on the target may include input beyond its offsets there. To correct that, ${RESET_STREAMS}`;
-/** The problem of a Streams application that has started before all of its input was copied. */
-export const STREAMS_EARLY =
-  `${IS_STREAMS}. It is in use on the target, where an input lacks records that it has processed on the source, as after an early start or the deletion of that input. It would process the copied records twice. Stop it, wait until its group has no members, and copy again. If this problem remains, and the clusters still have all of its input, ${RESET_STREAMS}`;
 /** The notice of a moved topic. After a killed copy, a truncated source looks the same. */
 const HAS_MOVED = "It has moved: the target has newer records than the source";
 const LATE_RECORDS =
@@ -179,36 +167,11 @@ export function formatDeletions(
   return `The copy has deleted ${offsetCount} ${noun}, as the source has. These groups had not read all of them: ${names}`;
 }
 
-/** Returns the problem of a changelog or input whose application has started on the target too early. */
-export function formatRunningOwner(group: string): string {
-  return `The Streams application ${
-    formatNames([group], 1)
-  } runs on the target, and would not restore the state that the copy adds. Stop it, wait until its group has no members, and copy again`;
-}
-
 /** Returns the problem of a topic whose records a group would repeat or skip. */
 export function formatHeldTopic(group: string): string {
   return `It gets no records until the problem of the group ${
     formatNames([group], 1)
   } is solved`;
-}
-
-/** Returns the problem of an application whose state in some topics is newer than its offsets. */
-export function formatNewerState(
-  topics: readonly string[],
-): string | undefined {
-  if (topics.length === 0) return undefined;
-  const names = formatNames(topics, topics.length);
-  return `${IS_STREAMS}. It has written state to ${names} on the target, but has no offsets of its own for an input, as after the deletion of its group or of that input, so it would process input twice. If you know where it stopped on the target, set all of its offsets with \`proglog groups reset\`. Otherwise, if the clusters still have all of its input, ${RESET_STREAMS}`;
-}
-
-/** Returns the problem of an application whose state in some topics is older than its offsets. */
-export function formatOlderState(
-  topics: readonly string[],
-): string | undefined {
-  if (topics.length === 0) return undefined;
-  const names = formatNames(topics, topics.length);
-  return `${IS_STREAMS}. It has processed input on the target, but its state in ${names} was copied afterward, and so lacks that input. To correct that, ${RESET_STREAMS}`;
 }
 
 /** Returns the sentences that tell how to end a conflict without losing a position. */
@@ -231,9 +194,10 @@ export function formatConflictRemedy(
   if (isNeeded || isOrphaned) {
     return `. A Streams application depends on this topic. ${KEEP_STREAMS}`;
   }
-  if (movedGroups.values().some((group) => owners.isStateOf(group, topic))) {
-    return RESTART_STREAMS;
-  }
+  const describe = (name: string): Application =>
+    owners.describe(name, takenNames);
+  const moved = [...movedGroups].filter((it) => owners.isStateOf(it, topic));
+  if (moved.length > 0) return formatInternalRemedy(moved.map(describe));
   // The state of an application is valid only with all of its topics and offsets.
   const isApplication = ({ name, isGroup }: Position): boolean =>
     isGroup && hasState(name);
@@ -256,7 +220,7 @@ export function formatConflictRemedy(
     STOP_PRODUCERS,
     formatBackup(ownRecords, conflicting.targetConfigs),
     formatSaving(ownRecords, conflicting.targetConfigs),
-    formatDeletion([...new Set(names)]),
+    formatDeletion([...new Set(names)].map(describe)),
     ownChanges.first,
     formatRestoration(others, { hasOnePartition }),
     formatAdding(ownRecords, { isCompacted, sourcePartitionCount }),
@@ -266,7 +230,12 @@ export function formatConflictRemedy(
   const remedy = ownRecords.isWithheld
     ? AWAIT_TRANSACTION
     : chooseNewNames(steps.join(""), { topic, takenNames });
-  if (isStreamsTopic) return RESTART_STREAMS + IF_NEVER_RUN + remedy;
+  if (isStreamsTopic) {
+    const groups = [...source.sourceOffsets.keys()].filter((group) =>
+      owners.isStateOf(group, topic)
+    );
+    return formatInternalRemedy(groups.map(describe)) + IF_NEVER_RUN + remedy;
+  }
   return EXCLUDE + formatMissingPositions(topic, readers, source) + remedy;
 }
 
@@ -276,10 +245,11 @@ function hasDeletedRecords({ deleted }: PartitionCopy): boolean {
 }
 
 /** Returns the steps that replace a topic. It gets no records while `applications` have state. */
-function formatDeletion(applications: readonly string[]): string {
+function formatDeletion(applications: readonly Application[]): string {
   if (applications.length === 0) return DELETE_TOPIC;
-  const names = formatNames(applications, applications.length);
-  return `. The state of the Streams application ${names} depends on these records${DELETE_STATE}${DELETE_TOPIC}, together with the application's other topics, so that its state, output and offsets all come from the source${RESET_READERS}`;
+  const names = applications.map(({ name }) => name).join(", ");
+  const deletion = formatStateDeletion(applications);
+  return `. The state of the Streams application ${names} depends on these records${deletion}${DELETE_TOPIC}, together with the application's other topics, so that its state, output and offsets all come from the source${RESET_READERS}`;
 }
 
 /**

@@ -20,7 +20,7 @@ Deno.test("a copy of Streams applications", async (t) => {
   );
 
   await t.step(
-    "names the group in the remedy for a Streams topic",
+    "uses a placeholder for an application that the source does not show",
     async () => {
       source.add("app-counts-changelog", batches(0, 2));
       await cluster.create("app-counts-changelog", "own");
@@ -90,6 +90,11 @@ Deno.test("a copy of Streams applications", async (t) => {
       assert.doesNotMatch(result, /reset both /);
       const [stateRemedy] = result.match(/^both-s-changelog: .*/m);
       assert.match(stateRemedy, /wait until its group has no members/);
+      assert.match(
+        stateRemedy,
+        /`proglog groups delete both`.* by their names are both-s-changelog\./,
+      );
+      assert.doesNotMatch(result, /APPLICATION_ID/);
       assert.doesNotMatch(stateRemedy, /never run there|To start again/);
       source.groups.delete("both");
     },

@@ -172,8 +172,9 @@ export class Reporter {
     readonly output?: (facts: object, lines: readonly string[]) => void,
   ) {}
 
-  /** Shows how far the copy is from catching up. */
+  /** Shows how far the copy is from catching up, after each fetch. */
   showProgress(): void {
+    this.#withdrawVerdict();
     const text = formatProgress(this.copy);
     if (text !== undefined) this.#status.show(text);
   }
@@ -186,22 +187,21 @@ export class Reporter {
 
   /** Prints what has changed since the last refresh. A verdict is stored first. */
   async announce(): Promise<void> {
-    const isNew = (subject: string, value = ""): boolean => {
-      const previous = this.#announced.get(subject);
-      this.#announced.set(subject, value);
-      return previous !== value;
-    };
     const all = this.copy.listFindings({ omitsOutages: true });
-    const { event, text, pendingTopics } = judge(this.copy, all);
+    const conclusion = judge(this.copy, all);
+    const { event } = conclusion;
     const findings = {
       // A busy group alternates between "behind" and "current".
       groups: all.groups.filter((group) =>
         group.state !== "behind" &&
-        isNew(`group ${group.name}`, describeGroup(group, all.problems, event))
+        this.#isNew(
+          `group ${group.name}`,
+          describeGroup(group, all.problems, event),
+        )
       ),
-      accessChanges: all.accessChanges.filter((line) => isNew(line)),
+      accessChanges: all.accessChanges.filter((line) => this.#isNew(line)),
       problems: all.problems.filter(({ name, message }) =>
-        isNew(`${name} ${message.replace(/\d+/g, "")}`)
+        this.#isNew(`${name} ${message.replace(/\d+/g, "")}`)
       ),
     };
     const isLagging = this.#observeLag() && event === "caught_up";
@@ -220,14 +220,43 @@ export class Reporter {
       await this.copy.forEachTopic((topic) => topic.markSwitched());
       if (this.copy.topics.some(({ error }) => error !== undefined)) return;
     }
+    this.#announceConclusion(conclusion, { isLagging });
+  }
+
+  /** Prints a conclusion, unless it is the last one that was announced. */
+  #announceConclusion(
+    { event, text, pendingTopics }: Conclusion,
+    { isLagging }: { readonly isLagging: boolean },
+  ): void {
     // An earlier announcement does not cover a topic that has appeared since.
     const names = this.copy.topics.map(({ name }) => name);
-    if (!isNew("event", `${event} ${isLagging} ${names}`)) return;
+    if (!this.#isNew("event", `${event} ${isLagging} ${names}`)) return;
     if (isLagging) {
       return this.#print({ event, pendingTopics, isLagging }, [LAGGING]);
     }
     const line = event === "blocked" ? text : `Caught up. ${text}`;
     this.#print({ event, pendingTopics }, [line]);
+  }
+
+  /**
+   * Withdraws the announcement that producers can switch if a fetch has shown new records.
+   * The next refresh would be late, because it waits for their append, which may time out.
+   */
+  #withdrawVerdict(): void {
+    if (!this.#announced.get("event")?.startsWith("can_switch")) return;
+    const isWritten = this.copy.partitions.some(({ verdict, ends }) =>
+      verdict !== undefined && verdict.nextOffset < ends.endOffset
+    );
+    if (!isWritten) return;
+    const findings = this.copy.listFindings({ omitsOutages: true });
+    this.#announceConclusion(judge(this.copy, findings), { isLagging: false });
+  }
+
+  /** Stores the announcement about a subject, and reports whether it differs from the last one. */
+  #isNew(subject: string, value = ""): boolean {
+    const previous = this.#announced.get(subject);
+    this.#announced.set(subject, value);
+    return previous !== value;
   }
 
   /** Reports whether the copy has an outage, or lacks records that the last call has seen. */

@@ -232,6 +232,31 @@ Deno.test("ClusterCopy", async (t) => {
     ]);
   });
 
+  await t.step("withdraws the verdict before an append ends", async () => {
+    const [partition] = source.add("revived", batches(0, 3));
+    const events = [];
+    const copy = await start("revived", {
+      importBatches: (request) =>
+        client.importBatches(request).finally(() => events.push("appended")),
+    });
+    const reporter = new Reporter(copy, ({ event }) => events.push(event));
+    await advance(copy);
+    await reporter.announce();
+    reporter.showProgress();
+    partition.batches.push(...batches(3, 5));
+    await copy.transfer(() => {
+      reporter.showProgress();
+      return true;
+    });
+    await reporter.announce();
+    assert.deepEqual(events, [
+      "appended",
+      "can_switch",
+      "caught_up",
+      "appended",
+    ]);
+  });
+
   await t.step("announces the verdict again for a new topic", async () => {
     const copy = await start("later-*");
     const lines = [];

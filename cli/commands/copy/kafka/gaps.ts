@@ -1,8 +1,11 @@
 /** Records the offsets that the source has deleted before a run could copy them. */
 import type { PartitionCopy } from "./partition_copy.ts";
+import { retainsLess, type TopicSettings } from "./topic_settings.ts";
 
+const GAPS_ARE_LOST =
+  ". Those records are lost for every reader that has not read them on the source";
 const GAPS_GROW =
-  ". Those records are lost for every reader that has not read them on the source. More are lost while the copy is stopped, so first raise the topic's retention on the source";
+  ". More are lost while the copy is stopped, so first raise the topic's retention on the source";
 
 /** The gaps of one partition. */
 interface Gaps {
@@ -57,10 +60,11 @@ export class TopicGaps {
 
 /**
  * Returns the sentences for the gaps of partitions that another failure has stopped. No remedy
- * for that failure brings their records back, and each delay adds to them.
+ * for that failure brings their records back, and the source's retention adds to them.
  */
 export function formatGrowingGaps(
   partitions: readonly PartitionCopy[],
+  { configs }: TopicSettings,
 ): string {
   const gaps = partitions.flatMap(({ partition, uncopiedDeletion }) => {
     const { fromOffset, endOffset } = uncopiedDeletion;
@@ -68,7 +72,10 @@ export function formatGrowingGaps(
       ? formatGap(partition, `offsets ${fromOffset} to ${endOffset - 1}`)
       : [];
   });
-  return gaps.length === 0 ? "" : `. ${gaps.join(". ")}${GAPS_GROW}`;
+  if (gaps.length === 0) return "";
+  // Without a limit, a client has deleted them, as Kafka Streams does once it has read them.
+  const advice = retainsLess(configs, {}) ? GAPS_GROW : "";
+  return `. ${gaps.join(". ")}${GAPS_ARE_LOST}${advice}`;
 }
 
 /** Returns the sentence for the deleted offsets of a partition. */

@@ -39,7 +39,7 @@ const ADD_BY_KEY =
 const OTHER_PARTITIONER =
   ". The source has more partitions, so that command places keys as Kafka's Java client does, and a second run adds the records again. Ignore its notice about `--keep-partitions`. If the producers use another partitioner, as librdkafka does by default, send the records with one of them instead";
 const STREAMS_OUTPUT =
-  ". Skip that only for the output of a Streams application whose group and state you have deleted on the target, because it then writes that output anew. One that only restarts does not";
+  ". Skip that only for the output of a Streams application whose group and state you have deleted on the target, because it then writes that output anew, which it does not after a mere restart";
 const NEW_OFFSETS =
   ". The added records get new offsets, so readers that have processed them get them again";
 const FREE_NAME = ". When that has succeeded, delete TOPIC-own";

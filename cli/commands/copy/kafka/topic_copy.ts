@@ -622,7 +622,7 @@ export class TopicCopy {
         [...new Set(errors.map(({ message }) => message))].join(". "),
         errors.some(isGap) ? this.#gapRemedy : "",
         errors.some(({ details }) => "grant" in details) ? ALL_GRANTS : "",
-        formatGrowingGaps(stopped),
+        formatGrowingGaps(stopped, this.settings),
       ].join("");
       const hasConflict = errors.some(({ code }) => code === "conflict");
       // A remedy that omitted the readers would lose their positions.

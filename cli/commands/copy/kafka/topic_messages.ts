@@ -90,7 +90,7 @@ const LATE_RECORDS =
 const STAYS_PAUSED =
   "stays paused, because it could soon delete records or tombstones that a reader needs, or that the source keeps. When its readers have caught up, run `proglog topics release TOPIC`. Until then, the topic grows without a limit";
 const SIZE_LIMIT =
-  "Its retention.bytes counts records before compression on the target, which may therefore keep far fewer than the source. If its producers compress, raise the limit with `proglog topics set TOPIC` after the switch, and before its retention resumes";
+  "Its retention.bytes counts records before compression on the target, which may therefore keep far fewer than the source. If its producers compress, run `proglog topics set TOPIC --retention-bytes SIZE` after the switch, and before its retention resumes. SIZE is the present limit times their compression ratio";
 const DELETES_SOONER =
   "Where its retention runs, it deletes records that the source keeps";
 const KEEPS_RECORDS =
@@ -364,5 +364,5 @@ function describePause(partitions: readonly PartitionCopy[]): string {
 /** Returns the notice of readers that have little time. Under a short limit, any lag counts. */
 function describeRisk(readers: readonly string[]): string {
   const names = formatNames(readers, readers.length);
-  return `In a partition whose retention runs, some unread records or tombstones have less than a day or half of a limit left. Check that these readers keep up, or raise the limits with \`proglog topics set TOPIC\`: ${names}`;
+  return `In a partition whose retention runs, some unread records or tombstones have less than a day or half of a limit left. Check that these readers keep up, or raise that limit with \`proglog topics set TOPIC --config KEY=VALUE\`: ${names}`;
 }

@@ -44,7 +44,7 @@ Deno.test("the remedies of a copy", async (t) => {
   await t.step("names the gap that a conflict leaves", async () => {
     const loss = (offsets) =>
       new RegExp(
-        `deleted offsets ${offsets} before .* lost .* raise the topic's retention on the source\\. If`,
+        `deleted offsets ${offsets} before .* lost .* read them on the source\\. If`,
       );
     const [killed] = source.add("killed", batches(0, 5));
     const copy = await start("killed");
@@ -62,6 +62,9 @@ Deno.test("the remedies of a copy", async (t) => {
     assert.doesNotMatch(await run("written"), /before they were copied/);
     written.startOffset = 20;
     assert.match(await run("written"), loss("5 to 19"));
+    assert.doesNotMatch(await run("written"), /raise the topic's retention/);
+    source.configs.set("written", { "retention.ms": "604800000" });
+    assert.match(await run("written"), /raise the topic's retention/);
   });
 
   await t.step("resumes a copy that was killed after an append", async () => {

@@ -227,8 +227,12 @@ async function checkOrphans(
   }
   if (first === undefined) return;
   const reason = `${formatOrphan(first.side)} that is not superseded`;
+  const mayBeOwn = first.side === "target" && first.offset >= sides.copiedEnd;
+  const start = mayBeOwn
+    ? "The target was written to, or compaction"
+    : "Compaction";
   const cause =
-    "Compaction may have removed its tombstone on the other side, after delete.retention.ms";
+    `${start} may have removed its tombstone on the other side, after delete.retention.ms`;
   throw differ(sides, first.offset, `${reason}. ${cause}`, "compaction");
 }
 

@@ -13,8 +13,8 @@ export interface OwnRecords {
   readonly partitionCount: number;
   /** The position of the first such record, for each partition that has some. */
   readonly starts: ReadonlyMap<number, number | "earliest">;
-  /** The ways in which a killed copy has left those positions in doubt. */
-  readonly doubts: ReadonlySet<OwnRecordsStart["doubt"]>;
+  /** Whether a killed copy may have added the first of them. */
+  readonly isUncertain: boolean;
   /** Whether an open transaction withholds some of them from every reader. */
   readonly isWithheld: boolean;
 }
@@ -28,9 +28,7 @@ const LIMIT_KEY = "max.message.bytes";
 /** The options without which a new topic has the agents' default retention. */
 const NO_RETENTION = "--retention-age none --retention-bytes none";
 const MAY_BE_COPIED =
-  ". A killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
-const MAY_BE_OMITTED =
-  ". The records after the difference count as those of a killed copy, so if a producer has written to the target since, take its records from the backup";
+  ". Below feature level 15, a killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
 /** The command that adds each saved record to the partition that it had. */
 const ADD_BY_PARTITION = "`proglog copy --topic TOPIC-own --to TOPIC`";
 /** The command that adds each saved record to the partition of its key. */
@@ -54,26 +52,22 @@ export function findOwnRecords(
   partitions: readonly PartitionCopy[],
 ): OwnRecords {
   const starts = new Map<number, number | "earliest">();
-  const doubts = new Set<OwnRecordsStart["doubt"]>();
+  let isUncertain = false;
   for (const [index, log] of logs.entries()) {
     const labels = readLabels(log);
     const isKilled = labels.sourceId !== "" && !labels.isClosed;
     const start: OwnRecordsStart = partitions[index]?.log.id === log.id
       ? partitions[index].ownRecordsStart
-      : { offset: labels.offset, doubt: "too_low" };
+      : { offset: labels.offset, isUncertain: true };
     const offset = Math.max(start.offset, labels.offset);
-    const hasRecords = Math.max(offset, log.lowestOffset) < log.nextOffset;
-    if (hasRecords) {
-      starts.set(index, offset <= log.lowestOffset ? "earliest" : offset);
-    }
-    if (isKilled && (hasRecords || start.doubt === "too_high")) {
-      doubts.add(start.doubt);
-    }
+    if (Math.max(offset, log.lowestOffset) >= log.nextOffset) continue;
+    starts.set(index, offset <= log.lowestOffset ? "earliest" : offset);
+    if (isKilled && start.isUncertain) isUncertain = true;
   }
   const isWithheld = logs.some(({ nextOffset, stableOffset = nextOffset }) =>
     stableOffset < nextOffset
   );
-  return { partitionCount: logs.length, starts, doubts, isWithheld };
+  return { partitionCount: logs.length, starts, isUncertain, isWithheld };
 }
 
 /** Returns the step that backs up a topic with `configs`. */
@@ -87,11 +81,10 @@ export function formatBackup(
 
 /** Returns the steps that save the own records of a topic with `configs` in a new one. */
 export function formatSaving(
-  { partitionCount, starts, doubts }: OwnRecords,
+  { partitionCount, starts, isUncertain }: OwnRecords,
   configs: Readonly<Record<string, string>>,
 ): string {
-  const omission = doubts.has("too_high") ? MAY_BE_OMITTED : "";
-  if (starts.size === 0) return omission;
+  if (starts.size === 0) return "";
   const entries = [...starts];
   const commands = entries.slice(0, COMMANDS_MAX).map(([partition, start]) => {
     const [from, to] = ["TOPIC", "TOPIC-own"].map((name) =>
@@ -108,7 +101,7 @@ export function formatSaving(
   const creation = formatCreation("TOPIC-own", { partitionCount, configs });
   return `. To set aside those that were written to the target, in a topic that must be new, run ${creation} and ${
     commands.join(" and ")
-  }${rest}${doubts.has("too_low") ? MAY_BE_COPIED : ""}${omission}`;
+  }${rest}${isUncertain ? MAY_BE_COPIED : ""}`;
 }
 
 /** Returns the command that creates a topic which accepts and keeps all records of one with `configs`. */

@@ -67,8 +67,8 @@ interface Difference {
 /** The offset from which a log has records that no copy has added. */
 export interface OwnRecordsStart {
   readonly offset: number;
-  /** The way in which it may be wrong after a killed copy. */
-  readonly doubt?: "too_low" | "too_high";
+  /** Whether it may be too low, as after a copy that was killed below feature level 15. */
+  readonly isUncertain?: boolean;
 }
 
 /** The copy of one partition. */
@@ -141,10 +141,10 @@ export class PartitionCopy {
 
   /** The offsets that the source has deleted, and that no run can have copied. It may be empty. */
   get uncopiedDeletion(): OffsetRange {
-    const { offset, doubt } = this.ownRecordsStart;
+    const { offset, isUncertain } = this.ownRecordsStart;
     const endOffset = this.labels.sourceId === "" ? 0 : this.ends.startOffset;
     // A killed copy may have added all records of the target.
-    const copiedEnd = doubt === "too_low" ? this.log.nextOffset : 0;
+    const copiedEnd = isUncertain ? this.log.nextOffset : 0;
     const fromOffset = Math.max(offset, this.labels.offset, copiedEnd);
     return { fromOffset: Math.min(fromOffset, endOffset), endOffset };
   }
@@ -175,20 +175,15 @@ export class PartitionCopy {
 
   /** The start of the records that other writers have added to the target. */
   get ownRecordsStart(): OwnRecordsStart {
-    const { labels, nextOffset: offset, deleted, ends, log } = this;
+    const { labels, nextOffset: offset, deleted } = this;
     if (labels.isClosed) return { offset };
-    // A killed copy has added more than its label shows, but only compared records prove that.
+    // A killed copy may have added more than its label shows, but only compared records prove that.
     const difference = this.#locatedDifference;
     const isProven = difference?.startsByCompaction === false &&
       difference.first >= offset && difference.first > deleted.endOffset;
     if (isProven) return { offset: difference.first };
-    if (this.#hasResumed) return { offset };
-    if (!difference?.startsByCompaction) return { offset, doubt: "too_low" };
-    // The comparison ends at a record that a copy has added, so the next ones may be copied too.
-    const end = difference.isCompaction ? ends.stableOffset : difference.found;
-    return Math.min(end, log.nextOffset) > offset
-      ? { offset: end, doubt: "too_high" }
-      : { offset, doubt: "too_low" };
+    // In doubt, a remedy repeats copied records, and omits no others.
+    return { offset, isUncertain: !this.#hasResumed };
   }
 
   /** The conflict that the last check has found, once its start is known. */

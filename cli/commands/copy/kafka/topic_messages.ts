@@ -57,7 +57,7 @@ export const RESTORE_REPLICAS =
   "No client can read them before that, so start any broker that is down, and wait until the replicas are in sync";
 
 const EXCLUDE =
-  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`. If its retention is paused, then run `proglog topics release TOPIC` when its readers have caught up";
+  ". If producers write to both clusters, stop those of one. To keep the target as it is, produce to it any records that it needs from the source, and leave it out of later runs, as with `--exclude TOPIC`. Its groups then need no further copy of it, and continue at the offsets that they have on the target. If its retention is paused, then run `proglog topics release TOPIC` when its readers have caught up";
 /** The sentence that precedes the steps of a new copy. */
 const START_AGAIN = `. To start again, ${IN_ORDER}`;
 /** The text in place of those steps while a backup would be incomplete. */

@@ -578,14 +578,27 @@ Deno.test("the remedies of a copy", async (t) => {
       const killed = await start("expired");
       await advance(killed);
       partition.batches.push(...batches(3, 9));
-      await keepLabel("expired", () => killed.transfer(() => true));
+      await killed.transfer(() => true);
       partition.batches.splice(5, 1);
       const result = await run("expired");
-      assert.match(
-        result,
-        /removed its tombstone.*take its records from the backup/,
-      );
+      assert.match(result, /superseded\. Compaction may have removed its tomb/);
       assert.doesNotMatch(result, /TOPIC-own/);
+    },
+  );
+
+  await t.step(
+    "sets own records aside after a killed copy of a compacted topic",
+    async () => {
+      const [partition] = source.add("hangup", batches(0, 2));
+      source.configs.set("hangup", { "cleanup.policy": "compact" });
+      await run("hangup", "release");
+      await advance(await start("hangup"));
+      await client.produce([{ key: "own", value: "1" }], { log: "hangup" });
+      partition.batches.push(...batches(5, 7));
+      assert.match(
+        await run("hangup"),
+        /The target was written to, or compaction .*--to TOPIC-own --offset 2`.*--topic TOPIC-own --to TOPIC`/,
+      );
     },
   );
 

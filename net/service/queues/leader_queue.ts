@@ -138,9 +138,7 @@ export class LeaderQueue {
   readonly #operator: OperatorResults;
   readonly #deadLetterWriter: DeadLetterWriter;
   readonly #ended = new AbortController();
-  /** The order in which the streams of workers were opened. */
-  readonly #streamNumbers = new WeakMap<WorkerLink, number>();
-  #streamCount = 0;
+  #fenceError: ProglogError | undefined;
 
   constructor(options: LeaderQueueOptions) {
     const { state, replica, waitForEarlierWrites } = options;
@@ -208,6 +206,7 @@ export class LeaderQueue {
     };
     this.#pump = new JobPump({
       ...parts,
+      endIfFenced: () => this.endIfFenced(),
       withholdDecidedJobs: () => {
         this.#operator.withholdPinnedJobs();
         this.superseded.cancelWaitingJobs();
@@ -246,9 +245,9 @@ export class LeaderQueue {
     return this.#deadLetterWriter.error?.message;
   }
 
-  /** Whether the queue has ended. */
+  /** Whether the queue has ended or is fenced. */
   get isEnded(): boolean {
-    return this.#ended.signal.aborted;
+    return this.#ended.signal.aborted || this.#fenceError !== undefined;
   }
 
   /** Settles when the outcomes that are in flight have been applied, or have failed. */
@@ -375,9 +374,7 @@ export class LeaderQueue {
     const hasExpired = !this.#state.workers.has(name);
     const leaseMs = request.leaseMs ?? this.#leases.getLeaseMs(name) ??
       this.#state.workers.get(name) ?? QUEUE_LEASE_DEFAULT_MS;
-    if (call?.link.kind === "stream") {
-      this.#streamNumbers.set(call.link, ++this.#streamCount);
-    }
+    if (call?.link.kind === "stream") this.#leases.streamOpened(call.link);
     await this.#claims.load(holding);
     // The bound of takeover.ts matters most if a worker may be absent for long.
     if (leaseMs > QUEUE_LEASE_DEFAULT_MS) await this.storeWriter.enable();
@@ -390,8 +387,9 @@ export class LeaderQueue {
       const lookup = this.#claims.findOverruled(holding, { hasExpired });
       overruled = lookup && await lookup;
     } while (!this.#registry.has(name, leaseMs));
+    this.endIfFenced();
     this.#ended.signal.throwIfAborted();
-    if (call !== undefined) this.#checkNotSuperseded(name, call.link);
+    if (call !== undefined) this.#leases.checkNotSuperseded(name, call.link);
     if (!this.hasWorker(name)) this.#dispatcher.join(name, 0);
     this.#leases.register(name, { leaseMs, link: call?.link });
     if (call?.link.kind === "stream") this.#requeueUnclaimedJobs(name, holding);
@@ -415,6 +413,7 @@ export class LeaderQueue {
 
   /** Renews the lease of a worker with a stream. */
   renew(name: string): void {
+    this.#throwIfFenced();
     this.#leases.renew(name);
     this.#pump.wakeIfTrimmed();
   }
@@ -465,6 +464,7 @@ export class LeaderQueue {
 
   /** Validates a worker's results, and starts to commit the accepted ones. Throws `disk_full`. */
   settle(name: string, results: readonly JobResult[]): Settlement {
+    this.#throwIfFenced();
     this.#outcomeWriter.checkSpace(results);
     const lost: number[] = [];
     const outcomes: Outcome[] = [];
@@ -561,15 +561,26 @@ export class LeaderQueue {
     this.#pump.wake();
   }
 
+  /** Makes the queue end with `reason` as soon as it would assign, renew or settle a job. */
+  fence(reason: ProglogError): void {
+    this.#fenceError ??= reason;
+  }
+
+  /** Ends the queue if it is fenced. */
+  endIfFenced(): void {
+    if (this.#fenceError !== undefined) this.end(this.#fenceError);
+  }
+
   /**
    * Ends the queue and all its calls, because this node lost leadership or the
    * queue was reset or deleted.
    */
   end(reason: unknown): void {
-    if (this.isEnded) return;
-    const error = isProglogError(reason)
-      ? reason
-      : new ProglogError("unavailable", "The queue ended", { cause: reason });
+    if (this.#ended.signal.aborted) return;
+    const cause = this.#fenceError ?? reason;
+    const error = isProglogError(cause)
+      ? cause
+      : new ProglogError("unavailable", "The queue ended", { cause });
     this.#ended.abort(error);
     this.#deadLetterWriter.stop();
     this.#outcomeWriter.stop(error);
@@ -581,15 +592,9 @@ export class LeaderQueue {
     this.#pump.notifyListeners();
   }
 
-  /**
-   * Throws `unavailable` if the worker has reconnected while the join of `link`
-   * was waiting for a scan.
-   */
-  #checkNotSuperseded(name: string, link: WorkerLink): void {
-    const current = this.#leases.getLink(name);
-    const currentNumber = (current && this.#streamNumbers.get(current)) ?? 0;
-    if (currentNumber <= (this.#streamNumbers.get(link) ?? Infinity)) return;
-    throw new ProglogError("unavailable", `Worker "${name}" has reconnected`);
+  #throwIfFenced(): void {
+    this.endIfFenced();
+    if (this.#fenceError !== undefined) throw this.#fenceError;
   }
 
   #createLeases(): WorkerLeases {
@@ -775,6 +780,7 @@ export class LeaderQueue {
   }
 
   async #execute(command: OwnCommand): Promise<void> {
+    this.#throwIfFenced();
     const { logId, name, epoch } = this.#state;
     const bytes = encodeQueueCommand({ ...command, logId, name, epoch });
     const { replica } = this.#options;

@@ -1,6 +1,9 @@
 /**
  * The work queues that this node serves while it is the leader. Each is opened
  * on first use.
+ *
+ * A leader that steps down fences all its queues at once, and then ends them over
+ * several turns. A fenced queue counts as closed, and never serves a later term.
  */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
@@ -29,6 +32,8 @@ import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
 /** The time after an election within which live workers reconnect, and how often to check. */
 const RECONNECT_MS = 2_000;
 const RECONNECT_POLL_MS = 20;
+/** The number of queues and workers after which ending them continues in a later turn. */
+const ENDED_PER_TURN_MAX = 256;
 
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
@@ -88,9 +93,11 @@ export class LeaderQueues {
     const { replica, clock } = this.#options;
     if (!replica.isLeader) {
       const message = "This agent is no longer the leader: connect again";
-      return this.#endAll(new ProglogError("not_leader", message));
+      this.#fenceAll(new ProglogError("not_leader", message));
+      return void this.#endFencedInTurns();
     }
     if (this.#leadership !== undefined) return;
+    this.#endFenced();
     this.#leadership = new AbortController();
     this.#throttles.clear();
     this.#takeoverMs = this.#leaderSinceMs = clock.monotonicMs();
@@ -119,7 +126,8 @@ export class LeaderQueues {
 
   /** Returns a queue if it is open. */
   get(ref: CursorRef): LeaderQueue | undefined {
-    return this.#queues.get(toKey(ref));
+    const queue = this.#queues.get(toKey(ref));
+    return queue?.isEnded ? undefined : queue;
   }
 
   /** Returns how long the oldest job of a queue has been due, or `Cold`. */
@@ -144,7 +152,7 @@ export class LeaderQueues {
     const { replica, ledgers, log: findLog, clock, scheduler } = this.#options;
     const key = toKey(state);
     const existing = this.#queues.get(key);
-    if (existing?.state === state) return existing;
+    if (existing?.state === state && !existing.isEnded) return existing;
     existing?.end(resetError(state));
     const logName = (): string => replica.logs.get(state.logId)?.name ?? "";
     const log = findLog(logName());
@@ -307,7 +315,9 @@ export class LeaderQueues {
 
   /** Returns the queues of a topic that are open or have workers, and opens the latter. */
   #listPartitions({ logId, name }: CursorRef): LeaderQueue[] {
-    const { topics, queues } = this.#options.replica;
+    const { topics, queues, isLeader } = this.#options.replica;
+    // The timer of a limiter runs until the last of its fenced queues has ended.
+    if (!isLeader) return [];
     return (topics.findByLog(logId)?.topic.logIds ?? []).flatMap((logId) => {
       const state = queues.get({ logId, name });
       const isActive = state && (state.workers.size > 0 || this.get(state));
@@ -317,13 +327,34 @@ export class LeaderQueues {
 
   /** Ends all queues. */
   close(): void {
-    this.#endAll(new ProglogError("unavailable", "The agent is stopping"));
+    this.#fenceAll(new ProglogError("unavailable", "The agent is stopping"));
+    this.#endFenced();
   }
 
-  #endAll(reason: ProglogError): void {
+  #fenceAll(reason: ProglogError): void {
     this.#leadership?.abort();
     this.#leadership = undefined;
-    for (const queue of [...this.#queues.values()]) queue.end(reason);
+    for (const queue of this.#queues.values()) queue.fence(reason);
+  }
+
+  #endFenced(): void {
+    for (const queue of this.#queues.values()) queue.endIfFenced();
+  }
+
+  /**
+   * Like `#endFenced`, over several turns. It counts workers instead of time, because
+   * their calls do most of their work after `end` has returned.
+   */
+  async #endFencedInTurns(): Promise<void> {
+    let count = 0;
+    for (const queue of this.#queues.values()) {
+      if (!queue.isEnded) continue;
+      count += 1 + queue.workerCount;
+      queue.endIfFenced();
+      if (count < ENDED_PER_TURN_MAX) continue;
+      count = 0;
+      await this.#options.timeSlicer.nextTurn("maintenance");
+    }
   }
 }
 

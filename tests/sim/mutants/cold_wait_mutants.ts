@@ -59,7 +59,7 @@ export const COLD_WAIT_MUTANTS: readonly Mutant[] = [
   }),
   mutant("let_a_stale_stream_replace_a_later_one", "queues/leader_queue.ts", {
     find:
-      "    if (call !== undefined) this.#checkNotSuperseded(name, call.link);\n",
+      "    if (call !== undefined) this.#leases.checkNotSuperseded(name, call.link);\n",
     replace: "",
   }),
 ];

@@ -186,6 +186,16 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
     { kind: "test", file: "tests/net/service/queues/leader_queue_test.ts" },
   ],
 }, {
+  name: "assign_jobs_from_a_fenced_queue",
+  edits: [{
+    file: "net/service/queues/dispatch/job_pump.ts",
+    find: "    this.#options.endIfFenced();\n",
+    replace: "",
+  }],
+  killers: [
+    { kind: "test", file: "tests/net/service/queues/step_down_test.ts" },
+  ],
+}, {
   name: "keep_jobs_that_a_worker_never_received",
   edits: [{
     file: LEADER,

@@ -72,6 +72,8 @@ export interface JobPumpOptions {
   readonly scheduler: Scheduler;
   /** Aborted when the queue has ended. */
   readonly signal: AbortSignal;
+  /** Ends the queue if its leader has stepped down. */
+  readonly endIfFenced: () => void;
   /** Reports whether a worker has used the queue under this leader. */
   readonly hasHadWorker: () => boolean;
   /** Reports whether a transient worker may take a ready job now. */
@@ -319,6 +321,7 @@ export class JobPump implements ThrottledPartition {
   #runTurn(): void {
     const { dispatcher, deferred, clock, signal, mover, takeover } =
       this.#options;
+    this.#options.endIfFenced();
     mover.checkCurrent();
     if (signal.aborted) return;
     if (deferred.count > 0 && mover.canPark) this.#scanner.rewind();

@@ -50,6 +50,9 @@ interface Worker {
 export class WorkerLeases {
   readonly #options: WorkerLeasesOptions;
   readonly #workers = new Map<string, Worker>();
+  /** The order in which the streams of workers were opened. */
+  readonly #streamNumbers = new WeakMap<WorkerLink, number>();
+  #streamCount = 0;
   #hasHadWorker = false;
 
   constructor(options: WorkerLeasesOptions) {
@@ -81,6 +84,22 @@ export class WorkerLeases {
   /** Returns all open calls. */
   links(): WorkerLink[] {
     return [...this.#workers.values()].flatMap(({ link }) => link ?? []);
+  }
+
+  /** Records that a stream is newer than all earlier ones. Call it before its join waits. */
+  streamOpened(link: WorkerLink): void {
+    this.#streamNumbers.set(link, ++this.#streamCount);
+  }
+
+  /**
+   * Throws `unavailable` if the worker has reconnected while the join of `link`
+   * was waiting for a scan.
+   */
+  checkNotSuperseded(name: string, link: WorkerLink): void {
+    const current = this.getLink(name);
+    const currentNumber = (current && this.#streamNumbers.get(current)) ?? 0;
+    if (currentNumber <= (this.#streamNumbers.get(link) ?? Infinity)) return;
+    throw new ProglogError("unavailable", `Worker "${name}" has reconnected`);
   }
 
   /**

@@ -75,6 +75,8 @@ export const TERMS_CACHED_MAX = 256;
  * the time that it takes on the event loop.
  */
 export const FILE_READS_PER_READ_MAX = 128;
+/** Maximum number of entries in one such read. Small ones cost far more than their bytes. */
+export const ENTRIES_PER_READ_MAX = 1_024;
 /**
  * Maximum number of runs whose first entries one reader prefetches in parallel.
  * A run is a sequence of consecutive entries of the same named log.

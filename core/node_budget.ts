@@ -42,6 +42,8 @@ const POOLS = {
   pack_cache: { mibPerGib: 32, maxMib: 64 },
   /** Decompressed Kafka batches of segments. */
   batch_cache: { mibPerGib: 16, minMib: 8, maxMib: 32 },
+  /** Windows of segments in which the entries of many logs are interleaved. */
+  window_cache: { mibPerGib: 16, maxMib: 32 },
   /** Blocks of index files, and indexes that have no file. */
   index_cache: { mibPerGib: 28, minMib: 16, maxMib: 56 },
 } as const satisfies Record<string, PoolRule>;

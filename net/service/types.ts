@@ -200,6 +200,8 @@ export interface RecordBatch {
   readonly recordsStart: number;
   /** Whether the next entry is known not to fit in the rest of the requested size. */
   readonly isFull?: boolean;
+  /** Whether the read has ended early, to bound its work. */
+  readonly isPaused?: boolean;
 }
 
 /** Records that were read from a log. */

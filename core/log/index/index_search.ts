@@ -85,6 +85,13 @@ export interface RunSample {
   readonly bytesBefore: number;
 }
 
+/** The location of a run, or of its part from one sample to the next. */
+export interface RunExtent {
+  readonly position: number;
+  /** The size of its entries, with their records decoded. */
+  readonly sizeBytes: number;
+}
+
 /**
  * A range of Raft indexes, from `fromIndex` up to but excluding `limitIndex`.
  */
@@ -211,6 +218,34 @@ export class RunSearch {
       logId,
       (table) => getRunSample(table, countUpTo(table, bound)),
     );
+  }
+
+  /**
+   * Returns a log's runs that start at or after a file position, up to the first one that
+   * `accepts` rejects.
+   */
+  listFrom(
+    logId: LogId,
+    position: number,
+    accepts: (next: RunExtent, listed: readonly RunExtent[]) => boolean,
+  ): RunExtent[] {
+    const bound = { column: RUN_POSITION_COLUMN, value: position - 1 };
+    return this.#search(logId, (table) => {
+      const getBytesBefore = (row: number): number =>
+        row < table.count
+          ? table.get(row, RUN_BYTES_BEFORE_COLUMN)
+          : table.sizeBytes;
+      const listed: RunExtent[] = [];
+      for (let row = countUpTo(table, bound); row < table.count; row++) {
+        const next = {
+          position: table.get(row, RUN_POSITION_COLUMN),
+          sizeBytes: getBytesBefore(row + 1) - getBytesBefore(row),
+        };
+        if (!accepts(next, listed)) break;
+        listed.push(next);
+      }
+      return listed;
+    });
   }
 
   /**

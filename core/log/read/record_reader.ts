@@ -7,11 +7,7 @@
  * copy of an older entry, appended so that the older segment can be deleted.
  */
 import { type LogId, type LogIndex, NO_LOG, type Offset } from "../../ids.ts";
-import {
-  FILE_READS_PER_READ_MAX,
-  INDEX_INTERVAL_BYTES,
-  READ_CURSORS_MAX,
-} from "../../limits.ts";
+import { INDEX_INTERVAL_BYTES, READ_CURSORS_MAX } from "../../limits.ts";
 import { BatchReader } from "./batch_reader.ts";
 import type { DamagedRange } from "../damage.ts";
 import { ENTRY_HEADER_BYTES } from "../entry.ts";
@@ -40,6 +36,11 @@ import {
   prefetchRuns,
   skipOtherLogs,
 } from "./run_search.ts";
+import {
+  isOverBudget,
+  ScatteredEntries,
+  type ScatteredRead,
+} from "./scattered_entries.ts";
 import { getFirstIndex, type SegmentInfo } from "../segment/segment.ts";
 import type { IndexRange, RunSample } from "../index/index_search.ts";
 import type { FoundRun, SegmentSet } from "../segment/segment_set.ts";
@@ -56,6 +57,8 @@ const HEADER_ALLOWANCE_BYTES = 4 * 1024;
 const INTERLEAVED_READ_BYTES = 16 * 1024;
 /** The size of a log's consecutive entries after which it is read in bulk again. */
 const DENSE_BYTES_MIN = 512 * 1024;
+/** The number of unread offsets from which a search of the index for scattered entries pays. */
+const SCATTERED_OFFSETS_MIN = 4;
 
 /**
  * The records of one log in one segment. It is valid only until the iterator
@@ -106,6 +109,10 @@ interface ReadState extends LogScanState {
   lastRuledOutIndex: number;
   /** The size of the log's last entry that was read, used to size prefetches. */
   entryBytes: number;
+  /** The number of entries that were added to the run. */
+  entryCount: number;
+  /** The number of file reads, except those of the scanner. */
+  fileReadCount: number;
 }
 
 /** The reason why a scan of one segment stopped. */
@@ -130,12 +137,14 @@ export class RecordReader {
   readonly #cursors = new LruCache<string, ResumeCursor>(READ_CURSORS_MAX);
   readonly #largeEntries = new LargeEntryCache();
   readonly #batches: BatchReader;
+  readonly #scattered: ScatteredEntries;
   /** The number of times that segments were truncated, dropped or replaced. */
   generation = 0;
 
   constructor(segments: SegmentSet) {
     this.#segments = segments;
     this.#batches = new BatchReader(segments.budget);
+    this.#scattered = new ScatteredEntries(segments);
   }
 
   /**
@@ -146,6 +155,7 @@ export class RecordReader {
     this.generation += 1;
     this.#largeEntries.clear();
     this.#batches.clear();
+    this.#scattered.clear();
     this.#cursors.clear();
   }
 
@@ -236,6 +246,8 @@ export class RecordReader {
       sample: resumed && cursor?.sample,
       lastRuledOutIndex: cursor?.lastRuledOutIndex ?? 0,
       entryBytes: cursor?.entryBytes ?? ENTRY_HEADER_BYTES,
+      entryCount: 0,
+      fileReadCount: 0,
     };
     let start = resumed ?? this.#findStart(state);
     state.lastRuledOutIndex = Math.max(
@@ -313,6 +325,8 @@ export class RecordReader {
     const { offset, fromIndex = 0, limitIndex = Infinity } = request;
     while (true) {
       if (run.isEmpty) scanner.bufferHeader();
+      else run.isPaused = this.#collectScattered(scanner, state, segment);
+      if (run.isPaused) return "enough";
       // The entry at an unverified sample must be parsed, whatever its log.
       if (state.sample === undefined && isAtOtherLog(scanner, logId)) {
         state.isInterleaved = true;
@@ -321,8 +335,6 @@ export class RecordReader {
       const { position, point } = scanner;
       const step = run.isEmpty ? scanner.next() : scanner.nextInWindow();
       if (step === undefined) {
-        const isOverBudget = scanner.readCount >= FILE_READS_PER_READ_MAX;
-        if (isOverBudget && this.#segments.disk.isNonBlocking) return "enough";
         const lengthMax = isAtOtherLog(scanner, logId)
           ? Infinity
           : run.freeBytes + ENTRY_HEADER_BYTES;
@@ -361,9 +373,53 @@ export class RecordReader {
       if (wasEmpty) {
         this.#largeEntries.addIfLarge(step, run, getFirstIndex(segment));
       }
+      if (!run.isEmpty) state.entryCount += 1;
       if (consumed === "all") continue;
       scanner.skipTo(position, point);
       return "enough";
+    }
+  }
+
+  /**
+   * Adds the small entries that follow, if the scanner is at another log. Reports whether
+   * the read has done enough. One that may block has no limit on its work.
+   */
+  #collectScattered(
+    scanner: EntryScanner,
+    state: ReadState,
+    segment: SegmentInfo,
+  ): boolean {
+    const { logId, run, entryCount } = state;
+    const { isNonBlocking } = this.#segments.disk;
+    const fileReadCount = state.fileReadCount + scanner.readCount;
+    if (isNonBlocking && isOverBudget({ entryCount, fileReadCount })) {
+      return true;
+    }
+    const isScattered = state.sample === undefined &&
+      run.missingCount >= SCATTERED_OFFSETS_MIN && isAtOtherLog(scanner, logId);
+    if (!isScattered) return false;
+    state.isInterleaved = true;
+    const read: ScatteredRead = {
+      logId,
+      segment,
+      run,
+      position: scanner.position,
+      last: undefined,
+      entryCount: isNonBlocking ? entryCount : 0,
+      fileReadCount: isNonBlocking ? fileReadCount : 0,
+    };
+    try {
+      return this.#scattered.collect(read) === "paused" && isNonBlocking;
+    } finally {
+      // A read that would block keeps the entries that it has added.
+      const { last, position } = read;
+      state.entryCount = read.entryCount;
+      state.fileReadCount = read.fileReadCount - scanner.readCount;
+      if (last !== undefined) {
+        scanner.seek(position, { index: last.index, term: last.term });
+        state.lastRuledOutIndex = last.index;
+        state.entryBytes = last.lengthBytes;
+      }
     }
   }
 

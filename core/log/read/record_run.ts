@@ -1,7 +1,8 @@
 /**
  * Gathers the records of consecutive entries into one contiguous byte range,
  * called a run. It works in place in the read buffer, moving the records of
- * later entries over the entry headers between them. Compressed batches are
+ * later entries over the entry headers between them, or copying them from the
+ * buffer that has them. Compressed batches are
  * gathered as they are stored, and batch_reader.ts decodes them afterwards.
  */
 import type { ReadAdmission } from "../../cold_read.ts";
@@ -173,6 +174,8 @@ export type ReadResult =
     readonly offsetDeltas?: readonly number[];
     /** Set if the log's next entry is known not to fit in the rest of `bytesMax`. */
     readonly isFull?: true;
+    /** Set if a non-blocking read has ended early, to bound its work. */
+    readonly isPaused?: true;
     /** The Raft term, which is the same for all the records. */
     readonly term: Term;
   }
@@ -204,6 +207,8 @@ interface FirstEntryInfo {
 
 /** Accumulates the result of one read. */
 export class RecordRun {
+  /** Whether the read has ended early, to bound its work. */
+  isPaused = false;
   readonly #limits: RecordRunLimits;
   #firstEntry: FirstEntryInfo | undefined;
   #end = 0;
@@ -260,6 +265,11 @@ export class RecordRun {
     const baseOffset = this.#firstEntry?.baseOffset ?? this.#limits.offset;
     const lastDelta = this.#offsetDeltas?.at(-1) ?? this.#count - 1;
     return baseOffset + lastDelta + 1 as Offset;
+  }
+
+  /** The number of requested offsets after the last record. */
+  get missingCount(): number {
+    return this.#limits.endOffset - this.nextOffset;
   }
 
   /**
@@ -321,6 +331,7 @@ export class RecordRun {
       term,
       ...(this.#offsetDeltas && { offsetDeltas: this.#offsetDeltas }),
       ...(this.#isFull && { isFull: true }),
+      ...(this.isPaused && { isPaused: true }),
     };
   }
 
@@ -412,7 +423,8 @@ export class RecordRun {
     const length = at + header.lengthBytes - from;
     const isKept = header.codec === "kafka" && this.#keepsBatch(step);
     const expansionBytes = isKept ? 0 : header.expansionBytes ?? 0;
-    const fits = length + expansionBytes <= this.freeBytes;
+    const fits = length + expansionBytes <= this.freeBytes &&
+      this.#end + length <= firstEntry.bytes.length;
     const isBelowEnd =
       header.baseOffset + header.recordCount <= this.#limits.endOffset;
     if (
@@ -430,7 +442,9 @@ export class RecordRun {
         isKept,
       });
     }
-    bytes.copyWithin(this.#end, from, from + length);
+    if (bytes === firstEntry.bytes) {
+      bytes.copyWithin(this.#end, from, from + length);
+    } else firstEntry.bytes.set(bytes.subarray(from, from + length), this.#end);
     if (this.#limits.appendTimes === "all") {
       this.#addAppendTime(header, firstEntry);
     }

@@ -334,6 +334,7 @@ export class ReplicaReader {
       recordsStart,
       ...(keptBatches && { keptBatches }),
       ...(result.isFull && { isFull: true }),
+      ...(result.isPaused && { isPaused: true }),
     };
     const { offsetDeltas } = result;
     return offsetDeltas === undefined ? batch : { ...batch, offsetDeltas };

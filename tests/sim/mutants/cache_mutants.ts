@@ -171,6 +171,15 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
     find: "    this.#largeEntries.clear();\n",
     replace: "",
   }),
+  mutant(
+    "keep_windows_after_a_truncation",
+    "tests/core/log/read/scattered_entries_test.ts",
+    {
+      file: "core/log/read/record_reader.ts",
+      find: "    this.#scattered.clear();\n",
+      replace: "",
+    },
+  ),
   mutant("keep_log_sizes_after_a_reset", ENGINE_TEST, {
     file: "core/log/segment/segment_set.ts",
     find: "this.#gaps.clear();\n    this.logSizeCache.clear();",

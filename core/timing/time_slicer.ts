@@ -41,9 +41,9 @@ interface Quota {
 const QUOTAS = {
   /** Decoded bytes of compressed batches. Each resumed read repeats a file read. */
   decode: { cost: 2 * 1024 * 1024, resumedMax: 16 },
-  /** Reads of cached records, which never wait for I/O. */
+  /** Reads of a backlog in any protocol. Cached records never make them wait for I/O. */
   catch_up: { cost: 0, isTimed: true, resumedMax: 64 },
-  /** Bytes that are converted to or from Kafka's format. */
+  /** Bytes that are converted to or from Kafka's format, except those of a backlog. */
   transcode: { cost: 256 * 1024, isTimed: true, resumedMax: 64 },
   /** Small cached batches that are sent to live readers. */
   delivery: { cost: 256 },

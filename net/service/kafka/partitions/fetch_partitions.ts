@@ -20,6 +20,7 @@ import {
 } from "../partition_lookup.ts";
 import {
   type FetchHistory,
+  getFetchKind,
   hasRecords,
   type PartitionCursor,
   probeRecords,
@@ -178,7 +179,7 @@ export class PartitionFetch {
     this.#reads = this.#listReads(0);
     const opened = this.#open(this.#reads, bytesMax);
     return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
-      raftGroup.timeSlicer.deferIfDue("transcode")?.cold ??
+      raftGroup.timeSlicer.deferIfDue(getFetchKind(opened.cursors))?.cold ??
       this.#attempt(opened, { bytesMax, firstBatchBytesMax });
   }
 
@@ -328,7 +329,7 @@ export class PartitionFetch {
       encoder,
       bytesMax,
       firstBatchBytesMax,
-    });
+    }, cursors.length);
     pass.run(cursors);
     const { bytes, loads } = pass;
     const awaitsStorage = bytes === 0 && loads.length > 0;

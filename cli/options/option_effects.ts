@@ -55,7 +55,12 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   },
   {
     command: "agent",
-    options: ["advertise-kafka-addr", "kafka-rack", "kafka-session-lifetime"],
+    options: [
+      "advertise-kafka-addr",
+      "kafka-offload",
+      "kafka-rack",
+      "kafka-session-lifetime",
+    ],
     when: "without",
     others: ["kafka-addr"],
   },

@@ -37,6 +37,7 @@ export interface NodeProblem {
     | "certificate_usable"
     | "low_disk"
     | "low_memory"
+    | "saturated"
     | "full_table"
     | "retention_paused"
     | "disk_writable"
@@ -86,6 +87,15 @@ export function* checkNodeStatus(
     };
   }
   yield* checkMemory(status);
+  if (status.eventLoop?.isSaturated) {
+    yield {
+      kind: "saturated",
+      summary: "has a nearly saturated event loop",
+      detail: `its one thread was ${
+        formatUtilization(status.eventLoop)
+      } busy in the last minute, and requests queue`,
+    };
+  }
   yield* checkLogs(status);
   if (status.pausedLogCount > 0) {
     yield {
@@ -124,6 +134,13 @@ function* checkMemory(
       summary: `uses ${formatSize(usedBytes)} of ${budget}`,
     };
   }
+}
+
+/** Formats the utilization of an event loop, such as "93%". */
+export function formatUtilization(
+  { utilization }: NonNullable<Status["eventLoop"]>,
+): string {
+  return `${Math.round(100 * Number(utilization))}%`;
 }
 
 /** Returns the earliest expiry time of a node's certificates and their CAs, or 0 without TLS. */

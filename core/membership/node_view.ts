@@ -15,6 +15,8 @@ export const TAG_RPC_ADDRESS = "rpc_addr";
 export const TAG_KAFKA_ADDRESS = "kafka_addr";
 /** Gossip tag with the node's --kafka-rack, if it has that flag. */
 export const TAG_KAFKA_RACK = "kafka_rack";
+/** Gossip tag of a leader that offloads Kafka consumers, and of the followers that take them. */
+export const TAG_KAFKA_OFFLOAD = "kafka_offload";
 /** Gossip tag with the node's ID. */
 export const TAG_NODE_ID = "node_id";
 /** Gossip tag with the ID of the node's cluster. */

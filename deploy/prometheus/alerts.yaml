@@ -138,6 +138,16 @@ groups:
           description: "Restart it with a higher memory limit or --memory-budget. `proglog cluster usage` shows its tables and pools."
           runbook: docs/reference/operations.md#memory
 
+      - alert: ProglogEventLoopSaturated
+        expr: proglog_event_loop_saturated == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} is nearly saturated"
+          description: "Let producers send larger batches, move consumers to followers, or give the node a faster core of its own."
+          runbook: docs/reference/operations.md#cpu
+
       - alert: ProglogCertificateExpires
         expr: proglog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         for: 1h

@@ -943,3 +943,23 @@ tests:
       - alertname: ProglogMemoryLow
         eval_time: 9m
         exp_alerts: []
+
+  - name: the event loop of one agent stays saturated, and that of another recovers
+    interval: 1m
+    input_series:
+      - series: 'proglog_event_loop_saturated{job="proglog", instance="a"}'
+        values: "0x4 1x10"
+      - series: 'proglog_event_loop_saturated{job="proglog", instance="b"}'
+        values: "0x8 1x2 0x3"
+    alert_rule_test:
+      - alertname: ProglogEventLoopSaturated
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: proglog
+              instance: a
+            exp_annotations:
+              summary: "The event loop of a is nearly saturated"
+              description: "Let producers send larger batches, move consumers to followers, or give the node a faster core of its own."
+              runbook: docs/reference/operations.md#cpu

@@ -11,6 +11,7 @@ import type { FsyncPolicy } from "../../core/replica/fsync.ts";
 import type { StoreSettings } from "../store/types.ts";
 import type { LogFormat, LogLevel } from "../telemetry/logger.ts";
 import type { TableLimits } from "../../core/cluster/tables.ts";
+import type { OffloadMode } from "./kafka_offload.ts";
 
 /**
  * How the agent encrypts connections, and authenticates and authorizes callers.
@@ -106,6 +107,8 @@ export interface AgentOptions {
   readonly kafkaSetup?: KafkaSetup | undefined;
   /** The rack whose Kafka consumers this node serves even as a follower. */
   readonly kafkaRack?: string | undefined;
+  /** When this node takes part in moving Kafka consumers off the leader. The default is "busy". */
+  readonly kafkaOffload?: OffloadMode | undefined;
   /** The time after which a SASL client must authenticate again. The default is never. */
   readonly kafkaSessionLifetimeMs?: number | undefined;
   /** The longest timeout that a Kafka transaction may have. Defaults to one hour. */

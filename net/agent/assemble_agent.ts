@@ -13,6 +13,7 @@ import { ArchiveAccess } from "./archive_access.ts";
 import { type AssembledNode, assembleNode } from "./assemble_node.ts";
 import { UnfitLeaderTransfer } from "./unfit_leader.ts";
 import { DiskMonitor } from "./disk_monitor.ts";
+import { EventLoopLoad } from "./event_loop_load.ts";
 import type { Host } from "./host.ts";
 import { HttpPart } from "./http_part.ts";
 import { KafkaPart } from "./kafka_part.ts";
@@ -62,11 +63,7 @@ export function assembleAgent(
   });
   const onWritten = (bytes: number): void => disk.recordWrite(bytes);
   const appendGate = { error: undefined, onWritten };
-  const memory = new MemoryManager(
-    platform.memory,
-    host.scheduler,
-    host.nodeBudget.size.bytes,
-  );
+  const memory = createMemoryManager(platform);
   const guard = new HeapGuard({ ...platform, signal: memory.signal });
   const isMemoryExhausted = guard.isExhausted;
   const onBytes = memory.recordTraffic;
@@ -78,7 +75,8 @@ export function assembleAgent(
   const archives = new ArchiveAccess(logger, options.storeSettings, platform);
   const tables = (): Steps<TableReport[]> =>
     reportTables({ groups, ports: { rpc, kafka } }, host.clock.wallMs());
-  const shared = { security, sockets, limits, drain, onBytes, tables };
+  const load = new EventLoopLoad({ ...host, getBusyMs: platform.getBusyMs });
+  const shared = { security, sockets, limits, drain, onBytes, tables, load };
   const node = assembleNode(options, host, {
     security,
     isInsecure: () => !(security.guard instanceof AclGuard),
@@ -134,6 +132,7 @@ export function assembleAgent(
       ...host,
       ...{ ...options, stalls, archives, groups, limits, disk, kafka, tables },
       isMemoryExhausted,
+      load,
       server: () => rpc.server,
       queues: () => rpc.queues,
       schedules: () => rpc.schedules,
@@ -144,12 +143,17 @@ export function assembleAgent(
   });
   const kafkaPart = afterSetup(kafka, options.kafkaSetup, { node, host });
   const parts = [
-    ...[http, stalls, memory, rates, security],
+    ...[http, stalls, load, memory, rates, security],
     // Like the RPC port, the Kafka port closes after the leadership transfer.
     ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafkaPart),
     ...[disk, readiness],
   ];
   return { parts, node, limits, disk, http, kafka, readiness };
+}
+
+/** Creates the manager of the process's memory, within the node's budget. */
+function createMemoryManager({ memory, host }: Platform): MemoryManager {
+  return new MemoryManager(memory, host.scheduler, host.nodeBudget.size.bytes);
 }
 
 /**

@@ -12,7 +12,10 @@ import {
   type KafkaListener,
   toListenerTags,
 } from "../../core/membership/kafka_tags.ts";
-import { TAG_KAFKA_RACK } from "../../core/membership/node_view.ts";
+import {
+  TAG_KAFKA_OFFLOAD,
+  TAG_KAFKA_RACK,
+} from "../../core/membership/node_view.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
 import { encodeTags, type Tags } from "../../core/swim/wire/tags.ts";
@@ -33,13 +36,15 @@ import { type ConnectionPool, listenerLimits } from "../transport/listener.ts";
 import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
+import type { EventLoopLoad } from "./event_loop_load.ts";
 import type { Host } from "./host.ts";
 import { BrokerDirectory, toBrokerId, toClusterView } from "./kafka_brokers.ts";
 import {
   type LocalListener,
   resolveKafkaListeners,
 } from "./kafka_listeners.ts";
-import { RackDirectory, type RackSources } from "./kafka_racks.ts";
+import { listOffloadNodes, Offload } from "./kafka_offload.ts";
+import { ReplicaDirectory, type ReplicaSources } from "./kafka_replicas.ts";
 import { WaitTracker } from "./kafka_waits.ts";
 import type { Part } from "./parts.ts";
 import type { OpenPort, Sockets } from "./platform.ts";
@@ -68,6 +73,7 @@ export interface KafkaPartOptions {
   readonly security: Security;
   readonly sockets: Sockets;
   readonly limits: SubjectLimits;
+  readonly load: Pick<EventLoopLoad, "onSample">;
   /** Returns the service. It is first called when this part starts. */
   readonly service: () => Service;
   /** Reports whether this node is ready, has caught up, and has all records. */
@@ -90,7 +96,11 @@ export class KafkaPart implements Part {
   /** The open ports. They share a pool, so each counts the connections of all. */
   readonly #ports: OpenPort[] = [];
   readonly #brokers = new Map<KafkaListener, BrokerDirectory>();
-  readonly #racks = new Map<KafkaListener, RackDirectory>();
+  readonly #replicas = new Map<KafkaListener, ReplicaDirectory>();
+  readonly #offload: Offload;
+  /** The gossip tags of the listeners and the rack. */
+  #tags: Tags = {};
+  #stopSampling: (() => void) | undefined;
   #workarounds: Workarounds | undefined;
 
   constructor(options: KafkaPartOptions) {
@@ -101,6 +111,11 @@ export class KafkaPart implements Part {
       clock: options.host.clock,
       logger: this.#waitLogger,
       replica: () => options.node.groups.serviceReplica,
+    });
+    this.#offload = new Offload({
+      clock: options.host.clock,
+      mode: options.options.kafkaOffload ?? "busy",
+      onChange: (isActive) => this.#advertiseOffload(isActive),
     });
     this.stats = new RequestStats(options.host.clock);
   }
@@ -163,9 +178,13 @@ export class KafkaPart implements Part {
       throw error;
     }
     for (const listener of listeners) this.#logListener(listener);
+    this.#stopSampling = this.#options.load.onSample((utilization) =>
+      this.#updateOffload(utilization)
+    );
   }
 
   async stop(): Promise<void> {
+    this.#stopSampling?.();
     const drainMs = DRAIN_TIMEOUT_MS;
     await Promise.all(this.#ports.map((port) => port.close({ drainMs })));
     this.#workarounds?.stop();
@@ -181,11 +200,43 @@ export class KafkaPart implements Part {
       kafkaRack ? { [TAG_KAFKA_RACK]: kafkaRack } : {},
       ...listeners.map((listener) => toListenerTags(listener, others)),
     );
-    const fits = encodeTags({ ...others, ...LATER_TAGS, ...tags });
-    if (fits || !hasListenerTags(tags)) return advertise(tags);
+    this.#tags = tags;
+    if (this.#fitsInGossip(tags) || !hasListenerTags(tags)) {
+      return advertise(tags);
+    }
     throw new ProglogError(
       "invalid_argument",
       "Cannot advertise the Kafka listeners: a node's gossip tags are limited to 512 bytes. Use fewer listeners, or shorter names and advertised hosts",
+    );
+  }
+
+  /** Reports whether tags leave room for those that the node may need later. */
+  #fitsInGossip(tags: Tags): boolean {
+    const others = this.#options.node.cluster.tags();
+    return encodeTags({ ...others, ...LATER_TAGS, ...tags }) !== undefined;
+  }
+
+  #updateOffload(utilization: number): void {
+    const { groups: { replica }, gossip } = this.#options.node;
+    if (replica === undefined) return;
+    if (replica.isLeader) {
+      return this.#offload.update({ role: "leader", utilization });
+    }
+    const isLeaderOffloading = listOffloadNodes(gossip.members())
+      .some((id) => id === replica.status().leaderId);
+    this.#offload.update({ role: "follower", isLeaderOffloading });
+  }
+
+  /** Sets or removes the tag of an offload. A node without room for it takes no part. */
+  #advertiseOffload(isActive: boolean): void {
+    const { host: { logger }, advertise } = this.#options;
+    const tags = { ...this.#tags, [TAG_KAFKA_OFFLOAD]: "1" };
+    if (!this.#fitsInGossip(tags)) return;
+    advertise(isActive ? tags : this.#tags);
+    logger.info(
+      isActive
+        ? "followers may serve Kafka consumers of any rack"
+        : "followers serve only the Kafka consumers of their racks",
     );
   }
 
@@ -315,12 +366,12 @@ export class KafkaPart implements Part {
           source: address,
           fields: { ...toLogFields({ address, clientId }), reason },
         }),
-      viewRack: ({ connection }, rack) =>
-        this.#racks.get(connection.listener)!.view(rack),
+      viewReplicas: ({ connection }, consumer) =>
+        this.#replicas.get(connection.listener)!.view(connection, consumer),
     };
   }
 
-  #readCluster(listener: KafkaListener): RackSources {
+  #readCluster(listener: KafkaListener): ReplicaSources {
     const { identity, groups, gossip, cluster } = this.#options.node;
     const replica = groups.replica!;
     const { nodeId } = replica;
@@ -354,9 +405,12 @@ export class KafkaPart implements Part {
     const { authenticator } = this.#options.service();
     const { protocol, bound, address } = listener;
     const brokers = this.#createDirectory(listener);
-    const read = (): RackSources => this.#readCluster(listener);
+    const read = (): ReplicaSources => this.#readCluster(listener);
     this.#brokers.set(listener, brokers);
-    this.#racks.set(listener, new RackDirectory({ clock, read }));
+    this.#replicas.set(
+      listener,
+      new ReplicaDirectory({ clock, read, offload: this.#offload }),
+    );
     const port = await this.#options.sockets.listen({
       ...bound,
       tls: protocol.endsWith("ssl") ? security.tls : undefined,

@@ -17,6 +17,7 @@ import {
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
+import type { LoadStatus } from "./event_loop_load.ts";
 import type { Host } from "./host.ts";
 import type { GroupPart } from "./group_part.ts";
 import type { Replica } from "../../core/replica/replica.ts";
@@ -35,6 +36,7 @@ export interface StatusSources {
   readonly checks: readonly Check[];
   readonly tables: Steps<readonly TableReport[]>;
   readonly isMemoryExhausted: boolean;
+  readonly eventLoop: LoadStatus;
   readonly kafka: NodeStatus["kafka"];
   readonly security: Pick<
     Security,
@@ -67,6 +69,7 @@ export async function getNodeStatus(
       isExhausted: sources.isMemoryExhausted,
       pools: host.nodeBudget.measure(),
     },
+    eventLoop: sources.eventLoop,
     dataDirectory: options.dataDirectory,
     diskFreeBytes: freeBytes === Infinity ? 0 : freeBytes,
     failedChecks: sources.checks.flatMap(({ name, problem }) =>

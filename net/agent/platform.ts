@@ -11,6 +11,7 @@ import { createGossipListener } from "../gossip/socket_transport.ts";
 import { createMemory, type ProcessMemory } from "../os/memory.ts";
 import { type StorageSpace, tryGetStorageSpace } from "../os/storage.ts";
 import { findMemoryLimit } from "../os/memory_limit.ts";
+import { getThreadBusyMs } from "../os/thread_time.ts";
 import { dialGrpc } from "../protocol/grpc/dial.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import {
@@ -57,6 +58,8 @@ export interface Platform extends StorePlatform {
   readonly reserve: Reserve;
   /** Returns the space of the data directory's file system, if it is known. */
   readonly getStorageSpace: () => StorageSpace | undefined;
+  /** Returns the total time for which the event loop's thread has run or has waited for a CPU. */
+  readonly getBusyMs: () => number;
   readonly sockets: Sockets;
   readonly openLinks: NodeNetwork["openLinks"];
   readonly createGossipNetwork: (
@@ -79,6 +82,7 @@ export function createPlatform(
     memory: createMemory(),
     reserve,
     getStorageSpace: () => tryGetStorageSpace(options.dataDirectory),
+    getBusyMs: getThreadBusyMs,
     sockets: { listen, dial: dialGrpc },
     openLinks: (links) => new PeerLinks(links),
     createGossipNetwork: (memory) => ({

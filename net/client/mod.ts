@@ -258,6 +258,7 @@ export type {
   DiscardedEntries,
   Durations,
   Event,
+  EventLoopStatus,
   EvictionBound,
   ExpiringCredential,
   FailedCheck,

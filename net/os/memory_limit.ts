@@ -85,11 +85,12 @@ function unescapeField(field: string): string {
   );
 }
 
-function readOptionalFile(path: string): string {
+/** Implements `ReadFile` for the files of this machine. */
+export function readOptionalFile(path: string): string {
   try {
     return Deno.readTextFileSync(path);
   } catch {
-    // Other systems have no cgroups, and a sandbox may hide them.
+    // Other systems lack Linux's special files, and a sandbox may hide them.
     return "";
   }
 }

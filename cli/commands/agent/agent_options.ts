@@ -31,6 +31,7 @@ import type {
   HttpAddress,
 } from "../../../net/agent/agent_config.ts";
 import { resolveKafkaListeners } from "../../../net/agent/kafka_listeners.ts";
+import { OFFLOAD_MODES } from "../../../net/agent/kafka_offload.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { parseKafkaAddresses } from "../../options/kafka_addresses.ts";
 import { isLoopback } from "../../../net/auth/loopback.ts";
@@ -226,7 +227,12 @@ function kafkaOptions() {
       "--kafka-rack <name>",
       "rack or zone of this node; Kafka consumers with the same client.rack fetch from it",
       parseRack,
-    ));
+    )).addOption(
+      new Option(
+        "--kafka-offload <when>",
+        "when the leader sends Kafka consumers to followers, even without a matching client.rack (default: busy)",
+      ).choices(OFFLOAD_MODES),
+    );
 }
 
 /** Parses a rack, which must fit in a gossip tag. An empty one stands for none. */
@@ -598,6 +604,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     accessAgeMaxMs: values.accessMaxAge,
     kafkaSessionLifetimeMs: values.kafkaSessionLifetime,
     kafkaRack: values.kafkaRack || undefined,
+    kafkaOffload: values.kafkaOffload,
     featureLevelPin: values.featureLevelPin,
     joinSeeds: [...values.join, ...values.startJoinAddrs],
     joinTimeoutMs: values.joinTimeout,

@@ -43,6 +43,8 @@ function getRemedy(
       return "Free space, lower --retention-bytes, or drop old records with `proglog topics trim NAME --before 7d`";
     case "low_memory":
       return "Restart it with a higher memory limit or --memory-budget; `proglog cluster usage` shows its tables and pools";
+    case "saturated":
+      return "Let producers send larger batches (linger.ms), move consumers to followers (--kafka-offload), or give the node a faster core of its own. More cores do not raise this limit";
     case "retention_paused":
       return "Read the records or raise the limits, and then run `proglog topics release --all`; --dry-run shows what that deletes";
     case "full_table":

@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
+import { formatUtilization } from "../../shared/node_problems.ts";
 import { call } from "./api.ts";
 import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
@@ -177,6 +178,7 @@ function NodeTable({ nodes, onAction }: NodeTableProps) {
             <th>Role</th>
             <th class="number">Lag</th>
             <th class="number wide">Uptime</th>
+            <th class="number wide">Busy</th>
             <th class="number wide">Memory</th>
             <th class="number wide">Disk free</th>
             <th class="narrow"><span class="visually-hidden">Actions</span></th>
@@ -262,6 +264,8 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
       <td class="number">${renderLag(node)}</td>
       <td class="number wide">${status &&
         formatDuration(Number(status.uptimeMs))}</td>
+      <td class="number wide">${status?.eventLoop &&
+        formatUtilization(status.eventLoop)}</td>
       <td class="number wide">${status &&
         formatMemory(status)}</td>
       <td class="number wide">${status &&

@@ -22,6 +22,7 @@ import {
 import type { EventCounts } from "./event_counts.ts";
 import { createKafkaMetrics, type KafkaSources } from "./kafka_metrics.ts";
 import { createLogMetrics } from "./log_metrics.ts";
+import type { EventLoopLoad } from "../event_loop_load.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
 import { createProcessMetrics } from "./process_metrics.ts";
 import { createRaftMetrics } from "./raft_metrics.ts";
@@ -41,6 +42,7 @@ export interface MetricSources
   readonly archives: StorageSources["archives"];
   readonly dataDirectory: string;
   readonly stalls: StallMonitor;
+  readonly load: EventLoopLoad;
   readonly events: EventCounts;
   readonly limits: Pick<SubjectLimits, "counts">;
   readonly disk: Pick<DiskMonitor, "metrics">;

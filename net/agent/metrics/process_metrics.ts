@@ -1,6 +1,6 @@
 /**
  * Metrics of the process and its machine: CPU, memory, file descriptors, disk
- * space and event loop lag.
+ * space, and the load and lag of the event loop.
  */
 import process from "node:process";
 import v8 from "node:v8";
@@ -9,13 +9,15 @@ import { listNames } from "../../os/files.ts";
 import { type StorageSpace, tryGetStorageSpace } from "../../os/storage.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import { VERSION } from "../../version.ts";
+import type { EventLoopLoad } from "../event_loop_load.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
 
 /** Returns the process metrics, and starts counting garbage collections. */
 export function createProcessMetrics(
-  { dataDirectory, stalls }: {
+  { dataDirectory, stalls, load }: {
     readonly dataDirectory: string;
     readonly stalls: StallMonitor;
+    readonly load: EventLoopLoad;
   },
 ): readonly Metric[] {
   const collections = countCollections();
@@ -88,6 +90,18 @@ export function createProcessMetrics(
       type: "histogram",
       read: () => [{ value: stalls.lagSeconds }],
     },
+    {
+      name: "proglog_event_loop_busy_seconds_total",
+      help:
+        "Time for which the thread that serves requests ran or waited for a CPU.",
+      type: "counter",
+      read: () => [{ value: load.busyMs / 1_000 }],
+    },
+    createGauge(
+      "proglog_event_loop_saturated",
+      "1 if that thread was nearly always busy, and work queued, for 20 s of the last minute.",
+      () => Number(load.status.isSaturated),
+    ),
     ...createSpaceMetrics(dataDirectory),
   ];
 }

@@ -43,6 +43,7 @@ import {
   route,
 } from "./route.ts";
 import { TopicIds } from "./topic_ids.ts";
+import { recoversFromRedirects } from "./workarounds/redirects.ts";
 
 /** The first version that names topics by ID. */
 const TOPIC_ID_VERSION_MIN = 13;
@@ -239,9 +240,21 @@ function toRequest(
         inFlightMs,
         needsDefaults: isUncommitted,
       }),
-    rack: request.rackId ? context.viewRack(call, request.rackId) : undefined,
+    replicas: context.viewReplicas(call, {
+      rack: request.rackId,
+      mayOffload: () => mayOffload(context, call),
+    }),
     encoder: createEncoder(call, call.apiVersion),
   };
+}
+
+/**
+ * Reports whether a busy leader may send a consumer to any follower. A subject with a
+ * byte quota stays, because each node would grant it the whole quota.
+ */
+function mayOffload({ service }: KafkaContext, call: KafkaCall): boolean {
+  return recoversFromRedirects(call) &&
+    service.partitions.quota.getByteRate(call.peer, "consume") === Infinity;
 }
 
 /** Returns the size limits of a response, given the caller's request and quota. */

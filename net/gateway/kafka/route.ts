@@ -9,7 +9,7 @@ import type {
   RequestOf,
 } from "../../protocol/kafka/schema.ts";
 import type { ConnectionInput } from "../../service/kafka/partitions/partition_blocks.ts";
-import type { RackReplicas } from "../../service/kafka/partitions/read_replicas.ts";
+import type { ReadReplicas } from "../../service/kafka/partitions/read_replicas.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call } from "../../service/types.ts";
 import type { FetchSessionStats } from "./request_stats.ts";
@@ -38,6 +38,8 @@ export interface KafkaConnection extends ConnectionInput {
   readonly isDisconnected: boolean;
   /** The name of the client library, or empty if the client has not reported it. */
   readonly softwareName: string;
+  /** The version of the client's ApiVersions request, if it has sent one. */
+  readonly handshakeVersion: number | undefined;
   /** Closes the connection, and logs the reason with the name of the client. */
   close(reason: string): void;
   /** Like `close`, but first responds to the requests that have started. */
@@ -61,6 +63,14 @@ export interface ClusterView {
   readonly voterIds: readonly number[];
   /** The Raft leader. Undefined if there is none, or it lacks the listener. */
   readonly leader: Broker | undefined;
+}
+
+/** The facts that decide which nodes may serve a consumer. */
+export interface ConsumerPlacement {
+  /** The consumer's `client.rack`, or "" if it has none. */
+  readonly rack: string;
+  /** Reports whether a busy leader may send the consumer to any follower. */
+  readonly mayOffload: () => boolean;
 }
 
 /** A topic that a client has requested and that does not exist. */
@@ -125,8 +135,11 @@ export interface KafkaContext {
   toBrokerId(nodeId: string): number;
   /** Logs a warning that names the client. Repetitions of a message are throttled. */
   warn(call: KafkaCall, message: string, reason: string): void;
-  /** Returns the replicas that serve the consumers of a rack. */
-  viewRack(call: KafkaCall, rack: string): RackReplicas;
+  /** Returns the replicas that may serve a consumer, or undefined if only the leader does. */
+  viewReplicas(
+    call: KafkaCall,
+    consumer: ConsumerPlacement,
+  ): ReadReplicas | undefined;
 }
 
 /**

@@ -22,6 +22,7 @@ import type {
 } from "../../../core/replica/packs/types.ts";
 import type {
   DiscardedEntries,
+  EventLoopStatus,
   EvictionBound,
   KafkaStatus,
   MemoryBudget,
@@ -123,6 +124,7 @@ export interface NodeStatus {
   readonly tables?: readonly Fields<TableUsage>[];
   readonly evictionBounds?: readonly Fields<EvictionBound>[];
   readonly memoryBudget?: Fields<MemoryBudget>;
+  readonly eventLoop?: Fields<EventLoopStatus>;
   readonly kafka?: Fields<KafkaStatus> | undefined;
 }
 

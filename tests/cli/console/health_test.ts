@@ -116,6 +116,10 @@ const CASES = {
     },
     text: "a: uses 460.0 MB of its memory budget of 500.0 MB",
   },
+  "a saturated event loop": {
+    fields: { eventLoop: { utilization: 0.97, isSaturated: true } },
+    text: "a: has a nearly saturated event loop",
+  },
   "a nearly full disk": {
     fields: { diskFreeBytes: 0n },
     text: "a: has 0 B left on its disk",

@@ -198,6 +198,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "advertise-kafka-addr": "127.0.0.1:1",
     "kafka-defaults": "true",
     "kafka-partitions": "3",
+    "kafka-offload": "never",
     "kafka-rack": "zone-a",
     "kafka-session-lifetime": "1h",
     "transaction-timeout-max": "15m",

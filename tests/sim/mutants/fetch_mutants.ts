@@ -63,7 +63,7 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(FOLLOWER_TEST, "reset_a_consumer_on_a_follower", {
     file: FETCH,
-    find: "deferErrorsToLeader(step)",
+    find: "deferErrorsToLeader(step, replicas!.reason)",
     replace: "step",
   }),
   killedBy(FOLLOWER_TEST, "serve_a_fetch_without_an_epoch_on_a_follower", {
@@ -76,16 +76,30 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
     find: "if (this.#timesMs.has(logId)) return false;",
     replace: "",
   }),
+  killedBy(FOLLOWER_TEST, "offload_a_returning_consumer_without_backoff", {
+    file: REPLICAS,
+    find: "this.#nextPauseMs * PAUSE.factor",
+    replace: "this.#nextPauseMs",
+  }),
+  killedBy(
+    "tests/net/agent/kafka_replicas_test.ts",
+    "offload_to_a_follower_that_has_not_accepted",
+    {
+      file: "net/agent/kafka_replicas.ts",
+      find: " && willingIds.includes(id)",
+      replace: " && willingIds",
+    },
+  ),
   killedBy(FOLLOWER_TEST, "delay_a_follower_fetch_until_the_next_heartbeat", {
     file: "core/replica/reads/reader.ts",
     find: " || !this.#watchers.isEmpty",
     replace: "",
   }),
   killedBy(
-    "tests/net/agent/kafka_racks_test.ts",
+    "tests/net/agent/kafka_replicas_test.ts",
     "redirect_to_a_lagging_follower",
     {
-      file: "net/agent/kafka_racks.ts",
+      file: "net/agent/kafka_replicas.ts",
       find: "Math.max(silentMs, lagMs)",
       replace: "silentMs",
     },

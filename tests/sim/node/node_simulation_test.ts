@@ -62,6 +62,22 @@ Deno.test("simulateNodes() keeps its invariants while workers exit and appends a
     },
   }));
 
+Deno.test("simulateNodes() keeps its invariants while a busy leader offloads Kafka consumers", () =>
+  runUntilCovered({
+    requiredEvents: ["kafka_offloaded_fetch"],
+    initialSeeds: [],
+    seedsMax: 30,
+    run: async (seed) => {
+      const { violation, coverage } = await simulateNodes(seed, undefined, {
+        ...drawOptions(seed),
+        workloads: ["recreated_topic"],
+        hasBusyNodes: true,
+      });
+      assert.equal(violation?.message, undefined, `seed ${seed}: ${violation}`);
+      return coverage.keys();
+    },
+  }));
+
 async function recordTrace(seed: number): Promise<readonly string[]> {
   const trace = new Trace({ mode: "keep" });
   const workloads = [

@@ -137,6 +137,11 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     return ["some", "all"].includes(this.#options.kafkaDefaults);
   }
 
+  /** Whether leaders offload Kafka consumers. */
+  get hasBusyNodes(): boolean {
+    return this.#options.hasBusyNodes;
+  }
+
   /** The ports of the Kafka listeners of every node. */
   get kafkaPorts(): number[] {
     return this.#options.hasOuterListener
@@ -176,6 +181,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       kafkaDefaults: this.#options.kafkaDefaults === "some"
         ? name.charCodeAt(0) % 2 === 1
         : this.hasKafkaDefaults,
+      isBusy: this.hasBusyNodes,
       kafkaPorts: this.kafkaPorts,
       archive: this.archive,
       policy: this.policy,

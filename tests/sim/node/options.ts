@@ -73,6 +73,9 @@ export type WorkloadName =
  */
 const TRANSACTION_SEED_MIN = 101;
 
+/** The seed from which nodes may be busy. Lower seeds kill other mutants. */
+const BUSY_SEED_MIN = 10_001;
+
 /** The seed from which runs have a rotating workload. Lower seeds kill other mutants. */
 const ROTATION_SEED_MIN = 1_001;
 /** The workloads that take turns, by the remainder of the seed. */
@@ -102,6 +105,8 @@ export interface NodeSimOptions {
   readonly kafkaDefaults: "none" | "some" | "all";
   /** Whether the nodes have a second Kafka listener. */
   readonly hasOuterListener: boolean;
+  /** Whether the event loops appear busy, so that leaders offload Kafka consumers. */
+  readonly hasBusyNodes: boolean;
   /** The nodes whose faults end with the safety phase. */
   readonly healing: "all" | "majority";
   /** The time at which the operator begins a restore from the archive. */
@@ -231,6 +236,8 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
       ["none", "none", "some", "all"] as const,
     ),
     hasOuterListener: new SeededRandom(seed ^ 0x0b7e).chance(0.3),
+    hasBusyNodes: seed >= BUSY_SEED_MIN &&
+      new SeededRandom(seed ^ 0xb5e).chance(0.3),
     healing: "all",
     restoreAtMs: Infinity,
     // Seven is the maximum number of voters.

@@ -26,13 +26,18 @@ const ELECTION_DELAY_MS = 4_000;
 const WAKE_REASON =
   "librdkafka may be waiting for a former coordinator, and a reconnection wakes it";
 
+/** Reports whether a client is librdkafka or one of its bindings. */
+export function isLibrdkafka({ softwareName }: KafkaConnection): boolean {
+  return SOFTWARE_NAME.test(softwareName);
+}
+
 /**
  * Reports whether a client can send a batch to a new leader ahead of its retry of an
  * earlier one. librdkafka has a thread for each broker. That of the new leader takes the
  * queued records before it checks that the former leader's thread has none in flight.
  */
-export function mayOvertakeRetries({ softwareName }: KafkaConnection): boolean {
-  return SOFTWARE_NAME.test(softwareName);
+export function mayOvertakeRetries(connection: KafkaConnection): boolean {
+  return isLibrdkafka(connection);
 }
 
 /** The workaround for librdkafka. */
@@ -96,7 +101,7 @@ export class LibrdkafkaWorkaround implements Workaround {
   #watch({ connection, peer, signal }: KafkaCall, id: string): void {
     if (this.#watched.has(connection) || signal.aborted) return;
     this.#watched.add(connection);
-    if (!SOFTWARE_NAME.test(connection.softwareName)) return;
+    if (!isLibrdkafka(connection)) return;
     const schedule = (attempt: number): void => {
       this.#cancelWake(id);
       const delayMs = WAKE_DELAYS_MS[attempt];
@@ -124,7 +129,7 @@ export class LibrdkafkaWorkaround implements Workaround {
     for (const connection of this.#context.listConnections()) {
       const isCandidate = connection.isUnused &&
         (subject === undefined || connection.subject === subject) &&
-        SOFTWARE_NAME.test(connection.softwareName);
+        isLibrdkafka(connection);
       if (isCandidate) connection.finish(WAKE_REASON);
     }
   }

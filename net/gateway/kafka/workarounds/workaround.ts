@@ -4,8 +4,6 @@ import type { KafkaConnection, KafkaContext, Route } from "../route.ts";
 /** An open connection, with the facts that identify its client. */
 export interface OpenConnection extends KafkaConnection {
   readonly subject: string;
-  /** The version of the client's ApiVersions request, if it has sent one. */
-  readonly handshakeVersion: number | undefined;
   /** Whether the client has sent nothing beyond the set-up of the connection. */
   readonly isUnused: boolean;
 }

@@ -30,7 +30,7 @@ import {
 import {
   deferErrorsToLeader,
   hasCurrentEpoch,
-  type RackReplicas,
+  type ReadReplicas,
 } from "./read_replicas.ts";
 import { chargePartition } from "./transcode_cost.ts";
 
@@ -64,8 +64,8 @@ export interface FetchPartitionsRequest {
   readonly includesOpen?: boolean;
   /** Called if an open transaction blocks a read, with the time until the fetch times out. */
   readonly onWithheld?: (logId: LogId, remainingMs: number) => void;
-  /** The replicas in the rack of the consumer, if it names one. */
-  readonly rack?: RackReplicas | undefined;
+  /** The replicas that may serve the consumer. Undefined if only the leader does. */
+  readonly replicas?: ReadReplicas | undefined;
 }
 
 /** A fetch and its dependencies. */
@@ -146,11 +146,13 @@ export class PartitionFetch {
   }
 
   #complete(step: readonly Outcome<Fetched>[]): FetchResult {
-    const { raftGroup, history } = this.#task;
+    const { raftGroup, history, request: { replicas } } = this.#task;
     this.#reads.forEach((read, index) =>
       this.#recordOutcome(read, step[index]!)
     );
-    const outcomes = this.#isFollower ? deferErrorsToLeader(step) : step;
+    const outcomes = this.#isFollower
+      ? deferErrorsToLeader(step, replicas!.reason)
+      : step;
     return this.#session?.complete(raftGroup, outcomes, history.starvedLogId) ??
       { reads: this.#reads, outcomes };
   }
@@ -184,9 +186,9 @@ export class PartitionFetch {
   }
 
   get #mayServeAsFollower(): boolean {
-    const { raftGroup, request: { rack } } = this.#task;
-    return rack !== undefined && !raftGroup.replica.isLeader &&
-      rack.mayServeAsFollower();
+    const { raftGroup, request: { replicas } } = this.#task;
+    return replicas !== undefined && !raftGroup.replica.isLeader &&
+      replicas.mayServeAsFollower();
   }
 
   /** Whether this node can no longer serve the fetch in the role of the current step. */
@@ -281,17 +283,17 @@ export class PartitionFetch {
 
   /** Redirects the partitions that followers should serve, and returns the others. */
   #route({ outcomes, cursors }: Opened): readonly PartitionCursor[] {
-    const { request: { rack }, history: { redirects } } = this.#task;
-    if (rack === undefined || this.#isRouted) return cursors;
+    const { request: { replicas }, history: { redirects } } = this.#task;
+    if (replicas === undefined || this.#isRouted) return cursors;
     this.#isRouted = true;
     if (this.#isFollower) return cursors;
     outcomes.forEach((cursor, index) => {
       if (cursor instanceof ProglogError) return;
       if (!hasCurrentEpoch(this.#reads[index]!, cursor.partition)) return;
       const { logId } = cursor.partition;
-      const followerId = rack.chooseFollower(logId);
+      const followerId = replicas.chooseFollower(logId);
       if (followerId === undefined) return;
-      if (redirects.tryAdd(logId, this.#startMs)) {
+      if (redirects.tryAdd(logId, replicas.reason, this.#startMs)) {
         cursor.followerId = followerId;
       }
     });

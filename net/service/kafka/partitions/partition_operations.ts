@@ -1,5 +1,5 @@
 /**
- * The operations on the partitions of topics. Except for the fetches of a rack,
+ * The operations on the partitions of topics. Except for redirected fetches,
  * only the leader serves them: they are not forwarded, and reject with `not_leader`
  * elsewhere. Each resolves to one outcome per partition, in the order of the request.
  */

@@ -1,7 +1,7 @@
 /**
  * The rules by which followers serve fetches (KIP-392). The leader redirects a
- * consumer to a replica in its rack. A follower only returns committed records: its
- * state may be stale, so it leaves every error to the leader.
+ * consumer to a replica in its rack, or to any follower while it is busy. A follower only
+ * returns committed records: its state may be stale, so it leaves every error to the leader.
  */
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
@@ -15,10 +15,16 @@ import type { Outcome, Partition } from "../partition_lookup.ts";
  * that returns sooner has had a problem with its replica, so the leader serves it.
  */
 export const REDIRECT_INTERVAL_MS = MINUTE_MS;
+/** The factor by which the pause in a connection's offload grows, and its maximum. */
+const PAUSE = { factor: 8, maxMs: 64 * MINUTE_MS };
 
-/** The replicas in the rack of a consumer. */
-export interface RackReplicas {
-  /** Reports whether this node is in the rack, and is fit to serve as a follower. */
+/** The reason for a redirect: the consumer has named a rack, or the leader is busy. */
+export type RedirectReason = "rack" | "offload";
+
+/** The replicas that may serve a consumer. */
+export interface ReadReplicas {
+  readonly reason: RedirectReason;
+  /** Reports whether this node is one of them, and is fit to serve as a follower. */
   mayServeAsFollower(): boolean;
   /** Returns the ID of the follower that should serve a log, or undefined for the leader. */
   chooseFollower(logId: LogId): number | undefined;
@@ -35,14 +41,20 @@ export function hasCurrentEpoch(
   return partition.epoch !== NO_EPOCH && read.epoch === partition.epoch;
 }
 
-/** Replaces a follower's errors, except denials, by one that sends the consumer to the leader. */
+/**
+ * Replaces a follower's errors by one that sends the consumer to the leader. Only a
+ * consumer that has asked for the follower's rack gets its denials, which are fatal.
+ */
 export function deferErrorsToLeader<T>(
   outcomes: readonly Outcome<T>[],
+  reason: RedirectReason,
 ): Outcome<T>[] {
   let error: ProglogError | undefined;
   return outcomes.map((outcome) => {
     if (!(outcome instanceof ProglogError)) return outcome;
-    if (outcome.code === "permission_denied") return outcome;
+    if (outcome.code === "permission_denied" && reason === "rack") {
+      return outcome;
+    }
     return error ??= new ProglogError(
       "not_leader",
       `Cannot serve the fetch on a follower: ${outcome.message}`,
@@ -55,15 +67,30 @@ export function deferErrorsToLeader<T>(
 export class Redirects {
   /** The time of each partition's redirect, oldest first. */
   readonly #timesMs = new LinkedMap<LogId, number>();
+  #pausedUntilMs = -Infinity;
+  #nextPauseMs = REDIRECT_INTERVAL_MS;
 
-  /** Records a redirect. Returns false instead if the partition has had one recently. */
-  tryAdd(logId: LogId, nowMs: number): boolean {
+  /**
+   * Records a redirect. Returns false instead if the partition has had one recently. The
+   * offload of the connection then pauses, with exponential backoff: its consumer may be
+   * unable to reach the followers, and would stall on every attempt.
+   */
+  tryAdd(logId: LogId, reason: RedirectReason, nowMs: number): boolean {
     for (const [oldest, timeMs] of this.#timesMs) {
       if (nowMs - timeMs < REDIRECT_INTERVAL_MS) break;
       this.#timesMs.delete(oldest);
     }
+    if (reason === "offload") {
+      if (nowMs < this.#pausedUntilMs) return false;
+      if (this.#timesMs.has(logId)) this.#pause(nowMs);
+    }
     if (this.#timesMs.has(logId)) return false;
     this.#timesMs.set(logId, nowMs);
     return true;
+  }
+
+  #pause(nowMs: number): void {
+    this.#pausedUntilMs = nowMs + this.#nextPauseMs;
+    this.#nextPauseMs = Math.min(this.#nextPauseMs * PAUSE.factor, PAUSE.maxMs);
   }
 }

@@ -1,6 +1,7 @@
-/** Tests the fetches of consumers that name a rack (KIP-392). */
+/** Tests the fetches that followers serve (KIP-392), for a rack or for a busy leader. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
+import { MINUTE_MS } from "../../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
 import { REDIRECT_INTERVAL_MS } from "../../../../net/service/kafka/partitions/read_replicas.ts";
@@ -150,5 +151,64 @@ testRack(
     await leader.produce("a", batchOf(["y", "z"]));
     await world.converge();
     assert.equal(await fetch(follower, { offset: 1 }), NOT_LEADER);
+  },
+);
+
+/** Like `testRack`, for a consumer without a rack during an offload. */
+function testOffload(name: string, test: (fixture) => Promise<void>): void {
+  testRack(name, ({ fetch, ...fixture }) => {
+    for (const broker of [fixture.leader, fixture.follower]) {
+      broker.offload = { ...broker.rack, reason: "offload" };
+    }
+    return test({
+      ...fixture,
+      fetch: (broker) => fetch(broker, { rackId: "" }),
+    });
+  });
+}
+
+testOffload(
+  "Fetch offloads a consumer again when its lease has expired",
+  async ({ world, leader, follower, fetch }) => {
+    for (let round = 0; round < 3; round++) {
+      assert.equal(await fetch(leader), "redirect to 7");
+      assert.equal(await fetch(follower), "x");
+      await world.time.run(5 * MINUTE_MS);
+    }
+  },
+);
+
+testOffload(
+  "Fetch backs off from offloading a consumer that keeps returning",
+  async ({ world, leader, fetch }) => {
+    for (const pauseMinutes of [1, 8]) {
+      assert.equal(await fetch(leader), "redirect to 7");
+      await world.time.run(30_000);
+      assert.equal(await fetch(leader), "x");
+      await world.time.run(pauseMinutes * MINUTE_MS - 5_000);
+      assert.equal(await fetch(leader), "x");
+      await world.time.run(5_000);
+    }
+    assert.equal(await fetch(leader), "redirect to 7");
+  },
+);
+
+testOffload(
+  "Fetch leaves a follower's denial of an offloaded consumer to the leader",
+  async ({ leader, follower, fetch }) => {
+    for (const broker of [leader, follower]) broker.forbidden.add("a");
+    assert.equal(await fetch(follower), NOT_LEADER);
+    assert.equal(await fetch(leader), DENIED);
+  },
+);
+
+testOffload(
+  "Fetch keeps a subject with a byte quota on the leader",
+  async ({ leader, follower, fetch }) => {
+    for (const { limits } of [leader, follower]) {
+      limits.rules = [{ subject: "*", resource: "consume-bytes", max: 1e6 }];
+    }
+    assert.equal(await fetch(leader), "x");
+    assert.equal(await fetch(follower), NOT_LEADER);
   },
 );

@@ -251,6 +251,7 @@ export class AccessNode {
       recordBytesMax: MESSAGE_BYTES_MAX,
       getClusterId: () => "cluster",
       findRemoteLeader: () => undefined,
+      viewReplicas: () => undefined,
       viewCluster: () =>
         Promise.resolve({
           clusterId: "cluster",

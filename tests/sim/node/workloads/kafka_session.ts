@@ -141,13 +141,14 @@ export class KafkaSession {
   }
 
   /**
-   * Fetches one partition as a consumer in a rack (KIP-392). It follows a redirect,
-   * and stays with that replica until a fetch fails.
+   * Fetches one partition as a consumer in a rack (KIP-392), or mostly in none if the nodes
+   * are busy. It follows a redirect, and stays with that replica until a fetch fails.
    */
   async fetchInRack(fields: FetchFields) {
     const { random, world } = this.#machine;
     if (this.#follower?.isClosed !== false) {
-      this.#rackId = RACKS[random.below(RACKS.length)];
+      const index = random.below(RACKS.length);
+      this.#rackId = world.hasBusyNodes && index > 0 ? "" : RACKS[index];
       const response = await this.fetch({
         ...fields,
         rackId: this.#rackId,
@@ -163,7 +164,11 @@ export class KafkaSession {
     });
     const result = response?.topics[0]?.partitions[0];
     if (response === undefined || result?.errorCode) this.#follower.close();
-    else if (result?.records.length) world.countEvent("kafka_follower_fetch");
+    else if (result?.records.length) {
+      world.countEvent(
+        this.#rackId ? "kafka_follower_fetch" : "kafka_offloaded_fetch",
+      );
+    }
     return response;
   }
 

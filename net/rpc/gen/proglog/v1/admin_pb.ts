@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file proglog/v1/admin.proto.
  */
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QiywgKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBI8ChRleHBpcmluZ19jcmVkZW50aWFscxgcIAMoCzIeLnByb2dsb2cudjEuRXhwaXJpbmdDcmVkZW50aWFsEiEKGWV4cGlyaW5nX2NyZWRlbnRpYWxfY291bnQYHSABKA0SGwoTcGVlcl9jYV9maW5nZXJwcmludBgeIAEoCRo1ChNTZXR0aW5nRGlnZXN0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zImQKEkV4cGlyaW5nQ3JlZGVudGlhbBIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEg8KB3N1YmplY3QYAyABKAkSEAoIdW50aWxfbXMYBCABKAQSEQoJaXNfdXJnZW50GAUgASgIImoKDE1lbW9yeUJ1ZGdldBINCgVieXRlcxgBIAEoBBIOCgZzb3VyY2UYAiABKAkSFAoMaXNfZXhoYXVzdGVkGAMgASgIEiUKBXBvb2xzGAQgAygLMhYucHJvZ2xvZy52MS5NZW1vcnlQb29sIkMKCk1lbW9yeVBvb2wSDAoEbmFtZRgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEIqUBCgtLYWZrYVN0YXR1cxIUCgxoYXNfZGVmYXVsdHMYASABKAgSJAoFd2FpdHMYAiADKAsyFS5wcm9nbG9nLnYxLkthZmthV2FpdBISCgp3YWl0X2NvdW50GAMgASgNEiwKCWxpc3RlbmVycxgEIAMoCzIZLnByb2dsb2cudjEuS2Fma2FMaXN0ZW5lchIYChBhbm9ueW1vdXNfZ3JhbnRzGAUgAygJIlQKDUthZmthTGlzdGVuZXISDAoEbmFtZRgBIAEoCRIQCghwcm90b2NvbBgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEhIKCmlzX3ByaW1hcnkYBCABKAgifgoJS2Fma2FXYWl0EhEKCWNsaWVudF9pZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEgwKBGhvc3QYAyABKAkSDQoFdG9waWMYBCABKAkSGAoQdHJhbnNhY3Rpb25hbF9pZBgFIAEoCRIWCg5uZWVkc19kZWZhdWx0cxgGIAEoCCJNCg1FdmljdGlvbkJvdW5kEgwKBG5hbWUYASABKAkSDAoEdXNlZBgCIAEoDRINCgVsaW1pdBgDIAEoDRIRCglldmljdGlvbnMYBCABKAQiiAEKClRhYmxlVXNhZ2USDAoEbmFtZRgBIAEoCRIMCgRwb3J0GAIgASgJEgwKBHVzZWQYAyABKA0SDQoFbGltaXQYBCABKA0SKAoHaG9sZGVycxgFIAMoCzIXLnByb2dsb2cudjEuVGFibGVIb2xkZXISFwoPb21pdHRlZF9ob2xkZXJzGAYgASgNIjsKC1RhYmxlSG9sZGVyEg8KB3N1YmplY3QYASABKAkSDAoEdXNlZBgCIAEoDRINCgVxdW90YRgDIAEoDSJ0CgxGZWF0dXJlTGV2ZWwSDQoFbGV2ZWwYASABKA0SEwoLbWluX3ZlcnNpb24YAiABKAkSFAoMcGlubmVkX2xldmVsGAMgASgNEhcKD3N1cHBvcnRlZF9sZXZlbBgEIAEoDRIRCglwaW5uZWRfYnkYBSADKAkiLAoLRmFpbGVkQ2hlY2sSDAoEbmFtZRgBIAEoCRIPCgdwcm9ibGVtGAIgASgJIsIDCglMb2dTdGF0dXMSDAoEbmFtZRgBIAEoCRIVCg1sb3dlc3Rfb2Zmc2V0GAIgASgEEhMKC25leHRfb2Zmc2V0GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSEQoJbGFzdF90ZXJtGAUgASgEEhUKDXNlZ21lbnRfY291bnQYBiABKAQSEgoKc2l6ZV9ieXRlcxgHIAEoBBIWCg5hcHBlbmRfYmxvY2tlZBgIIAEoCRIkCgRyYWZ0GAkgASgLMhYucHJvZ2xvZy52MS5SYWZ0U3RhdHVzEioKBmRhbWFnZRgKIAMoCzIaLnByb2dsb2cudjEuRGFtYWdlZEVudHJpZXMSDwoHYXRfcmlzaxgLIAEoCRIYChBvbGRlc3RfcmVjb3JkX21zGAwgASgEEhIKCmxlZF9mb3JfbXMYDSABKAQSKQoIbWVhc3VyZXMYDiABKAsyFy5wcm9nbG9nLnYxLkxvZ01lYXN1cmVzEi8KCWRpc2NhcmRlZBgPIAEoCzIcLnByb2dsb2cudjEuRGlzY2FyZGVkRW50cmllcxIkCgZwYXNzZXMYECADKAsyFC5wcm9nbG9nLnYxLlRhc2tQYXNzIj8KCFRhc2tQYXNzEgwKBHRhc2sYASABKAkSDgoGYWdlX21zGAIgASgEEhUKDWhhc19jb21wbGV0ZWQYAyABKAgiPQoQRGlzY2FyZGVkRW50cmllcxITCgtlbnRyeV9jb3VudBgBIAEoBBIUCgxyZWNvcmRfY291bnQYAiABKAQioAEKC0xvZ01lYXN1cmVzEhgKEHByb3Bvc2VkX3JlY29yZHMYASABKAQSFQoNd3JpdHRlbl9ieXRlcxgCIAEoBBISCgpyZWFkX2J5dGVzGAMgASgEEiYKB2NvbW1pdHMYBCABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucxIkCgVzeW5jcxgFIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zIi4KCUR1cmF0aW9ucxIRCglib3VuZHNfbXMYASADKAESDgoGY291bnRzGAIgAygEImkKDkRhbWFnZWRFbnRyaWVzEgwKBGZpbGUYASABKAkSEAoIcG9zaXRpb24YAiABKAQSEwoLZmlyc3RfaW5kZXgYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIOCgZyZWFzb24YBSABKAkihQMKClJhZnRTdGF0dXMSDAoEcm9sZRgBIAEoCRIMCgR0ZXJtGAIgASgEEhEKCWxlYWRlcl9pZBgDIAEoCRITCgtsZWFkZXJfbmFtZRgEIAEoCRIWCg5sZWFkZXJfYWRkcmVzcxgFIAEoCRIUCgxjb21taXRfaW5kZXgYBiABKAQSFQoNYXBwbGllZF9pbmRleBgHIAEoBBIrCghyZXBsaWNhcxgIIAMoCzIZLnByb2dsb2cudjEuUmVwbGljYVN0YXR1cxIRCglpc19sZWFkZXIYCSABKAgSHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYCiABKBESEwoLaXNfZG91YnRmdWwYCyABKAgSNQoQYmxvY2tlZF9lbGVjdGlvbhgMIAEoCzIbLnByb2dsb2cudjEuQmxvY2tlZEVsZWN0aW9uEi8KDXBvc3NpYmxlX2xvc3MYDSABKAsyGC5wcm9nbG9nLnYxLlBvc3NpYmxlTG9zcxITCgtmb3JjZWRfdGVybRgOIAEoBCJHCg9CbG9ja2VkRWxlY3Rpb24SDgoGYWJzZW50GAEgAygJEhAKCGRvdWJ0ZnVsGAIgAygJEhIKCmxhc3RfaW5kZXgYAyABKAQiVQoMUG9zc2libGVMb3NzEgwKBHRlcm0YASABKAQSDwoHdGltZV9tcxgCIAEoBBIWCg5lbGVjdGlvbl9jb3VudBgDIAEoDRIOCgZhYnNlbnQYBCADKAki8QEKDVJlcGxpY2FTdGF0dXMSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHJvbGUYBCABKAkSEQoJaXNfbGVhZGVyGAUgASgIEg0KBXN0YXRlGAYgASgJEhMKC21hdGNoX2luZGV4GAcgASgEEhMKC2xhZ19yZWNvcmRzGAggASgEEg4KBmxhZ19tcxgJIAEoBBIRCglzaWxlbnRfbXMYCiABKAQSEgoKYmxvY2tlZF9ieRgLIAEoCRIQCghpc19oZWFyZBgMIAEoCBISCgpsb3N0X2luZGV4GA0gASgEIokBCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQESFQoNZXhwZWN0X2xvZ19pZBgFIAEoDUIRCg9fYmVmb3JlX3RpbWVfbXMiXAoMVHJpbVJlc3BvbnNlEhUKDWxvd2VzdF9vZmZzZXQYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIhAKDk1lbWJlcnNSZXF1ZXN0IjYKD01lbWJlcnNSZXNwb25zZRIjCgdtZW1iZXJzGAEgAygLMhIucHJvZ2xvZy52MS5NZW1iZXIiogEKBk1lbWJlchIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDgoGc3RhdHVzGAMgASgJEioKBHRhZ3MYBCADKAsyHC5wcm9nbG9nLnYxLk1lbWJlci5UYWdzRW50cnkSEAoIc2luY2VfbXMYBSABKAQaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMAoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgsKA2xvZxgBIAEoCRIKCgJ0bxgCIAEoCSJAChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRITCgtsZWFkZXJfbmFtZRgCIAEoCSJBChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSDQoFZm9yY2UYAyABKAgiWAoSUmVtb3ZlTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJbm9kZV9uYW1lGAIgASgJEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJwoURm9yY2VFbGVjdGlvblJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI3ChVGb3JjZUVsZWN0aW9uUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIlChJEaXNtaXNzTG9zc1JlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI1ChNEaXNtaXNzTG9zc1Jlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iMAoMTGVhdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCCIvCg1MZWF2ZVJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iLAoMRHJhaW5SZXF1ZXN0EgsKA2VuZBgBIAEoCBIPCgdkcnlfcnVuGAIgASgIIlcKDURyYWluUmVzcG9uc2USEQoJbm9kZV9uYW1lGAEgASgJEhMKC2xlYWRzX3N0aWxsGAIgASgIEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iTAoQR29zc2lwS2V5UmVxdWVzdBIrCglvcGVyYXRpb24YASABKA4yGC5wcm9nbG9nLnYxLktleU9wZXJhdGlvbhILCgNrZXkYAiABKAkicwoRR29zc2lwS2V5UmVzcG9uc2USIAoEa2V5cxgBIAMoCzISLnByb2dsb2cudjEuS2V5VXNlEigKCGZhaWx1cmVzGAIgAygLMhYucHJvZ2xvZy52MS5LZXlGYWlsdXJlEhIKCm5vZGVfY291bnQYAyABKA0iRQoGS2V5VXNlEgsKA2tleRgBIAEoCRIXCg9pbnN0YWxsZWRfY291bnQYAiABKA0SFQoNcHJpbWFyeV9jb3VudBgDIAEoDSIrCgpLZXlGYWlsdXJlEgwKBG5vZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCSISChBHZXRFdmVudHNSZXF1ZXN0IkYKEUdldEV2ZW50c1Jlc3BvbnNlEg4KBm5vd19tcxgBIAEoBBIhCgZldmVudHMYAiADKAsyES5wcm9nbG9nLnYxLkV2ZW50IjkKBUV2ZW50Eg8KB3RpbWVfbXMYASABKAQSDwoHbWVzc2FnZRgCIAEoCRIOCgZmaWVsZHMYAyABKAkiEQoPR2V0UmF0ZXNSZXF1ZXN0IjsKEEdldFJhdGVzUmVzcG9uc2USJwoHc2FtcGxlcxgBIAMoCzIWLnByb2dsb2cudjEuUmF0ZVNhbXBsZSLPAQoKUmF0ZVNhbXBsZRIPCgd0aW1lX21zGAEgASgEEhMKC2ludGVydmFsX21zGAIgASgNEhgKEHByb3Bvc2VkX3JlY29yZHMYAyABKAQSFQoNd3JpdHRlbl9ieXRlcxgEIAEoBBISCgpyZWFkX2J5dGVzGAUgASgEEhUKDWNvbW1pdF9wNTBfbXMYBiABKAESFQoNY29tbWl0X3A5OV9tcxgHIAEoARITCgtzeW5jX3A1MF9tcxgIIAEoARITCgtzeW5jX3A5OV9tcxgJIAEoASIjChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSI2ChZQaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQFCCAoGX2xldmVsIkoKF1BpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCIaChhVbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QiTAoZVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiSQoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQESDwoHZHJ5X3J1bhgCIAEoCEIICgZfbGV2ZWwiZAoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwSFgoOcHJldmlvdXNfbGV2ZWwYAiABKA0iLQoZTGlzdENyZWRlbnRpYWxVc2VzUmVxdWVzdBIQCghzdWJqZWN0cxgBIAMoCSJFChpMaXN0Q3JlZGVudGlhbFVzZXNSZXNwb25zZRInCgR1c2VzGAEgAygLMhkucHJvZ2xvZy52MS5DcmVkZW50aWFsVXNlIooBCg1DcmVkZW50aWFsVXNlEgwKBGtpbmQYASABKAkSCgoCaWQYAiABKAkSDwoHc3ViamVjdBgDIAEoCRIPCgdmcm9tX21zGAQgASgEEhAKCHVudGlsX21zGAUgASgEEhUKDWZpcnN0X3VzZWRfbXMYBiABKAQSFAoMbGFzdF91c2VkX21zGAcgASgEIhYKFENvbmZpcm1BY2Nlc3NSZXF1ZXN0IjwKFUNvbmZpcm1BY2Nlc3NSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhIKCmlzX2N1cnJlbnQYAiABKAgqcgoMS2V5T3BlcmF0aW9uEhYKEktFWV9PUEVSQVRJT05fTElTVBAAEhkKFUtFWV9PUEVSQVRJT05fSU5TVEFMTBABEhUKEUtFWV9PUEVSQVRJT05fVVNFEAISGAoUS0VZX09QRVJBVElPTl9SRU1PVkUQAzKeCwoFQWRtaW4SSAoJR2V0U3RhdHVzEhwucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXNwb25zZRI5CgRUcmltEhcucHJvZ2xvZy52MS5UcmltUmVxdWVzdBoYLnByb2dsb2cudjEuVHJpbVJlc3BvbnNlEkIKB01lbWJlcnMSGi5wcm9nbG9nLnYxLk1lbWJlcnNSZXF1ZXN0GhsucHJvZ2xvZy52MS5NZW1iZXJzUmVzcG9uc2USVwoOVHJhbnNmZXJMZWFkZXISIS5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZRJUCg1Gb3JjZUVsZWN0aW9uEiAucHJvZ2xvZy52MS5Gb3JjZUVsZWN0aW9uUmVxdWVzdBohLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlc3BvbnNlEk4KC0Rpc21pc3NMb3NzEh4ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1JlcXVlc3QaHy5wcm9nbG9nLnYxLkRpc21pc3NMb3NzUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USVAoNQ29uZmlybUFjY2VzcxIgLnByb2dsb2cudjEuQ29uZmlybUFjY2Vzc1JlcXVlc3QaIS5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXNwb25zZRJjChJMaXN0Q3JlZGVudGlhbFVzZXMSJS5wcm9nbG9nLnYxLkxpc3RDcmVkZW50aWFsVXNlc1JlcXVlc3QaJi5wcm9nbG9nLnYxLkxpc3RDcmVkZW50aWFsVXNlc1Jlc3BvbnNlEk4KC1NldExvZ0xldmVsEh4ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVzcG9uc2USWgoPUGluRmVhdHVyZUxldmVsEiIucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiMucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFVbnBpbkZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVJhaXNlRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi/AgKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBI8ChRleHBpcmluZ19jcmVkZW50aWFscxgcIAMoCzIeLnByb2dsb2cudjEuRXhwaXJpbmdDcmVkZW50aWFsEiEKGWV4cGlyaW5nX2NyZWRlbnRpYWxfY291bnQYHSABKA0SGwoTcGVlcl9jYV9maW5nZXJwcmludBgeIAEoCRIvCgpldmVudF9sb29wGB8gASgLMhsucHJvZ2xvZy52MS5FdmVudExvb3BTdGF0dXMaNQoTU2V0dGluZ0RpZ2VzdHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQhIKEF9yZXRlbnRpb25fYnl0ZXNCDwoNX3JldGVudGlvbl9tcyI8Cg9FdmVudExvb3BTdGF0dXMSEwoLdXRpbGl6YXRpb24YASABKAESFAoMaXNfc2F0dXJhdGVkGAIgASgIImQKEkV4cGlyaW5nQ3JlZGVudGlhbBIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEg8KB3N1YmplY3QYAyABKAkSEAoIdW50aWxfbXMYBCABKAQSEQoJaXNfdXJnZW50GAUgASgIImoKDE1lbW9yeUJ1ZGdldBINCgVieXRlcxgBIAEoBBIOCgZzb3VyY2UYAiABKAkSFAoMaXNfZXhoYXVzdGVkGAMgASgIEiUKBXBvb2xzGAQgAygLMhYucHJvZ2xvZy52MS5NZW1vcnlQb29sIkMKCk1lbW9yeVBvb2wSDAoEbmFtZRgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEIqUBCgtLYWZrYVN0YXR1cxIUCgxoYXNfZGVmYXVsdHMYASABKAgSJAoFd2FpdHMYAiADKAsyFS5wcm9nbG9nLnYxLkthZmthV2FpdBISCgp3YWl0X2NvdW50GAMgASgNEiwKCWxpc3RlbmVycxgEIAMoCzIZLnByb2dsb2cudjEuS2Fma2FMaXN0ZW5lchIYChBhbm9ueW1vdXNfZ3JhbnRzGAUgAygJIlQKDUthZmthTGlzdGVuZXISDAoEbmFtZRgBIAEoCRIQCghwcm90b2NvbBgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEhIKCmlzX3ByaW1hcnkYBCABKAgifgoJS2Fma2FXYWl0EhEKCWNsaWVudF9pZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEgwKBGhvc3QYAyABKAkSDQoFdG9waWMYBCABKAkSGAoQdHJhbnNhY3Rpb25hbF9pZBgFIAEoCRIWCg5uZWVkc19kZWZhdWx0cxgGIAEoCCJNCg1FdmljdGlvbkJvdW5kEgwKBG5hbWUYASABKAkSDAoEdXNlZBgCIAEoDRINCgVsaW1pdBgDIAEoDRIRCglldmljdGlvbnMYBCABKAQiiAEKClRhYmxlVXNhZ2USDAoEbmFtZRgBIAEoCRIMCgRwb3J0GAIgASgJEgwKBHVzZWQYAyABKA0SDQoFbGltaXQYBCABKA0SKAoHaG9sZGVycxgFIAMoCzIXLnByb2dsb2cudjEuVGFibGVIb2xkZXISFwoPb21pdHRlZF9ob2xkZXJzGAYgASgNIjsKC1RhYmxlSG9sZGVyEg8KB3N1YmplY3QYASABKAkSDAoEdXNlZBgCIAEoDRINCgVxdW90YRgDIAEoDSJ0CgxGZWF0dXJlTGV2ZWwSDQoFbGV2ZWwYASABKA0SEwoLbWluX3ZlcnNpb24YAiABKAkSFAoMcGlubmVkX2xldmVsGAMgASgNEhcKD3N1cHBvcnRlZF9sZXZlbBgEIAEoDRIRCglwaW5uZWRfYnkYBSADKAkiLAoLRmFpbGVkQ2hlY2sSDAoEbmFtZRgBIAEoCRIPCgdwcm9ibGVtGAIgASgJIsIDCglMb2dTdGF0dXMSDAoEbmFtZRgBIAEoCRIVCg1sb3dlc3Rfb2Zmc2V0GAIgASgEEhMKC25leHRfb2Zmc2V0GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSEQoJbGFzdF90ZXJtGAUgASgEEhUKDXNlZ21lbnRfY291bnQYBiABKAQSEgoKc2l6ZV9ieXRlcxgHIAEoBBIWCg5hcHBlbmRfYmxvY2tlZBgIIAEoCRIkCgRyYWZ0GAkgASgLMhYucHJvZ2xvZy52MS5SYWZ0U3RhdHVzEioKBmRhbWFnZRgKIAMoCzIaLnByb2dsb2cudjEuRGFtYWdlZEVudHJpZXMSDwoHYXRfcmlzaxgLIAEoCRIYChBvbGRlc3RfcmVjb3JkX21zGAwgASgEEhIKCmxlZF9mb3JfbXMYDSABKAQSKQoIbWVhc3VyZXMYDiABKAsyFy5wcm9nbG9nLnYxLkxvZ01lYXN1cmVzEi8KCWRpc2NhcmRlZBgPIAEoCzIcLnByb2dsb2cudjEuRGlzY2FyZGVkRW50cmllcxIkCgZwYXNzZXMYECADKAsyFC5wcm9nbG9nLnYxLlRhc2tQYXNzIj8KCFRhc2tQYXNzEgwKBHRhc2sYASABKAkSDgoGYWdlX21zGAIgASgEEhUKDWhhc19jb21wbGV0ZWQYAyABKAgiPQoQRGlzY2FyZGVkRW50cmllcxITCgtlbnRyeV9jb3VudBgBIAEoBBIUCgxyZWNvcmRfY291bnQYAiABKAQioAEKC0xvZ01lYXN1cmVzEhgKEHByb3Bvc2VkX3JlY29yZHMYASABKAQSFQoNd3JpdHRlbl9ieXRlcxgCIAEoBBISCgpyZWFkX2J5dGVzGAMgASgEEiYKB2NvbW1pdHMYBCABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucxIkCgVzeW5jcxgFIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zIi4KCUR1cmF0aW9ucxIRCglib3VuZHNfbXMYASADKAESDgoGY291bnRzGAIgAygEImkKDkRhbWFnZWRFbnRyaWVzEgwKBGZpbGUYASABKAkSEAoIcG9zaXRpb24YAiABKAQSEwoLZmlyc3RfaW5kZXgYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIOCgZyZWFzb24YBSABKAkihQMKClJhZnRTdGF0dXMSDAoEcm9sZRgBIAEoCRIMCgR0ZXJtGAIgASgEEhEKCWxlYWRlcl9pZBgDIAEoCRITCgtsZWFkZXJfbmFtZRgEIAEoCRIWCg5sZWFkZXJfYWRkcmVzcxgFIAEoCRIUCgxjb21taXRfaW5kZXgYBiABKAQSFQoNYXBwbGllZF9pbmRleBgHIAEoBBIrCghyZXBsaWNhcxgIIAMoCzIZLnByb2dsb2cudjEuUmVwbGljYVN0YXR1cxIRCglpc19sZWFkZXIYCSABKAgSHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYCiABKBESEwoLaXNfZG91YnRmdWwYCyABKAgSNQoQYmxvY2tlZF9lbGVjdGlvbhgMIAEoCzIbLnByb2dsb2cudjEuQmxvY2tlZEVsZWN0aW9uEi8KDXBvc3NpYmxlX2xvc3MYDSABKAsyGC5wcm9nbG9nLnYxLlBvc3NpYmxlTG9zcxITCgtmb3JjZWRfdGVybRgOIAEoBCJHCg9CbG9ja2VkRWxlY3Rpb24SDgoGYWJzZW50GAEgAygJEhAKCGRvdWJ0ZnVsGAIgAygJEhIKCmxhc3RfaW5kZXgYAyABKAQiVQoMUG9zc2libGVMb3NzEgwKBHRlcm0YASABKAQSDwoHdGltZV9tcxgCIAEoBBIWCg5lbGVjdGlvbl9jb3VudBgDIAEoDRIOCgZhYnNlbnQYBCADKAki8QEKDVJlcGxpY2FTdGF0dXMSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHJvbGUYBCABKAkSEQoJaXNfbGVhZGVyGAUgASgIEg0KBXN0YXRlGAYgASgJEhMKC21hdGNoX2luZGV4GAcgASgEEhMKC2xhZ19yZWNvcmRzGAggASgEEg4KBmxhZ19tcxgJIAEoBBIRCglzaWxlbnRfbXMYCiABKAQSEgoKYmxvY2tlZF9ieRgLIAEoCRIQCghpc19oZWFyZBgMIAEoCBISCgpsb3N0X2luZGV4GA0gASgEIokBCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQESFQoNZXhwZWN0X2xvZ19pZBgFIAEoDUIRCg9fYmVmb3JlX3RpbWVfbXMiXAoMVHJpbVJlc3BvbnNlEhUKDWxvd2VzdF9vZmZzZXQYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIhAKDk1lbWJlcnNSZXF1ZXN0IjYKD01lbWJlcnNSZXNwb25zZRIjCgdtZW1iZXJzGAEgAygLMhIucHJvZ2xvZy52MS5NZW1iZXIiogEKBk1lbWJlchIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDgoGc3RhdHVzGAMgASgJEioKBHRhZ3MYBCADKAsyHC5wcm9nbG9nLnYxLk1lbWJlci5UYWdzRW50cnkSEAoIc2luY2VfbXMYBSABKAQaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMAoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgsKA2xvZxgBIAEoCRIKCgJ0bxgCIAEoCSJAChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRITCgtsZWFkZXJfbmFtZRgCIAEoCSJBChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSDQoFZm9yY2UYAyABKAgiWAoSUmVtb3ZlTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJbm9kZV9uYW1lGAIgASgJEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJwoURm9yY2VFbGVjdGlvblJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI3ChVGb3JjZUVsZWN0aW9uUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIlChJEaXNtaXNzTG9zc1JlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI1ChNEaXNtaXNzTG9zc1Jlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iMAoMTGVhdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCCIvCg1MZWF2ZVJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iLAoMRHJhaW5SZXF1ZXN0EgsKA2VuZBgBIAEoCBIPCgdkcnlfcnVuGAIgASgIIlcKDURyYWluUmVzcG9uc2USEQoJbm9kZV9uYW1lGAEgASgJEhMKC2xlYWRzX3N0aWxsGAIgASgIEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iTAoQR29zc2lwS2V5UmVxdWVzdBIrCglvcGVyYXRpb24YASABKA4yGC5wcm9nbG9nLnYxLktleU9wZXJhdGlvbhILCgNrZXkYAiABKAkicwoRR29zc2lwS2V5UmVzcG9uc2USIAoEa2V5cxgBIAMoCzISLnByb2dsb2cudjEuS2V5VXNlEigKCGZhaWx1cmVzGAIgAygLMhYucHJvZ2xvZy52MS5LZXlGYWlsdXJlEhIKCm5vZGVfY291bnQYAyABKA0iRQoGS2V5VXNlEgsKA2tleRgBIAEoCRIXCg9pbnN0YWxsZWRfY291bnQYAiABKA0SFQoNcHJpbWFyeV9jb3VudBgDIAEoDSIrCgpLZXlGYWlsdXJlEgwKBG5vZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCSISChBHZXRFdmVudHNSZXF1ZXN0IkYKEUdldEV2ZW50c1Jlc3BvbnNlEg4KBm5vd19tcxgBIAEoBBIhCgZldmVudHMYAiADKAsyES5wcm9nbG9nLnYxLkV2ZW50IjkKBUV2ZW50Eg8KB3RpbWVfbXMYASABKAQSDwoHbWVzc2FnZRgCIAEoCRIOCgZmaWVsZHMYAyABKAkiEQoPR2V0UmF0ZXNSZXF1ZXN0IjsKEEdldFJhdGVzUmVzcG9uc2USJwoHc2FtcGxlcxgBIAMoCzIWLnByb2dsb2cudjEuUmF0ZVNhbXBsZSLPAQoKUmF0ZVNhbXBsZRIPCgd0aW1lX21zGAEgASgEEhMKC2ludGVydmFsX21zGAIgASgNEhgKEHByb3Bvc2VkX3JlY29yZHMYAyABKAQSFQoNd3JpdHRlbl9ieXRlcxgEIAEoBBISCgpyZWFkX2J5dGVzGAUgASgEEhUKDWNvbW1pdF9wNTBfbXMYBiABKAESFQoNY29tbWl0X3A5OV9tcxgHIAEoARITCgtzeW5jX3A1MF9tcxgIIAEoARITCgtzeW5jX3A5OV9tcxgJIAEoASIjChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSI2ChZQaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQFCCAoGX2xldmVsIkoKF1BpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCIaChhVbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QiTAoZVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiSQoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQESDwoHZHJ5X3J1bhgCIAEoCEIICgZfbGV2ZWwiZAoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwSFgoOcHJldmlvdXNfbGV2ZWwYAiABKA0iLQoZTGlzdENyZWRlbnRpYWxVc2VzUmVxdWVzdBIQCghzdWJqZWN0cxgBIAMoCSJFChpMaXN0Q3JlZGVudGlhbFVzZXNSZXNwb25zZRInCgR1c2VzGAEgAygLMhkucHJvZ2xvZy52MS5DcmVkZW50aWFsVXNlIooBCg1DcmVkZW50aWFsVXNlEgwKBGtpbmQYASABKAkSCgoCaWQYAiABKAkSDwoHc3ViamVjdBgDIAEoCRIPCgdmcm9tX21zGAQgASgEEhAKCHVudGlsX21zGAUgASgEEhUKDWZpcnN0X3VzZWRfbXMYBiABKAQSFAoMbGFzdF91c2VkX21zGAcgASgEIhYKFENvbmZpcm1BY2Nlc3NSZXF1ZXN0IjwKFUNvbmZpcm1BY2Nlc3NSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhIKCmlzX2N1cnJlbnQYAiABKAgqcgoMS2V5T3BlcmF0aW9uEhYKEktFWV9PUEVSQVRJT05fTElTVBAAEhkKFUtFWV9PUEVSQVRJT05fSU5TVEFMTBABEhUKEUtFWV9PUEVSQVRJT05fVVNFEAISGAoUS0VZX09QRVJBVElPTl9SRU1PVkUQAzKeCwoFQWRtaW4SSAoJR2V0U3RhdHVzEhwucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXNwb25zZRI5CgRUcmltEhcucHJvZ2xvZy52MS5UcmltUmVxdWVzdBoYLnByb2dsb2cudjEuVHJpbVJlc3BvbnNlEkIKB01lbWJlcnMSGi5wcm9nbG9nLnYxLk1lbWJlcnNSZXF1ZXN0GhsucHJvZ2xvZy52MS5NZW1iZXJzUmVzcG9uc2USVwoOVHJhbnNmZXJMZWFkZXISIS5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZRJUCg1Gb3JjZUVsZWN0aW9uEiAucHJvZ2xvZy52MS5Gb3JjZUVsZWN0aW9uUmVxdWVzdBohLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlc3BvbnNlEk4KC0Rpc21pc3NMb3NzEh4ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1JlcXVlc3QaHy5wcm9nbG9nLnYxLkRpc21pc3NMb3NzUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USVAoNQ29uZmlybUFjY2VzcxIgLnByb2dsb2cudjEuQ29uZmlybUFjY2Vzc1JlcXVlc3QaIS5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXNwb25zZRJjChJMaXN0Q3JlZGVudGlhbFVzZXMSJS5wcm9nbG9nLnYxLkxpc3RDcmVkZW50aWFsVXNlc1JlcXVlc3QaJi5wcm9nbG9nLnYxLkxpc3RDcmVkZW50aWFsVXNlc1Jlc3BvbnNlEk4KC1NldExvZ0xldmVsEh4ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVzcG9uc2USWgoPUGluRmVhdHVyZUxldmVsEiIucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiMucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFVbnBpbkZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVJhaXNlRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
 
 /**
  * @generated from message proglog.v1.GetStatusRequest
@@ -227,6 +227,13 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
    * @generated from field: string peer_ca_fingerprint = 30;
    */
   peerCaFingerprint: string;
+
+  /**
+   * Absent before version 0.9.0.
+   *
+   * @generated from field: proglog.v1.EventLoopStatus event_loop = 31;
+   */
+  eventLoop?: EventLoopStatus | undefined;
 };
 
 /**
@@ -235,6 +242,34 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
  */
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 1);
+
+/**
+ * The load, during the last minute, of the one thread that serves a node's requests.
+ *
+ * @generated from message proglog.v1.EventLoopStatus
+ */
+export type EventLoopStatus = Message<"proglog.v1.EventLoopStatus"> & {
+  /**
+   * The fraction of the time for which the thread ran or waited for a CPU, from 0 to 1.
+   *
+   * @generated from field: double utilization = 1;
+   */
+  utilization: number;
+
+  /**
+   * Whether the thread was nearly always busy, and work queued, for at least 20 seconds.
+   *
+   * @generated from field: bool is_saturated = 2;
+   */
+  isSaturated: boolean;
+};
+
+/**
+ * Describes the message proglog.v1.EventLoopStatus.
+ * Use `create(EventLoopStatusSchema)` to create a new message.
+ */
+export const EventLoopStatusSchema: GenMessage<EventLoopStatus> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 2);
 
 /**
  * A token or client certificate that is in use, expires soon or has expired, and has no
@@ -282,7 +317,7 @@ export type ExpiringCredential = Message<"proglog.v1.ExpiringCredential"> & {
  * Use `create(ExpiringCredentialSchema)` to create a new message.
  */
 export const ExpiringCredentialSchema: GenMessage<ExpiringCredential> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 2);
+  messageDesc(file_proglog_v1_admin, 3);
 
 /**
  * The memory from which the limits of a node's caches, queues and buffers follow.
@@ -324,7 +359,7 @@ export type MemoryBudget = Message<"proglog.v1.MemoryBudget"> & {
  * Use `create(MemoryBudgetSchema)` to create a new message.
  */
 export const MemoryBudgetSchema: GenMessage<MemoryBudget> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 3);
+  messageDesc(file_proglog_v1_admin, 4);
 
 /**
  * A cache, queue or buffer that the memory budget limits.
@@ -359,7 +394,7 @@ export type MemoryPool = Message<"proglog.v1.MemoryPool"> & {
  * Use `create(MemoryPoolSchema)` to create a new message.
  */
 export const MemoryPoolSchema: GenMessage<MemoryPool> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 4);
+  messageDesc(file_proglog_v1_admin, 5);
 
 /**
  * The status of a node's Kafka listeners.
@@ -404,7 +439,7 @@ export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
  * Use `create(KafkaStatusSchema)` to create a new message.
  */
 export const KafkaStatusSchema: GenMessage<KafkaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 5);
+  messageDesc(file_proglog_v1_admin, 6);
 
 /**
  * A port on which a node serves Kafka clients.
@@ -444,7 +479,7 @@ export type KafkaListener = Message<"proglog.v1.KafkaListener"> & {
  * Use `create(KafkaListenerSchema)` to create a new message.
  */
 export const KafkaListenerSchema: GenMessage<KafkaListener> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
+  messageDesc(file_proglog_v1_admin, 7);
 
 /**
  * The wait of a Kafka client for a missing topic or a long transaction.
@@ -496,7 +531,7 @@ export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
  * Use `create(KafkaWaitSchema)` to create a new message.
  */
 export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
+  messageDesc(file_proglog_v1_admin, 8);
 
 /**
  * The usage of a limit that evicts old entries instead of rejecting new ones.
@@ -535,7 +570,7 @@ export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
  * Use `create(EvictionBoundSchema)` to create a new message.
  */
 export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
+  messageDesc(file_proglog_v1_admin, 9);
 
 /**
  * The usage of a table that all subjects share.
@@ -591,7 +626,7 @@ export type TableUsage = Message<"proglog.v1.TableUsage"> & {
  * Use `create(TableUsageSchema)` to create a new message.
  */
 export const TableUsageSchema: GenMessage<TableUsage> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
+  messageDesc(file_proglog_v1_admin, 10);
 
 /**
  * The entries of one subject in a shared table.
@@ -624,7 +659,7 @@ export type TableHolder = Message<"proglog.v1.TableHolder"> & {
  * Use `create(TableHolderSchema)` to create a new message.
  */
 export const TableHolderSchema: GenMessage<TableHolder> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
+  messageDesc(file_proglog_v1_admin, 11);
 
 /**
  * The feature level of the cluster, as the responding node has applied it.
@@ -675,7 +710,7 @@ export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
  * Use `create(FeatureLevelSchema)` to create a new message.
  */
 export const FeatureLevelSchema: GenMessage<FeatureLevel> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
+  messageDesc(file_proglog_v1_admin, 12);
 
 /**
  * A check of /readyz that fails.
@@ -699,7 +734,7 @@ export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
  * Use `create(FailedCheckSchema)` to create a new message.
  */
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /**
  * One log of the responding node.
@@ -813,7 +848,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
  * Use `create(LogStatusSchema)` to create a new message.
  */
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 14);
 
 /**
  * The last complete pass of a task that examines all stored data.
@@ -848,7 +883,7 @@ export type TaskPass = Message<"proglog.v1.TaskPass"> & {
  * Use `create(TaskPassSchema)` to create a new message.
  */
 export const TaskPassSchema: GenMessage<TaskPass> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 15);
 
 /**
  * Entries that may have been acknowledged, but that the cluster lost in an election without
@@ -873,7 +908,7 @@ export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
  * Use `create(DiscardedEntriesSchema)` to create a new message.
  */
 export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /**
  * Counters since the start of the node: sample twice to compute rates.
@@ -920,7 +955,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
  * Use `create(LogMeasuresSchema)` to create a new message.
  */
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 17);
 
 /**
  * A histogram of durations.
@@ -948,7 +983,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
  * Use `create(DurationsSchema)` to create a new message.
  */
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /**
  * Entries that cannot be read.
@@ -989,7 +1024,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
  * Use `create(DamagedEntriesSchema)` to create a new message.
  */
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 19);
 
 /**
  * The Raft group of a log, as the responding node sees it.
@@ -1092,7 +1127,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
  * Use `create(RaftStatusSchema)` to create a new message.
  */
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 20);
 
 /**
  * An election that a connected majority cannot decide, because it includes voters that may
@@ -1128,7 +1163,7 @@ export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
  * Use `create(BlockedElectionSchema)` to create a new message.
  */
 export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 21);
 
 /**
  * The forced elections that no operator has dismissed.
@@ -1171,7 +1206,7 @@ export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
  * Use `create(PossibleLossSchema)` to create a new message.
  */
 export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 22);
 
 /**
  * A member of a Raft group.
@@ -1267,7 +1302,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
  * Use `create(ReplicaStatusSchema)` to create a new message.
  */
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /**
  * @generated from message proglog.v1.TrimRequest
@@ -1315,7 +1350,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
  * Use `create(TrimRequestSchema)` to create a new message.
  */
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 24);
 
 /**
  * The log after the call.
@@ -1346,7 +1381,7 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
  * Use `create(TrimResponseSchema)` to create a new message.
  */
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 25);
 
 /**
  * @generated from message proglog.v1.MembersRequest
@@ -1359,7 +1394,7 @@ export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
  * Use `create(MembersRequestSchema)` to create a new message.
  */
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 26);
 
 /**
  * All nodes known by gossip.
@@ -1378,7 +1413,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
  * Use `create(MembersResponseSchema)` to create a new message.
  */
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 27);
 
 /**
  * A node known by gossip.
@@ -1423,7 +1458,7 @@ export type Member = Message<"proglog.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 28);
 
 /**
  * @generated from message proglog.v1.TransferLeaderRequest
@@ -1447,7 +1482,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 29);
 
 /**
  * The new leader.
@@ -1471,7 +1506,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 30);
 
 /**
  * @generated from message proglog.v1.RemoveNodeRequest
@@ -1504,7 +1539,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
  * Use `create(RemoveNodeRequestSchema)` to create a new message.
  */
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 31);
 
 /**
  * The removed node.
@@ -1533,7 +1568,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
  * Use `create(RemoveNodeResponseSchema)` to create a new message.
  */
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 32);
 
 /**
  * @generated from message proglog.v1.ForceElectionRequest
@@ -1552,7 +1587,7 @@ export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & 
  * Use `create(ForceElectionRequestSchema)` to create a new message.
  */
 export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 33);
 
 /**
  * @generated from message proglog.v1.ForceElectionResponse
@@ -1569,7 +1604,7 @@ export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> 
  * Use `create(ForceElectionResponseSchema)` to create a new message.
  */
 export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 34);
 
 /**
  * @generated from message proglog.v1.DismissLossRequest
@@ -1588,7 +1623,7 @@ export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
  * Use `create(DismissLossRequestSchema)` to create a new message.
  */
 export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 35);
 
 /**
  * @generated from message proglog.v1.DismissLossResponse
@@ -1605,7 +1640,7 @@ export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
  * Use `create(DismissLossResponseSchema)` to create a new message.
  */
 export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 36);
 
 /**
  * @generated from message proglog.v1.LeaveRequest
@@ -1631,7 +1666,7 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
  * Use `create(LeaveRequestSchema)` to create a new message.
  */
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 37);
 
 /**
  * @generated from message proglog.v1.LeaveResponse
@@ -1648,7 +1683,7 @@ export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
  * Use `create(LeaveResponseSchema)` to create a new message.
  */
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 38);
 
 /**
  * @generated from message proglog.v1.DrainRequest
@@ -1674,7 +1709,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
  * Use `create(DrainRequestSchema)` to create a new message.
  */
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 39);
 
 /**
  * @generated from message proglog.v1.DrainResponse
@@ -1705,7 +1740,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
  * Use `create(DrainResponseSchema)` to create a new message.
  */
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 40);
 
 /**
  * @generated from message proglog.v1.GossipKeyRequest
@@ -1729,7 +1764,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
  * Use `create(GossipKeyRequestSchema)` to create a new message.
  */
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 41);
 
 /**
  * The responses of the nodes.
@@ -1762,7 +1797,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
  * Use `create(GossipKeyResponseSchema)` to create a new message.
  */
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 41);
+  messageDesc(file_proglog_v1_admin, 42);
 
 /**
  * A key, and how many nodes have it.
@@ -1793,7 +1828,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
  * Use `create(KeyUseSchema)` to create a new message.
  */
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
+  messageDesc(file_proglog_v1_admin, 43);
 
 /**
  * A node that failed.
@@ -1817,7 +1852,7 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
  * Use `create(KeyFailureSchema)` to create a new message.
  */
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
+  messageDesc(file_proglog_v1_admin, 44);
 
 /**
  * @generated from message proglog.v1.GetEventsRequest
@@ -1830,7 +1865,7 @@ export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
  * Use `create(GetEventsRequestSchema)` to create a new message.
  */
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
+  messageDesc(file_proglog_v1_admin, 45);
 
 /**
  * The recent log lines of level "info" or higher, oldest first.
@@ -1856,7 +1891,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
  * Use `create(GetEventsResponseSchema)` to create a new message.
  */
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 45);
+  messageDesc(file_proglog_v1_admin, 46);
 
 /**
  * A log line.
@@ -1887,7 +1922,7 @@ export type Event = Message<"proglog.v1.Event"> & {
  * Use `create(EventSchema)` to create a new message.
  */
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 46);
+  messageDesc(file_proglog_v1_admin, 47);
 
 /**
  * @generated from message proglog.v1.GetRatesRequest
@@ -1900,7 +1935,7 @@ export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
  * Use `create(GetRatesRequestSchema)` to create a new message.
  */
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 47);
+  messageDesc(file_proglog_v1_admin, 48);
 
 /**
  * One sample per ten seconds, oldest first.
@@ -1919,7 +1954,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
  * Use `create(GetRatesResponseSchema)` to create a new message.
  */
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 48);
+  messageDesc(file_proglog_v1_admin, 49);
 
 /**
  * The activity of a node in an interval.
@@ -1986,7 +2021,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
  * Use `create(RateSampleSchema)` to create a new message.
  */
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 49);
+  messageDesc(file_proglog_v1_admin, 50);
 
 /**
  * @generated from message proglog.v1.SetLogLevelRequest
@@ -2005,7 +2040,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
  * Use `create(SetLogLevelRequestSchema)` to create a new message.
  */
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 50);
+  messageDesc(file_proglog_v1_admin, 51);
 
 /**
  * The level in effect.
@@ -2024,7 +2059,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
  * Use `create(SetLogLevelResponseSchema)` to create a new message.
  */
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 51);
+  messageDesc(file_proglog_v1_admin, 52);
 
 /**
  * @generated from message proglog.v1.PinFeatureLevelRequest
@@ -2044,7 +2079,7 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
  * Use `create(PinFeatureLevelRequestSchema)` to create a new message.
  */
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 52);
+  messageDesc(file_proglog_v1_admin, 53);
 
 /**
  * @generated from message proglog.v1.PinFeatureLevelResponse
@@ -2061,7 +2096,7 @@ export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelRespons
  * Use `create(PinFeatureLevelResponseSchema)` to create a new message.
  */
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 53);
+  messageDesc(file_proglog_v1_admin, 54);
 
 /**
  * @generated from message proglog.v1.UnpinFeatureLevelRequest
@@ -2074,7 +2109,7 @@ export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequ
  * Use `create(UnpinFeatureLevelRequestSchema)` to create a new message.
  */
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 54);
+  messageDesc(file_proglog_v1_admin, 55);
 
 /**
  * @generated from message proglog.v1.UnpinFeatureLevelResponse
@@ -2091,7 +2126,7 @@ export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelRes
  * Use `create(UnpinFeatureLevelResponseSchema)` to create a new message.
  */
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 55);
+  messageDesc(file_proglog_v1_admin, 56);
 
 /**
  * @generated from message proglog.v1.RaiseFeatureLevelRequest
@@ -2116,7 +2151,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
  * Use `create(RaiseFeatureLevelRequestSchema)` to create a new message.
  */
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 56);
+  messageDesc(file_proglog_v1_admin, 57);
 
 /**
  * The feature level after the call.
@@ -2142,7 +2177,7 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
  * Use `create(RaiseFeatureLevelResponseSchema)` to create a new message.
  */
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 57);
+  messageDesc(file_proglog_v1_admin, 58);
 
 /**
  * @generated from message proglog.v1.ListCredentialUsesRequest
@@ -2161,7 +2196,7 @@ export type ListCredentialUsesRequest = Message<"proglog.v1.ListCredentialUsesRe
  * Use `create(ListCredentialUsesRequestSchema)` to create a new message.
  */
 export const ListCredentialUsesRequestSchema: GenMessage<ListCredentialUsesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 58);
+  messageDesc(file_proglog_v1_admin, 59);
 
 /**
  * @generated from message proglog.v1.ListCredentialUsesResponse
@@ -2178,7 +2213,7 @@ export type ListCredentialUsesResponse = Message<"proglog.v1.ListCredentialUsesR
  * Use `create(ListCredentialUsesResponseSchema)` to create a new message.
  */
 export const ListCredentialUsesResponseSchema: GenMessage<ListCredentialUsesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 59);
+  messageDesc(file_proglog_v1_admin, 60);
 
 /**
  * A credential that a node has seen. Times are in milliseconds since the epoch.
@@ -2235,7 +2270,7 @@ export type CredentialUse = Message<"proglog.v1.CredentialUse"> & {
  * Use `create(CredentialUseSchema)` to create a new message.
  */
 export const CredentialUseSchema: GenMessage<CredentialUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 60);
+  messageDesc(file_proglog_v1_admin, 61);
 
 /**
  * @generated from message proglog.v1.ConfirmAccessRequest
@@ -2248,7 +2283,7 @@ export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & 
  * Use `create(ConfirmAccessRequestSchema)` to create a new message.
  */
 export const ConfirmAccessRequestSchema: GenMessage<ConfirmAccessRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 61);
+  messageDesc(file_proglog_v1_admin, 62);
 
 /**
  * @generated from message proglog.v1.ConfirmAccessResponse
@@ -2274,7 +2309,7 @@ export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> 
  * Use `create(ConfirmAccessResponseSchema)` to create a new message.
  */
 export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 62);
+  messageDesc(file_proglog_v1_admin, 63);
 
 /**
  * An operation on a gossip key, on all nodes.

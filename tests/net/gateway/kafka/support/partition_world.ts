@@ -114,9 +114,12 @@ export class TestBroker {
   intercept: (log: string) => Promise<void> | undefined = () => undefined;
   /** The replicas of every rack. */
   readonly rack = {
+    reason: "rack",
     mayServeAsFollower: () => true,
     chooseFollower: (): number | undefined => 7,
   };
+  /** The replicas of a consumer without a rack. A test sets them to start an offload. */
+  offload: TestBroker["rack"] | undefined;
   /** The memory for responses, in which the connection of `start` reads ahead. */
   readonly memory = new MemoryBudget(48 * MIB);
   /** Aborts the calls of `start`, as the end of their connection does. */
@@ -178,7 +181,8 @@ export class TestBroker {
         void this.warnings.push(reason),
       nodeBudget: new NodeBudget(),
       fetchSessionStats: stats.fetchSessions,
-      viewRack: () => this.rack,
+      viewReplicas: (_call, { rack, mayOffload }) =>
+        rack ? this.rack : mayOffload() ? this.offload : undefined,
       recordBytesMax: MIB,
     } as never;
     this.context = context;
@@ -229,6 +233,7 @@ export class TestBroker {
       },
       isDisconnected: false,
       softwareName: "librdkafka",
+      handshakeVersion: undefined,
       close,
       finish: reconnect,
     };

@@ -102,8 +102,8 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     tier: "soak",
     pattern: "tests/interop/{endurance,http1_endurance}_test.ts",
   },
-  // A real client's timeouts. Unit tests and the simulator cover follower fetches.
-  { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
+  // The timeouts of real clients. Unit tests and the simulator cover follower fetches.
+  { tier: "soak", pattern: "tests/interop/kafka_{offload,rack}_test.ts" },
   // The tier "ci" writes, verifies and restores an archive in an S3 store.
   { tier: "soak", pattern: "tests/e2e/archive{,_drill}_test.ts" },
   // The tier "ci" runs invitations, repairs and upgrades in separate tests.

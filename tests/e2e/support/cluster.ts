@@ -41,6 +41,7 @@ export interface RaftJson {
 export interface LogJson {
   readonly next_offset: string;
   readonly append_blocked: string;
+  readonly measures: { readonly read_bytes: string };
   readonly raft: RaftJson;
 }
 

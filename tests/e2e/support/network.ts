@@ -93,6 +93,15 @@ export class Network {
     this.#drop(from, ["ip", "daddr", this.location(to).host]);
   }
 
+  /** Resets the new and the established connections to one TCP port of an agent. `heal` does not undo it. */
+  rejectPort(name: string, port: number): void {
+    const { namespace = "" } = this.location(name);
+    const hook = "{ type filter hook input priority 0; }";
+    const rule = ["tcp", "dport", `${port}`, "reject", "with", "tcp", "reset"];
+    nft(namespace, ["add", "chain", "ip", TABLE, "in", hook]);
+    nft(namespace, ["add", "rule", "ip", TABLE, "in", ...rule]);
+  }
+
   /**
    * Randomly drops `percent` of the packets that an agent sends. They are
    * dropped at the bridge, because the sender's kernel would immediately report

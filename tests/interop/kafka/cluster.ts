@@ -54,12 +54,13 @@ export class KafkaCluster {
   static async startIn(
     workspace: Workspace,
     network: Network,
+    options: Pick<ClusterOptions, "args"> = {},
   ): Promise<KafkaCluster> {
     const hosts = network.hosts.flatMap((host) => ["--host", host]);
     const renewed = await workspace.run(["certs", "renew", ...hosts]);
     assert.equal(renewed.code, 0, renewed.stderr);
     const location = (name: string) => network.location(name);
-    return await KafkaCluster.start(workspace, 3, { location });
+    return await KafkaCluster.start(workspace, 3, { ...options, location });
   }
 
   private constructor(

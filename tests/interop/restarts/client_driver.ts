@@ -43,6 +43,7 @@ export class ClientDriver implements AsyncDisposable {
   readonly #readNumbers = new Set<number>();
   /** The acknowledged numbers of each mode that has been started. */
   readonly #acknowledged = new Map<string, number[]>();
+  #repeatCount = 0;
   #observation = createObservation();
   #response = Promise.withResolvers<boolean>();
   /** The time of the first attempt of the current transaction. */
@@ -58,6 +59,11 @@ export class ClientDriver implements AsyncDisposable {
       commandLine,
       (words) => this.#receive(words),
     );
+  }
+
+  /** The number of times that the consumer has received a record again. */
+  get repeatCount(): number {
+    return this.#repeatCount;
   }
 
   /** Makes a producer commit transactions, `intervalMs` apart, until `stop`. */
@@ -154,7 +160,7 @@ export class ClientDriver implements AsyncDisposable {
   #receive(words: readonly string[]): void {
     const [kind, number] = [words[0], Number(words[1])];
     if (kind === "read") {
-      if (this.#readNumbers.has(number)) return;
+      if (this.#readNumbers.has(number)) return void this.#repeatCount++;
       this.#readNumbers.add(number);
       // A record can arrive before the report of its commit.
       const commitMs = this.#commitTimesMs.get(number);

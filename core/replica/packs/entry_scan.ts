@@ -4,14 +4,12 @@
  * long runs of other entries by their summaries, without reading them.
  */
 import { assert } from "../../assert.ts";
-import { RELEASABLE_BUFFERS } from "../../bytes/buffer_pool.ts";
-import { byteWindow, concatBytes } from "../../bytes/bytes.ts";
-import { releaseBytes } from "../../bytes/releasable_bytes.ts";
+import { byteWindow } from "../../bytes/bytes.ts";
 import type { Logs } from "../../cluster/logs/logs.ts";
 import type { Transactions } from "../../cluster/transactions/transactions.ts";
 import { whenWarm } from "../../cold_read.ts";
 import { ProglogError } from "../../errors.ts";
-import { type LogId, logIndex } from "../../ids.ts";
+import { type LogId, type LogIndex, logIndex } from "../../ids.ts";
 import { type EntryHeader, peekHeader } from "../../log/entry.ts";
 import type { Log } from "../../log/log.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
@@ -21,7 +19,7 @@ import type { OffsetRange, Pause } from "../../pack/run.ts";
 import { isDamageError } from "../errors.ts";
 import type { EntryChunk } from "./entry_chunk.ts";
 
-/** Maximum size and number of the entries that are handled between two pauses. */
+/** The target size and maximum number of the entries that are handled between two pauses. */
 const READ_BYTES_MAX = 512 * 1024;
 const READ_ENTRIES_MAX = 1_024;
 /** The size from which a run of dead entries costs more to read than to skip. */
@@ -65,6 +63,8 @@ export class EntryScan {
   /** The search time of the last entry of each log. */
   readonly #searchTimesMs = new Map<LogId, number>();
   #reliableTimeMs: number;
+  /** The summaries of consecutive entries, from the start of the last read on. */
+  #summaries: readonly EntryHeader[] = [];
 
   constructor(options: EntryScanOptions) {
     const { manifest: { reliableTimeMs }, nowMs } = options;
@@ -92,10 +92,7 @@ export class EntryScan {
       if ("dead" in result) {
         for (const entry of result.dead) this.#advanceReliableTime(entry);
       }
-      if (!("bytes" in result)) continue;
-      const chunk = this.#toChunk(result.bytes);
-      releaseBytes(result.bytes);
-      yield chunk;
+      if ("bytes" in result) yield this.#toChunk(result.bytes);
     }
   }
 
@@ -109,14 +106,10 @@ export class EntryScan {
         from: logIndex(fromIndex),
         countMax: Math.min(READ_ENTRIES_MAX, toIndex - fromIndex + 1),
       };
-      const plan = this.#planRead(log.summariesFrom(range));
+      const plan = this.#planRead(this.#getSummaries(range));
       if ("dead" in plan) return plan;
       try {
-        const entries = log.entriesFrom({
-          ...range,
-          ...plan,
-          buffers: RELEASABLE_BUFFERS,
-        });
+        const entries = log.entriesFrom({ ...range, ...plan });
         assert(entries !== undefined, `Entry ${fromIndex} is not in the log`);
         return entries;
       } catch (error) {
@@ -126,6 +119,19 @@ export class EntryScan {
         return damaged;
       }
     });
+  }
+
+  /**
+   * Returns the summaries of the first entries of a range. The log decodes hundreds
+   * at a time, and a read of large entries uses only a few, so the rest are kept.
+   */
+  #getSummaries(
+    range: { readonly from: LogIndex; readonly countMax: number },
+  ): readonly EntryHeader[] {
+    const rest = this.#summaries.filter(({ index }) => index >= range.from);
+    return this.#summaries = rest.length > 0
+      ? rest
+      : this.#options.log.summariesFrom(range);
   }
 
   /**
@@ -141,7 +147,8 @@ export class EntryScan {
           readBytes + deadBytes + summary.lengthBytes,
           0,
         ];}
-      if (readBytes >= READ_BYTES_MAX) return { bytesMax: READ_BYTES_MAX };
+      // A read that ends within an entry would have to be repeated for that part.
+      if (readBytes >= READ_BYTES_MAX) return { bytesMax: readBytes };
       count += 1;
     }
     if (deadBytes === 0) return { bytesMax: READ_BYTES_MAX };
@@ -150,10 +157,11 @@ export class EntryScan {
     return { dead, lastIndex: dead.at(-1)!.index };
   }
 
-  #toChunk(bytes: Uint8Array): EntryChunk {
+  /** Converts the result of a read to a chunk, which takes over its buffer. */
+  #toChunk(bytes: Uint8Array<ArrayBuffer>): EntryChunk {
     const { logs } = this.#options;
     const window = byteWindow(bytes);
-    const entries: Uint8Array[] = [];
+    let liveBytes = 0;
     const logIds = new Set<LogId>();
     const [startOffsets, searchTimesMs]: [number[], number[]] = [[], []];
     const aborted = new Map<number, OffsetRange[]>();
@@ -161,8 +169,11 @@ export class EntryScan {
       const entry = peekHeader(window, at);
       if (logs.isLive(entry) && this.#checkOutcomesKnown(entry)) {
         const ranges = this.#listAborted(entry);
-        if (ranges !== undefined) aborted.set(entries.length, ranges);
-        entries.push(bytes.subarray(at, at + entry.lengthBytes));
+        if (ranges !== undefined) aborted.set(startOffsets.length, ranges);
+        if (liveBytes < at) {
+          bytes.copyWithin(liveBytes, at, at + entry.lengthBytes);
+        }
+        liveBytes += entry.lengthBytes;
         logIds.add(entry.logId);
         startOffsets.push(logs.startOffset(entry.logId)!);
         searchTimesMs.push(this.#getSearchTimeMs(entry));
@@ -171,7 +182,7 @@ export class EntryScan {
       this.#advanceReliableTime(entry);
     }
     return {
-      bytes: concatBytes(entries),
+      bytes: bytes.subarray(0, liveBytes),
       logIds,
       startOffsets,
       searchTimesMs,

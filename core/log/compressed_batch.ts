@@ -78,9 +78,9 @@ export function decodeEntryRecords(
   });
 }
 
-/** Reports whether bytes are a stored batch. No record starts with its magic number. */
-export function isStoredBatch(bytes: Uint8Array): boolean {
-  return bytes[0] === BATCH_MAGIC >>> 24 && readU32(bytes, 0) === BATCH_MAGIC;
+/** Reports whether a stored batch starts at `at`. No record starts with its magic number. */
+export function isStoredBatch(bytes: Uint8Array, at = 0): boolean {
+  return bytes[at] === BATCH_MAGIC >>> 24 && readU32(bytes, at) === BATCH_MAGIC;
 }
 
 /** Returns the size of the records of a stored batch after decoding. */

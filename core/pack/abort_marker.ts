@@ -6,7 +6,7 @@
 import { clipRun, type OffsetRange, type Run } from "./run.ts";
 
 /** The overhead that identifies a marker. It is permanent, and no entry has it. */
-const MARKER_OVERHEAD_BYTES = 1;
+export const MARKER_OVERHEAD_BYTES = 1;
 /** An encoded record without fields. */
 export const EMPTY_RECORD: Uint8Array = Uint8Array.of(0x5a, 0);
 

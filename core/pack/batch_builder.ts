@@ -9,7 +9,14 @@ import type {
 } from "../log/read/record_run.ts";
 import { recordEnd } from "../log/record/record_walk.ts";
 import { isAbortMarker } from "./abort_marker.ts";
+import type { JoinedRun, ReadRoom } from "./block.ts";
 import { decodeRunBatch, getRecordBytes, isBatch, type Run } from "./run.ts";
+
+/**
+ * Maximum number of runs in one read. It bounds the work of a read whose runs hold a
+ * single small record each, which the requested size does not.
+ */
+export const READ_RUNS_MAX = 4_096;
 
 /** A request to read packed records. */
 export type PackReadRequest =
@@ -30,10 +37,12 @@ export interface PackedBatch {
   readonly isFull?: boolean;
 }
 
-/** Accumulates the records of one read, up to the size that it requests. */
-export class BatchBuilder {
+/** Accumulates the records of one read, up to its size and `READ_RUNS_MAX` runs. */
+export class BatchBuilder implements ReadRoom {
   readonly request: PackReadRequest;
-  readonly #runs: Run[] = [];
+  readonly #runs: JoinedRun[] = [];
+  /** The number of runs that have been added, before they were joined. */
+  #runCount = 0;
   /** The runs whose batches are returned as they are stored. */
   readonly #kept = new Set<Run>();
   #sizeBytes = 0;
@@ -51,6 +60,18 @@ export class BatchBuilder {
     return this.#runs.length === 0;
   }
 
+  get endOffset(): number {
+    return this.request.endOffset;
+  }
+
+  get freeBytes(): number {
+    return this.request.bytesMax - this.#sizeBytes;
+  }
+
+  get freeRunCount(): number {
+    return READ_RUNS_MAX - this.#runCount;
+  }
+
   /** The offset after the last abort marker, if there was one. A marker adds no record. */
   get markerEnd(): number | undefined {
     return this.#markerEnd;
@@ -58,20 +79,21 @@ export class BatchBuilder {
 
   /**
    * Adds as much of the next run as fits, and reports whether more runs may be
-   * added. The first record is always added. The run must not hold a batch.
+   * added. The first record is always added. The run must not hold a batch,
+   * and a joined one must fit.
    */
-  add(run: Run): boolean {
+  add(run: JoinedRun): boolean {
     if (isAbortMarker(run)) {
       this.#markerEnd = run.baseOffset + run.count;
       return true;
     }
     if (!this.#mayFollow(run)) return false;
-    const { bytesMax } = this.request;
-    const freeBytes = bytesMax - this.#sizeBytes;
+    const { freeBytes } = this;
     if (run.records.length <= freeBytes) {
       this.#runs.push(run);
+      this.#runCount += 1 + (run.laterRuns?.length ?? 0);
       this.#sizeBytes += run.records.length;
-      return this.#sizeBytes < bytesMax;
+      return this.freeBytes > 0 && this.freeRunCount > 0;
     }
     let [position, count] = [0, 0];
     while (count < run.count) {
@@ -103,6 +125,7 @@ export class BatchBuilder {
       return false;
     }
     this.#runs.push(run);
+    this.#runCount += 1;
     this.#sizeBytes += sizeBytes;
     if (isKept) this.#kept.add(run);
     else this.#decodedBytes += sizeBytes;
@@ -133,11 +156,17 @@ export class BatchBuilder {
     const keptBatches: KeptBatch[] = [];
     const laterTimes: AppendTimeChange[] = [];
     let [position, count, timeMs] = [headroomBytes, 0, appendTimeMs];
+    const addTime = (first: number, nextMs: number): void => {
+      if (nextMs !== timeMs) laterTimes.push({ first, appendTimeMs: nextMs });
+      timeMs = nextMs;
+    };
     let hasGaps = false;
     for (const run of this.#runs) {
-      if (appendTimes === "all" && run.appendTimeMs !== timeMs) {
-        timeMs = run.appendTimeMs;
-        laterTimes.push({ first: count, appendTimeMs: timeMs });
+      if (appendTimes === "all") {
+        addTime(count, run.appendTimeMs);
+        for (const later of run.laterRuns ?? []) {
+          addTime(count + later.first, later.appendTimeMs);
+        }
       }
       hasGaps ||= run.baseOffset !== baseOffset + count;
       const isKept = this.#kept.has(run);

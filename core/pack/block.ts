@@ -20,6 +20,9 @@ import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { allocateWindow } from "../bytes/bytes.ts";
 import { isWholeReleasable, releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { LogId } from "../ids.ts";
+import { isStoredBatch } from "../log/compressed_batch.ts";
+import type { AppendTimeChange } from "../log/read/record_run.ts";
+import { MARKER_OVERHEAD_BYTES } from "./abort_marker.ts";
 import { isBatch, type Run } from "./run.ts";
 
 const HEADER_BYTES = 8;
@@ -89,12 +92,31 @@ const SEARCH_TIME = 4;
 const OVERHEAD = 5;
 const END_POSITION = 6;
 
+/**
+ * Adjacent runs of records as one, which a read copies at once. The fields that only
+ * describe a single run are those of the first.
+ */
+export interface JoinedRun extends Run {
+  /** The start and the append time of each run after the first. */
+  readonly laterRuns?: readonly AppendTimeChange[];
+}
+
+/** The room that remains in a read. Runs are joined only if they fit entirely. */
+export interface ReadRoom {
+  readonly endOffset: number;
+  readonly freeBytes: number;
+  readonly freeRunCount: number;
+}
+
 /** Runs in memory, sorted by log and offset. */
 export interface RunTable {
   /** The memory that the runs occupy. */
   readonly sizeBytes: number;
-  /** Returns the runs of a log that end after `fromOffset`, in order. */
-  runs(logId: LogId, fromOffset: number): Iterable<Run>;
+  /**
+   * Returns the runs of a log that end after `fromOffset`, in order. With `room`,
+   * which it consults before each run, it may join those that start from there on.
+   */
+  runs(logId: LogId, fromOffset: number, room?: ReadRoom): Iterable<JoinedRun>;
   /** Frees the records without a garbage collection. No run may be used afterwards. */
   release(): void;
 }
@@ -129,11 +151,53 @@ export class Block implements RunTable {
     releaseBytes(this.#records);
   }
 
-  *runs(logId: LogId, fromOffset: number): Generator<Run> {
+  *runs(
+    logId: LogId,
+    fromOffset: number,
+    room?: ReadRoom,
+  ): Generator<JoinedRun> {
     let n = this.#findRun(logId, fromOffset);
     while (this.#rows[n * ROW_FIELDS + LOG_ID] === logId) {
-      yield this.getRun(n++);
+      const first = this.getRun(n);
+      const run: JoinedRun = room && first.baseOffset >= fromOffset
+        ? this.#join(first, n, room)
+        : first;
+      n += 1 + (run.laterRuns?.length ?? 0);
+      yield run;
     }
+  }
+
+  /** Extends the run with number `n` by those that continue it without a gap. */
+  #join(first: Run, n: number, room: ReadRoom): JoinedRun {
+    const rows = this.#rows;
+    const { logId, baseOffset } = first;
+    const { endOffset, freeBytes, freeRunCount } = room;
+    let end = rows[n * ROW_FIELDS + END_POSITION]!;
+    const start = end - first.records.length;
+    if (!this.#holdsRecords(n, start)) return first;
+    const laterRuns: AppendTimeChange[] = [];
+    let { count } = first;
+    for (let next = n + 1; next < n + freeRunCount; next++) {
+      const at = next * ROW_FIELDS;
+      const continues = rows[at + LOG_ID] === logId &&
+        rows[at + BASE_OFFSET] === baseOffset + count;
+      if (!continues || !this.#holdsRecords(next, end)) break;
+      const fits = baseOffset + count + rows[at + COUNT]! <= endOffset &&
+        rows[at + END_POSITION]! - start <= freeBytes;
+      if (!fits) break;
+      laterRuns.push({ first: count, appendTimeMs: rows[at + APPEND_TIME]! });
+      count += rows[at + COUNT]!;
+      end = rows[at + END_POSITION]!;
+    }
+    if (laterRuns.length === 0) return first;
+    const records = this.#records.subarray(start, end);
+    return { ...first, count, records, laterRuns };
+  }
+
+  /** Reports whether the run with number `n` is neither a batch nor an abort marker. */
+  #holdsRecords(n: number, position: number): boolean {
+    return this.#rows[n * ROW_FIELDS + OVERHEAD] !== MARKER_OVERHEAD_BYTES &&
+      !isStoredBatch(this.#records, position);
   }
 
   /** Returns the run with a number below `runCount`. */

@@ -119,7 +119,7 @@ export class PackReader {
     for (let first = blocks.first; first <= last; first++) {
       const block = this.cache.getBlock({ ...blocks, first }, "borrow");
       if (isCold(block)) return block;
-      for (const run of block.runs(extent.logId, range.fromOffset)) {
+      for (const run of block.runs(extent.logId, range.fromOffset, builder)) {
         if (!this.#addRun(run, extent, range, builder)) return undefined;
       }
     }
@@ -135,7 +135,7 @@ export class PackReader {
   ): boolean {
     if (run.baseOffset >= range.endOffset) return false;
     if (!isBatch(run)) return builder.add(clipRun(run, range)!);
-    if (builder.addBatch(run)) return true;
+    if (builder.addBatch(run)) return builder.freeRunCount > 0;
     // Only the first batch of a read is split. The next read may take this one whole.
     if (!builder.isEmpty) return false;
     const { beforeDecode, checkMemory } = builder.request;

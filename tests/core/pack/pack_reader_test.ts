@@ -4,6 +4,7 @@ import { isCold, whenWarm } from "../../../core/cold_read.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { replaceAborted } from "../../../core/pack/abort_marker.ts";
+import { READ_RUNS_MAX } from "../../../core/pack/batch_builder.ts";
 import {
   decodeManifest,
   encodeManifest,
@@ -14,7 +15,7 @@ import {
 } from "../../../core/pack/pack_search.ts";
 import { planRewrite } from "../../../core/pack/planner.ts";
 import { rewritePacks } from "../../../core/pack/rewrite.ts";
-import { getSourceBytes, NO_PAUSE } from "../../../core/pack/run.ts";
+import { getSourceBytes, NO_PAUSE, type Run } from "../../../core/pack/run.ts";
 import { readVisible } from "../../../core/replica/reads/visible_read.ts";
 import { fc } from "../../support/property.ts";
 import { createRun, LIMITS, PackFixture } from "./support/pack_fixture.ts";
@@ -233,6 +234,75 @@ Deno.test("a sequential reader loads many blocks with each request", async () =>
     fixture.readCount < 60,
     `${fixture.readCount} requests for about 500 blocks`,
   );
+});
+
+/** Packs runs into blocks of 20 kB, and returns a function that reads them from the cache. */
+async function packWarm(runs: readonly Run[]) {
+  const fixture = new PackFixture({
+    ...LIMITS,
+    blockBytes: 20_000,
+    packBytes: 1_000_000,
+    sortBytes: 10_000_000,
+  });
+  await fixture.pack(runs);
+  const reader = fixture.createReader(10_000_000);
+  const records = await readAll(fixture, LOG, { reader, bytesMax: 1_000_000 });
+  const read = (request) => {
+    const batch = reader.read(fixture.manifest.findExtent(LOG, 0)!, {
+      endOffset: Infinity,
+      bytesMax: 1_000_000,
+      headroomBytes: 0,
+      gaps: "span",
+      ...request,
+    });
+    assert.ok(!isCold(batch));
+    return batch;
+  };
+  return { records, read };
+}
+
+for (
+  const [name, step] of [["adjacent", 1], ["separated by gaps", 2]] as const
+) {
+  Deno.test(`PackReader.read() limits the number of runs that are ${name}`, async () => {
+    const runs = Array.from({ length: 3 * READ_RUNS_MAX }, (_, n) => ({
+      ...createRun(LOG, step * (n + 1) - 1, ["x"], 1_000 + n),
+      fromOffset: step * n,
+    }));
+    const { records, read } = await packWarm(runs);
+    assert.deepEqual(
+      records,
+      runs.map((run) => [run.baseOffset, "x", run.appendTimeMs]),
+    );
+    assert.equal(read({ offset: 0 }).count, READ_RUNS_MAX);
+  });
+}
+
+Deno.test("PackReader.read() observes its range and its size within adjacent runs", async () => {
+  const runs = Array.from(
+    { length: 8 },
+    (_, n) => createRun(LOG, 2 * n, ["a", "b"], 1_000 + (n >> 1)),
+  );
+  const recordBytes = runs[0]!.records.length / 2;
+  const { read } = await packWarm(runs);
+  for (let from = 0; from < 16; from++) {
+    for (let count = 1; from + count <= 16; count++) {
+      const laterTimes = [4, 8, 12]
+        .filter((at) => from < at && at < from + count)
+        .map((at) => ({ first: at - from, appendTimeMs: 1_000 + at / 4 }));
+      const limits = [
+        { endOffset: from + count },
+        { bytesMax: count * recordBytes },
+      ];
+      for (const limit of limits) {
+        const batch = read({ offset: from, appendTimes: "all", ...limit });
+        assert.equal(batch.baseOffset, from);
+        assert.equal(batch.count, count);
+        assert.equal(batch.buffer.length, count * recordBytes);
+        assert.deepEqual(batch.laterTimes, laterTimes);
+      }
+    }
+  }
 });
 
 Deno.test("many tiny logs share a pack, and merging bounds their extents", async () => {

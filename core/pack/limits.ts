@@ -44,6 +44,11 @@ export interface PackLimits {
    * By default, all records are.
    */
   readonly shortLifetimeMs?: number;
+  /**
+   * The number of short runs from which a segment is packed early. By default,
+   * none is.
+   */
+  readonly scatteredRunCount?: number;
 }
 
 /** The sizes that agents use. */
@@ -57,6 +62,7 @@ export const PACK_LIMITS: PackLimits = {
   chunkBytes: 512 * KIB,
   partBytes: 64 * KIB,
   shortLifetimeMs: 15 * MINUTE_MS,
+  scatteredRunCount: 100_000,
 };
 
 /** Returns the memory limit for keys. */

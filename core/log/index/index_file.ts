@@ -153,6 +153,10 @@ export class IndexFile implements IndexTables, RunTables {
     return this.#footer.logCount;
   }
 
+  get count(): number {
+    return this.#footer.runCount;
+  }
+
   get endOffsets(): ReadonlyMap<LogId, number> | undefined {
     if (!this.#footer.areEndOffsetsKnown) return undefined;
     const { logsAt, runsAt } = this.#layout;

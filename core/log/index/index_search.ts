@@ -45,6 +45,8 @@ export const NO_RUNS: RunTable = {
 export interface RunTables {
   /** The number of logs with records in the segment. */
   readonly logCount: number;
+  /** The number of samples across all logs. */
+  readonly count: number;
   /** The size of the entries of all logs, with their records decoded. */
   readonly sourceBytes: number;
   /**

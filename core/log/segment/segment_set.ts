@@ -53,6 +53,13 @@ export interface CachedLogSize {
   readonly bytes: number;
 }
 
+/** The numbers of logs and of runs in a segment. See `RunSearch`. */
+export interface RunCounts {
+  readonly logCount: number;
+  /** The number of runs. A long run counts once per index interval. */
+  readonly runCount: number;
+}
+
 /** An index that is being rebuilt. `settled` never rejects. */
 interface BackgroundRebuild {
   readonly builder: IndexBuilder;
@@ -274,6 +281,14 @@ export class SegmentSet {
       const found = this.#indexes.tryLookup(segment, lookup);
       return found ? found.result : lookup(this.#rebuildIndex(segment));
     });
+  }
+
+  /** Implements `Log.countRuns`. */
+  countRuns(index: LogIndex): RunCounts | undefined {
+    return this.#indexes.tryLookup(
+      this.findByIndex(index),
+      ({ runs }) => ({ logCount: runs.logCount, runCount: runs.count }),
+    )?.result;
   }
 
   /** Implements `Log.summariesFrom`. */

@@ -2,7 +2,8 @@
  * Decides how many of this node's segments should be packed, and how urgently.
  * Segments are packed when they exceed their size limit, when they take much of
  * the remaining disk, or when their live records keep many deleted ones on disk.
- * Without an archive, short-lived records do not count toward the default limit.
+ * Without an archive, the default limit adapts to the records: short-lived ones do
+ * not count toward it, and scattered ones (scattered_segments.ts) do not wait for it.
  */
 import type { Log, SegmentStats } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment/segment_header.ts";
@@ -14,6 +15,7 @@ import {
   RetentionForecast,
   type RetentionForecastParts,
 } from "./retention_forecast.ts";
+import { findScatteredEnd } from "./scattered_segments.ts";
 import type { ThrottleLimits } from "./types.ts";
 
 const MIB = 1024 * 1024;
@@ -42,6 +44,9 @@ const LOW_SPACE_DEAD_ALLOWANCE = { liveFraction: 0.02, segments: 0 };
  * justify a job.
  */
 const ALLOWANCE_BYTES_MIN = MIB;
+
+/** The share of short-lived records in the segments from which none is packed early. */
+const EARLY_SHORT_LIVED_FRACTION_MAX = 1 / 2;
 
 /** The part of the span from the limit to the ceiling at which pressure is full. */
 const FULL_PRESSURE_FRACTION = 1 / 4;
@@ -77,35 +82,50 @@ export class SegmentPolicy {
   #wantedIndex = 0;
   /** The size of the short-lived records in the segments, according to `forecast`. */
   #shortLivedBytes = 0;
+  /** The last entry that is worth packing early according to `forecast`, or 0. */
+  #earlyIndex = 0;
 
   constructor(parts: SegmentPolicyParts) {
     this.#parts = parts;
   }
 
-  /** Measures the short-lived records, unless they cannot affect `assess`. */
+  /**
+   * Finds the scattered segments, and measures the short-lived records unless they
+   * cannot affect `assess`.
+   */
   async forecast(pause: Pause): Promise<void> {
-    const { log } = this.#parts;
+    const { log, storage: { limits } } = this.#parts;
+    const segments = this.#isAdaptive ? this.#listUnpacked() : [];
+    const index = await findScatteredEnd(segments, { log, limits, pause });
     // The margin covers the appends until the next call.
-    if (!this.#mayDefer || log.sizeBytes < this.#localBytes / 2) {
-      this.#shortLivedBytes = 0;
-      return;
-    }
+    const isNearLimit = this.#isAdaptive &&
+      log.sizeBytes >= this.#localBytes / 2;
+    this.#shortLivedBytes = isNearLimit || index > 0
+      ? await this.#estimateShortLivedBytes(pause)
+      : 0;
+    const isShortLived =
+      this.#shortLivedBytes >= EARLY_SHORT_LIVED_FRACTION_MAX * log.sizeBytes;
+    this.#earlyIndex = isShortLived ? 0 : index;
+  }
+
+  async #estimateShortLivedBytes(pause: Pause): Promise<number> {
     const forecast = new RetentionForecast(this.#parts, pause);
-    this.#shortLivedBytes = toStoredBytes(
-      log,
-      await forecast.estimateUnpackedBytes(),
-    );
+    const sourceBytes = await forecast.estimateUnpackedBytes();
+    return toStoredBytes(this.#parts.log, sourceBytes);
   }
 
   /** Updates `wantedIndex`. It makes a pass over all logs. */
   assess(): void {
-    const { log, options: { disk, directory } } = this.#parts;
+    const { log, reports, options: { disk, directory } } = this.#parts;
     const sealed = this.#listUnpacked();
     this.#wantedIndex = 0;
     if (sealed.length === 0) return;
     this.#roomBytes = log.sizeBytes + disk.freeBytes(directory);
     const bytes = Math.max(this.#excessBytes, getExcessDeadBytes(this.#parts));
     if (bytes > 0) this.#wantedIndex = takeOldest(sealed, bytes).wantedIndex;
+    // A job needs space for its packs before it frees any.
+    if (reports.isLowOnSpace || this.#earlyIndex < sealed[0]!.lastIndex) return;
+    this.#wantedIndex = Math.max(this.#wantedIndex, this.#earlyIndex);
   }
 
   /** The last entry that should be packed according to `assess`, or 0. */
@@ -189,7 +209,7 @@ export class SegmentPolicy {
   /** The limit on the size of the segments, including short-lived records. */
   get #sizeLimitBytes(): number {
     const localBytes = this.#localBytes;
-    if (!this.#mayDefer) return localBytes;
+    if (!this.#isAdaptive) return localBytes;
     const bytesMax = Math.max(
       localBytes,
       ROOM_FRACTION_DEFERRED * this.#roomBytes,
@@ -198,10 +218,11 @@ export class SegmentPolicy {
   }
 
   /**
-   * Whether short-lived records may exceed the limit. An operator's limit is exact,
-   * and with an archive the limit bounds the entries that a restore replays.
+   * Whether records may be packed later or earlier than the limit says. An operator's
+   * limit is exact. With an archive, the limit bounds the entries that a restore
+   * replays, and the records within it stay readable during an outage.
    */
-  get #mayDefer(): boolean {
+  get #isAdaptive(): boolean {
     return !this.#hasArchive &&
       this.#parts.options.packs?.localBytes === undefined;
   }

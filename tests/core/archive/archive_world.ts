@@ -31,14 +31,10 @@ export const CLUSTER = "first";
 export const CHECK_INTERVAL_MS = 200;
 
 export class ArchiveWorld {
-  readonly world = new ReplicaWorld({ segmentBytesMax: 2_000 });
-  readonly time = this.world.time;
+  readonly world: ReplicaWorld;
+  readonly time: ReplicaWorld["time"];
   readonly random = new SeededRandom(7);
-  readonly bucket = new MemoryBucket({
-    scheduler: this.time,
-    random: this.random,
-    faults: { pageSize: 5 },
-  });
+  readonly bucket: MemoryBucket;
   /** The values that the default log has acknowledged, by offset. */
   readonly values: string[] = [];
   /** The amount by which the wall clocks of all nodes are ahead. */
@@ -52,6 +48,16 @@ export class ArchiveWorld {
   fsync: FsyncPolicy = { kind: "always" };
   /** Returns the overrides for the pack options of a node that is being opened. */
   getPackOptions: (id: string) => Partial<PackOptions> = () => ({});
+
+  constructor({ segmentBytesMax = 2_000 } = {}) {
+    this.world = new ReplicaWorld({ segmentBytesMax });
+    this.time = this.world.time;
+    this.bucket = new MemoryBucket({
+      scheduler: this.time,
+      random: this.random,
+      faults: { pageSize: 5 },
+    });
+  }
 
   /** Returns a cluster with an archive and a backup interval of 100 ms. */
   static async create(

@@ -34,6 +34,8 @@ const POOLS = {
   kafka_responses: { mibPerGib: 36, minMib: 36, maxMib: 48 },
   /** The fetch sessions of Kafka consumers. */
   fetch_sessions: { mibPerGib: 16, maxMib: 64 },
+  /** The newest records of partitions, encoded once for all their Kafka consumers. */
+  fetch_cache: { mibPerGib: 8, maxMib: 16 },
   /** Appends to Durable Streams that are in progress. */
   stream_appends: { mibPerGib: 32, maxMib: 64 },
   /** The jobs that the leader tracks for all work queues, and its filters of keys and job IDs. */

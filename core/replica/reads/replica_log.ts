@@ -92,6 +92,11 @@ export class ReplicaLog {
     return this.#reader.read(this.#id, request);
   }
 
+  /** Adds records that a cache has served to the traffic that `read` counts. */
+  countRead(sizeBytes: number): void {
+    this.#reader.readBytes.add(this.#id, sizeBytes);
+  }
+
   /**
    * Returns the offset of the first record appended at or after `timeMs`, or
    * `Cold` if the search would block on disk I/O.

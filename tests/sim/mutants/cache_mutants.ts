@@ -2,6 +2,8 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const SESSION = "net/service/kafka/partitions/fetch_session.ts";
+const CHUNKS = "net/service/kafka/partitions/shared_chunks.ts";
+const CHUNKS_TEST = "tests/net/gateway/kafka/shared_chunks_test.ts";
 const PLAN = "net/service/request_plan.ts";
 const PLAN_TEST = "tests/net/service/request_plan_test.ts";
 const SECTIONS = "core/cluster/sections.ts";
@@ -180,6 +182,26 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
       replace: "",
     },
   ),
+  mutant("share_chunks_after_a_change_of_content", CHUNKS_TEST, {
+    file: CHUNKS,
+    find: "if (contentVersion === this.#version) return true;",
+    replace: "if (this.#version !== undefined) return true;",
+  }),
+  mutant("share_chunks_after_a_change_of_settings", CHUNKS_TEST, {
+    file: CHUNKS,
+    find: "entry.settings === partition.settings &&",
+    replace: "",
+  }),
+  mutant("share_compressed_chunks_with_any_consumer", CHUNKS_TEST, {
+    file: CHUNKS,
+    find: "chunk.hasKeptBatches ?",
+    replace: "false ?",
+  }),
+  mutant("share_chunks_of_an_open_transaction", CHUNKS_TEST, {
+    file: CHUNKS,
+    find: "chunk.endOffset > log.stableOffset",
+    replace: "false",
+  }),
   mutant("keep_log_sizes_after_a_reset", ENGINE_TEST, {
     file: "core/log/segment/segment_set.ts",
     find: "this.#gaps.clear();\n    this.logSizeCache.clear();",

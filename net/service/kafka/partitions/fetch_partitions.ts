@@ -32,6 +32,7 @@ import {
   hasCurrentEpoch,
   type ReadReplicas,
 } from "./read_replicas.ts";
+import type { SharedChunks } from "./shared_chunks.ts";
 import { chargePartition } from "./transcode_cost.ts";
 
 /** Maximum size of the records in a response, unless the first one is larger. */
@@ -91,6 +92,7 @@ interface Opened {
 /** One fetch. After every wait, it authorizes and looks up its partitions again. */
 export class PartitionFetch {
   readonly #task: FetchTask;
+  readonly #sharedChunks: SharedChunks;
   readonly #session: FetchSession | undefined;
   readonly #startMs: number;
   readonly #deadlineMs: number;
@@ -104,9 +106,10 @@ export class PartitionFetch {
   /** The size of the records in the response, once it is complete. */
   #responseBytes = 0;
 
-  constructor(task: FetchTask) {
+  constructor(task: FetchTask, sharedChunks: SharedChunks) {
     const { reads } = task.request;
     this.#task = task;
+    this.#sharedChunks = sharedChunks;
     this.#session = reads instanceof FetchSession ? reads : undefined;
     this.#startMs = this.#nowMs;
     this.#deadlineMs = this.#startMs +
@@ -328,6 +331,7 @@ export class PartitionFetch {
       buffers,
       admission: this.#task.call.readAdmission,
       history,
+      sharedChunks: this.#sharedChunks,
       encoder,
       bytesMax,
       firstBatchBytesMax,

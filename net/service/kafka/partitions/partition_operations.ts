@@ -36,6 +36,7 @@ import {
 } from "./partition_offsets.ts";
 import { ReadAhead } from "./read_ahead.ts";
 import { FetchHistory } from "./read_pass.ts";
+import { SharedChunks } from "./shared_chunks.ts";
 import { ScratchBuffer } from "../../records/scratch_buffer.ts";
 import { WriteLane } from "./write_lane.ts";
 import {
@@ -187,9 +188,10 @@ export function createTaskBuilder<Request extends { connection: object }>(
 
 function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   const toTask = createTaskBuilder<FetchPartitionsRequest>(dispatcher);
+  const chunks = new SharedChunks(dispatcher.node.raftGroup.nodeBudget);
   return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
     { ...READ_SPEC, responseBytes: ({ outcomes }) => countBytes(outcomes) },
-    (call, request) => new PartitionFetch(toTask(call, request)).run(),
+    (call, request) => new PartitionFetch(toTask(call, request), chunks).run(),
   );
 }
 

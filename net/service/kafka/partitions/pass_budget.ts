@@ -19,9 +19,14 @@ const READ_COST = 8;
 /** The work that a pass may do however long it takes, so that small fetches are complete. */
 const UNTIMED_COST = 512;
 
+/** Reports whether a number of unread offsets is a backlog. */
+export function isBacklog(unreadCount: number): boolean {
+  return unreadCount >= BACKLOG_OFFSETS_MIN;
+}
+
 /** Returns the kind of work of a fetch. One with a backlog must not delay those without. */
 export function getWorkKind(unreadCountMax: number): WorkKind {
-  return unreadCountMax >= BACKLOG_OFFSETS_MIN ? "catch_up" : "transcode";
+  return isBacklog(unreadCountMax) ? "catch_up" : "transcode";
 }
 
 /** The time and the work of one pass. */
@@ -45,7 +50,7 @@ export class PassBudget {
   /** Reports whether a partition with some unread offsets must wait for the next pass. */
   isSpent(unreadCount: number): boolean {
     if (this.#cost < UNTIMED_COST) return false;
-    const limitMs = unreadCount >= BACKLOG_OFFSETS_MIN ? BACKLOG_MS : SLICE_MS;
+    const limitMs = isBacklog(unreadCount) ? BACKLOG_MS : SLICE_MS;
     return this.#clock.monotonicMs() - this.#startMs >=
       limitMs + this.#partitionCount * PARTITION_MS;
   }

@@ -24,12 +24,15 @@ export const HUNG_SYNC_MS = 1e9;
 /** Long enough for an election, or for a request that waits for a leader. */
 export const SETTLE_MS = 5_000;
 
-/** Starts a cluster and a client, and waits for a leader. */
-export async function startCluster(machineCount = 3) {
+/** Starts a cluster whose agents have some options and a client, and waits for a leader. */
+export async function startCluster(machineCount = 3, agentOptions = undefined) {
   const world = new NodeWorld(
     { ...NO_FAULTS, machineCount },
     new Trace({ mode: "off" }),
   );
+  for (const name of agentOptions ? world.nodes.keys() : []) {
+    world.startOverrides.set(name, agentOptions);
+  }
   world.clients.push("client");
   const machine = new ClientMachine(world, "client", new SeededRandom(1));
   for (const host of world.hosts.values()) host.start();

@@ -87,6 +87,12 @@ export class Host {
   /** Total duration of completed suspensions, in global time. */
   #sleptMs = 0;
   #asleepSinceMs: number | undefined;
+  /** The longest time that `chargeWork` has charged to one turn. */
+  longestTurnMs = 0;
+  /** Returns the total cost of the process's work. By default, work takes no time. */
+  #measureWorkMs = (): number => 0;
+  /** The total cost at the start of the current turn. */
+  #settledWorkMs = 0;
 
   constructor(options: HostOptions) {
     this.name = options.name;
@@ -98,7 +104,32 @@ export class Host {
    */
   get nowMs(): number {
     const { events, clockRate } = this.#options;
-    return Math.floor((events.nowMs - this.#totalSleptMs) * clockRate);
+    return Math.floor(
+      (events.nowMs - this.#totalSleptMs + this.#turnMs) * clockRate,
+    );
+  }
+
+  /** The cost of the work of the current turn. */
+  get #turnMs(): number {
+    return this.#measureWorkMs() - this.#settledWorkMs;
+  }
+
+  /**
+   * Makes work take time from now on. The clock advances within a turn, and the process
+   * then stays blocked for that long. `measureMs` returns the total cost so far.
+   */
+  chargeWork(measureMs: () => number): void {
+    this.#measureWorkMs = measureMs;
+    this.#settledWorkMs = measureMs();
+  }
+
+  /** Ends a turn, which is one event with the promise callbacks that it triggers. */
+  endTurn(): void {
+    const turnMs = this.#turnMs;
+    if (turnMs === 0) return;
+    this.#settledWorkMs = this.#measureWorkMs();
+    this.longestTurnMs = Math.max(this.longestTurnMs, turnMs);
+    this.#createMachine().block(turnMs);
   }
 
   /** Total time spent suspended, including the current suspension. */

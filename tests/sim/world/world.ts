@@ -111,6 +111,7 @@ export abstract class World<N extends WorldNode> extends Machines {
       await Promise.all(this.#pending);
       await settle();
     }
+    for (const host of this.hosts.values()) host.endTurn();
     return true;
   }
 

@@ -9,6 +9,7 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
+import { deferBacklog } from "./backlog.ts";
 import { waitForPublication } from "./publication.ts";
 import { readBarrier } from "../barriers.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
@@ -86,14 +87,19 @@ export async function fetchBatch(
     access.check();
     const from = resolveStart(log, position);
     if (isCold(from)) return from;
-    const chunk = readBatch(log, {
-      ...request,
-      bytesMax,
-      from,
-      end: NO_END,
-      call,
-      acceptsGaps: canReadGaps(request),
-    });
+    // A request for one record costs little more than any other.
+    const unreadCount = request.batchBytesMax === 0
+      ? 1
+      : log.stableOffset - from;
+    const chunk = deferBacklog(raftGroup.timeSlicer, unreadCount) ??
+      readBatch(log, {
+        ...request,
+        bytesMax,
+        from,
+        end: NO_END,
+        call,
+        acceptsGaps: canReadGaps(request),
+      });
     if (isCold(chunk)) return chunk;
     if (chunk === undefined || chunk.count === 0) {
       if (request.batchBytesMax === 0 || from >= log.endOffset) {

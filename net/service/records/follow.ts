@@ -12,6 +12,7 @@ import { getLogId } from "../logs/live_logs.ts";
 import type { Node } from "../node.ts";
 import { checkLogId, ReadAccess } from "../read_access.ts";
 import type { Call, FetchResponse, RecordBatch, Sink } from "../types.ts";
+import { deferBacklog } from "./backlog.ts";
 import {
   openForReading,
   type ReadableLog,
@@ -175,14 +176,15 @@ class TailReader implements TailWaiter {
 
   /** Returns the next batch, from the tail's cache if it fits. */
   readonly #read = (bytesMax: number) => {
-    const { call, tail, opened: { log } } = this.#context;
+    const { call, tail, opened: { log, raftGroup } } = this.#context;
     const { from } = this;
     this.#checkReadable();
     const cached = tail.findBatch(from);
     if (cached !== undefined && cached.buffer.length <= bytesMax) return cached;
     // A full batch, with its headroom, is slightly larger than the target.
     if (cached !== undefined && bytesMax >= BATCH_BYTES_MAX) return cached;
-    const batch = readBatch(log, {
+    const turn = deferBacklog(raftGroup.timeSlicer, this.#end - from);
+    const batch = turn ?? readBatch(log, {
       from,
       end: this.#end,
       bytesMax,

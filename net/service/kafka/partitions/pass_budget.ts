@@ -7,9 +7,8 @@ import {
   type WorkKind,
 } from "../../../../core/timing/time_slicer.ts";
 import type { RaftGroup } from "../../raft_group.ts";
+import { isBacklog } from "../../records/backlog.ts";
 
-/** The number of unread offsets from which a partition has a backlog. */
-const BACKLOG_OFFSETS_MIN = 64;
 /** The time for backlogs. Other requests take several turns, and wait this long in each. */
 const BACKLOG_MS = 1;
 /** The time that each partition of a fetch adds, because every response has to visit it. */
@@ -18,11 +17,6 @@ const PARTITION_MS = 0.002;
 const READ_COST = 8;
 /** The work that a pass may do however long it takes, so that small fetches are complete. */
 const UNTIMED_COST = 512;
-
-/** Reports whether a number of unread offsets is a backlog. */
-export function isBacklog(unreadCount: number): boolean {
-  return unreadCount >= BACKLOG_OFFSETS_MIN;
-}
 
 /** Returns the kind of work of a fetch. One with a backlog must not delay those without. */
 export function getWorkKind(unreadCountMax: number): WorkKind {

@@ -95,6 +95,7 @@ function toText(value: Uint8Array): string {
 
 Deno.test("a replay of scattered records", async (t) => {
   const { world, machine, leader, followers } = await startCluster(3, {
+    segmentBytesMax: 64 * MIB,
     localBytes: 1024 * MIB,
   });
   const settle = (promise) => runUntilSettled(world, promise, 60_000);

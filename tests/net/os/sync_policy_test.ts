@@ -51,3 +51,38 @@ Deno.test("DiskFile.sync() uses the thread pool after a large write", async () =
   file.close();
   await Deno.remove(path);
 });
+
+Deno.test("DiskFile.sync() uses the thread pool while a file is being removed", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "proglog-pace-" });
+  const disk = createDisk();
+  const file = disk.open(`${directory}/kept`, "create");
+  disk.open(`${directory}/removed`, "create").close();
+  await Promise.all([disk.removeAsync!(`${directory}/removed`), file.sync()]);
+  assert.deepEqual(disk.syncStats, { onLoop: 0, onPool: 1 });
+  file.close();
+  await Deno.remove(directory, { recursive: true });
+});
+
+Deno.test("DiskFile.sync() uses the thread pool during the large sync of another file", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "proglog-pace-" });
+  const disk = createDisk();
+  const small = disk.open(`${directory}/small`, "create");
+  const large = disk.open(`${directory}/large`, "create");
+  large.writeAt(new Uint8Array(200_000), 0);
+  await Promise.all([large.sync(), small.sync()]);
+  assert.deepEqual(disk.syncStats, { onLoop: 0, onPool: 2 });
+  small.close();
+  large.close();
+  await Deno.remove(directory, { recursive: true });
+});
+
+Deno.test("SyncPolicy returns to the event loop when all bulk work has ended or failed", async () => {
+  const policy = new SyncPolicy();
+  const pending = Promise.withResolvers<void>();
+  const tracked = policy.trackBulkWork(pending.promise);
+  await assert.rejects(policy.trackBulkWork(Promise.reject(new Error("EIO"))));
+  assert.equal(policy.mode, "pool");
+  pending.resolve();
+  await tracked;
+  assert.equal(policy.mode, "loop");
+});

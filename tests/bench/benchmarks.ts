@@ -1,4 +1,5 @@
 /** The benchmarks of `deno task bench`. Each file documents its arguments. */
+import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 
 /** A script that measures one part of the product. */
 export interface Benchmark {
@@ -95,6 +96,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
     name: "manifest",
     file: "manifest_bench.ts",
     summary: "pack jobs with a large manifest",
+    // The longest turns are garbage collections, which depend on these flags.
+    flags: [V8_FLAGS],
   },
   {
     name: "engine",

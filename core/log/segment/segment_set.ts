@@ -285,8 +285,12 @@ export class SegmentSet {
 
   /** Implements `Log.countRuns`. */
   countRuns(index: LogIndex): RunCounts | undefined {
+    const segment = this.findByIndex(index);
+    const isSealed = segment !== this.#active.info &&
+      index >= getFirstIndex(segment);
+    if (!isSealed) return undefined;
     return this.#indexes.tryLookup(
-      this.findByIndex(index),
+      segment,
       ({ runs }) => ({ logCount: runs.logCount, runCount: runs.count }),
     )?.result;
   }

@@ -7,7 +7,7 @@
 import { whenWarm } from "../../cold_read.ts";
 import type { Log, SegmentStats } from "../../log/log.ts";
 import type { PackLimits } from "../../pack/limits.ts";
-import { type Pause, pausePeriodically } from "../../pack/run.ts";
+import type { Pause } from "../../pack/run.ts";
 
 /** Maximum average size of the runs. A longer run fills the pages that it is read from. */
 const RUN_BYTES_MAX = 4 * 1024;
@@ -20,8 +20,9 @@ const SCATTERED_FRACTION_MIN = 1 / 2;
 
 /** The dependencies of `findScatteredEnd`. */
 export interface ScatteredSearch {
-  readonly log: Pick<Log, "countRuns" | "firstIndex" | "withoutBlocking">;
+  readonly log: Pick<Log, "countRuns" | "withoutBlocking">;
   readonly limits: Pick<PackLimits, "scatteredRunCount">;
+  /** The pause before each read. It must throw while the log may not be read. */
   readonly pause: Pause;
 }
 
@@ -34,11 +35,10 @@ export async function findScatteredEnd(
   segments: readonly SegmentStats[],
   search: ScatteredSearch,
 ): Promise<number> {
-  const step = pausePeriodically(search.pause);
   let [endIndex, totalBytes, scatteredBytes] = [0, 0, 0];
   for (const segment of segments) {
     totalBytes += segment.sizeBytes;
-    if (!await isScattered(segment, search, step)) continue;
+    if (!await isScattered(segment, search)) continue;
     scatteredBytes += segment.sizeBytes;
     if (scatteredBytes >= SCATTERED_FRACTION_MIN * totalBytes) {
       endIndex = segment.lastIndex;
@@ -49,19 +49,16 @@ export async function findScatteredEnd(
 
 async function isScattered(
   { firstIndex, lastIndex, sizeBytes }: SegmentStats,
-  { log, limits: { scatteredRunCount = Infinity } }: ScatteredSearch,
-  step: Pause,
+  { log, limits: { scatteredRunCount = Infinity }, pause }: ScatteredSearch,
 ): Promise<boolean> {
   const runCountMin = Math.max(scatteredRunCount, sizeBytes / RUN_BYTES_MAX);
   // A run has at least one entry, so most segments need no look at their index.
   if (lastIndex - firstIndex + 1 < runCountMin) return false;
-  await step();
-  const counts = await whenWarm(() =>
-    // The segment may be dropped during each wait.
-    firstIndex < log.firstIndex
-      ? undefined
-      : log.withoutBlocking(() => log.countRuns(firstIndex))
-  );
+  const counts = await whenWarm(() => {
+    const wait = pause();
+    if (wait !== undefined) return { cold: wait };
+    return log.withoutBlocking(() => log.countRuns(firstIndex));
+  });
   if (counts === undefined) return false;
   const { logCount, runCount } = counts;
   return logCount >= LOG_COUNT_MIN &&

@@ -4,7 +4,13 @@
  */
 
 import assert from "node:assert/strict";
-import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
+import {
+  DEFAULT_LOG_ID,
+  type LogId,
+  logIndex,
+  offset,
+  term,
+} from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { decodeRecords } from "../../../core/log/record/record_walk.ts";
 import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
@@ -551,4 +557,22 @@ Deno.test("lastWritten() returns the same bytes as entriesFrom(), or undefined",
   compareReads(reopened);
   assert.ok(results.same > 100 && results.none > 100, JSON.stringify(results));
   await reopened.close();
+});
+
+Deno.test("Log.countRuns() describes only the sealed segments of the log", async () => {
+  const { log } = await newLog();
+  for (const id of [1, 2, 2, 1, 3]) {
+    log.append(createNextEntry(log, ["x"], { logId: id as LogId }));
+  }
+  assert.equal(log.countRuns(logIndex(1)), undefined);
+  for (let n = 0; n < 2; n++) {
+    await log.repairer.seal();
+    appendEntries(log, [["y"]]);
+  }
+  await log.sync();
+  assert.deepEqual(log.countRuns(logIndex(1)), { logCount: 3, runCount: 4 });
+  await log.dropBefore(logIndex(6));
+  assert.equal(log.countRuns(logIndex(1)), undefined);
+  assert.deepEqual(log.countRuns(logIndex(6)), { logCount: 1, runCount: 1 });
+  await log.close();
 });

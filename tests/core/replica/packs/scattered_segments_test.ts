@@ -33,7 +33,6 @@ for (const [name, [rows, expected]] of Object.entries(SEGMENT_CASES)) {
     }));
     const endIndex = await findScatteredEnd(segments, {
       log: {
-        firstIndex: logIndex(1),
         countRuns: (index) => rows[Math.floor((index - 1) / ENTRY_COUNT)],
         withoutBlocking: (read) => read(),
       },

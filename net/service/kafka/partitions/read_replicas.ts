@@ -15,6 +15,8 @@ import type { Outcome, Partition } from "../partition_lookup.ts";
  * that returns sooner has had a problem with its replica, so the leader serves it.
  */
 export const REDIRECT_INTERVAL_MS = MINUTE_MS;
+/** The time that a consumer gets to follow a redirect. librdkafka may fetch the partition once more. */
+const MOVE_MS = 2_000;
 /** The factor by which the pause in a connection's offload grows, and its maximum. */
 const PAUSE = { factor: 8, maxMs: 64 * MINUTE_MS };
 
@@ -71,9 +73,9 @@ export class Redirects {
   #nextPauseMs = REDIRECT_INTERVAL_MS;
 
   /**
-   * Records a redirect. Returns false instead if the partition has had one recently. The
-   * offload of the connection then pauses, with exponential backoff: its consumer may be
-   * unable to reach the followers, and would stall on every attempt.
+   * Records a redirect. Returns false instead if the partition has had one recently. If
+   * its consumer has returned, the offload of the connection pauses, with exponential backoff:
+   * the consumer may be unable to reach the followers, and would stall on every attempt.
    */
   tryAdd(logId: LogId, reason: RedirectReason, nowMs: number): boolean {
     for (const [oldest, timeMs] of this.#timesMs) {
@@ -82,7 +84,8 @@ export class Redirects {
     }
     if (reason === "offload") {
       if (nowMs < this.#pausedUntilMs) return false;
-      if (this.#timesMs.has(logId)) this.#pause(nowMs);
+      const ageMs = nowMs - (this.#timesMs.get(logId) ?? nowMs);
+      if (ageMs >= MOVE_MS) this.#pause(nowMs);
     }
     if (this.#timesMs.has(logId)) return false;
     this.#timesMs.set(logId, nowMs);

@@ -16,6 +16,12 @@ import {
 const NOT_LEADER = KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER;
 const DENIED = KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED;
 
+/** Returns the leader epoch in the first batch of a topic. */
+async function readEpoch(leader: TestBroker, topic: string): Promise<number> {
+  const [{ records }] = await leader.fetch({ [topic]: 0 });
+  return new DataView(records.buffer, records.byteOffset).getInt32(12);
+}
+
 /**
  * Defines a test in which topic "a" has the record "x". `start` and `fetch` resolve to
  * an error code, a redirect or the values.
@@ -26,12 +32,10 @@ function testRack(name: string, test: (fixture) => Promise<void>): void {
     await leader.settled(node.replica.featureGate.raise({ dryRun: false }));
     await leader.produce("a", batchOf(["x"]));
     await world.converge();
-    const [{ records }] = await leader.fetch({ a: 0 });
-    const topicEpoch = new DataView(records.buffer, records.byteOffset)
-      .getInt32(12);
+    const topicEpoch = await readEpoch(leader, "a");
     const start = async (
       broker: TestBroker,
-      { offset = 0, epoch = topicEpoch, ...fields } = {},
+      { name = "a", offset = 0, epoch = topicEpoch, ...fields } = {},
     ) => {
       const partitions = [{
         fetchOffset: offset,
@@ -39,7 +43,7 @@ function testRack(name: string, test: (fixture) => Promise<void>): void {
         partitionMaxBytes: 1e6,
       }];
       const { topics: [{ partitions: [result] }] } = await broker.start(FETCH, {
-        topics: [{ name: "a", partitions }],
+        topics: [{ name, partitions }],
         rackId: "east",
         minBytes: 1,
         maxBytes: 1e6,
@@ -162,7 +166,7 @@ function testOffload(name: string, test: (fixture) => Promise<void>): void {
     }
     return test({
       ...fixture,
-      fetch: (broker) => fetch(broker, { rackId: "" }),
+      fetch: (broker, fields) => fetch(broker, { ...fields, rackId: "" }),
     });
   });
 }
@@ -210,5 +214,19 @@ testOffload(
     }
     assert.equal(await fetch(leader), "x");
     assert.equal(await fetch(follower), NOT_LEADER);
+  },
+);
+
+testOffload(
+  "Fetch keeps offloading a consumer whose next request still lists a redirected partition",
+  async ({ world, leader, fetch }) => {
+    assert.equal(await fetch(leader), "redirect to 7");
+    assert.equal(await fetch(leader), "x");
+    await leader.produce("b", batchOf(["y"]));
+    await world.time.run(5_000);
+    assert.equal(
+      await fetch(leader, { name: "b", epoch: await readEpoch(leader, "b") }),
+      "redirect to 7",
+    );
   },
 );

@@ -93,7 +93,7 @@ export function* checkNodeStatus(
       summary: "has a nearly saturated event loop",
       detail: `its one thread was ${
         formatUtilization(status.eventLoop)
-      } busy in the last minute, and requests queue`,
+      } busy in the last minute`,
     };
   }
   yield* checkLogs(status);

@@ -2,12 +2,10 @@
  * Measures how busy the thread of the event loop is, and decides when it is saturated.
  * That thread serves every request, so it limits a node however many cores there are.
  *
- * Utilization alone does not prove saturation, because bulk work such as a replay uses
- * all the time that is left. Such work yields after a short slice, so a thread counts as
- * saturated only if new work also has to queue.
+ * A replay uses all the time that is left, but yields to other work, so its seconds do not
+ * count as saturated. The delay of timers cannot tell it from overload: both cause a few ms.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
-import { SLICE_MS } from "../../core/timing/time_slicer.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { Part } from "./parts.ts";
 
@@ -15,12 +13,10 @@ import type { Part } from "./parts.ts";
 const SAMPLE_INTERVAL_MS = 1_000;
 /** The number of samples that a status covers. */
 const WINDOW_SAMPLES = 60;
-/** The utilization from which a sample may be saturated. */
-const SATURATED_UTILIZATION_MIN = 0.85;
-/** The delay of an immediate timer from which work counts as queued. Bulk work causes one slice. */
-const QUEUE_DELAY_MIN_MS = 1.5 * SLICE_MS;
-/** The number of saturated samples in the window that make the thread saturated. */
-const SATURATED_SAMPLES_MIN = 20;
+/** The utilization from which a sample is saturated. Above it, tail latency rises steeply. */
+const SATURATED_UTILIZATION_MIN = 0.9;
+/** The number of consumers that may be behind in a replay. More are a sign of overload. */
+const REPLAYS_MAX = 2;
 
 /** The dependencies of an `EventLoopLoad`. */
 export interface EventLoopLoadOptions {
@@ -34,14 +30,14 @@ export interface EventLoopLoadOptions {
 export interface LoadStatus {
   /** The fraction of the time for which the thread was busy, from 0 to 1. */
   readonly utilization: number;
-  /** Whether the thread was nearly always busy, and work queued, for at least 20 seconds. */
+  /** Whether the thread was at least 90% busy for half a minute, apart from replays. */
   readonly isSaturated: boolean;
 }
 
 /** The load during one interval. */
 interface Sample {
   readonly utilization: number;
-  isSaturated: boolean;
+  readonly isSaturated: boolean;
 }
 
 /** Samples the utilization of the event loop's thread once a second. */
@@ -51,8 +47,9 @@ export class EventLoopLoad implements Part {
   /** The samples of the window, oldest first. */
   readonly #samples: Sample[] = [];
   readonly #listeners = new Set<(utilization: number) => void>();
+  /** The consumers that were behind in this interval, up to one more than `REPLAYS_MAX`. */
+  readonly #consumersBehind = new Set<object>();
   #cancelTimer: () => void = () => undefined;
-  #cancelProbe: () => void = () => undefined;
 
   constructor(options: EventLoopLoadOptions) {
     this.#options = options;
@@ -70,7 +67,7 @@ export class EventLoopLoad implements Part {
     const saturated = samples.filter(({ isSaturated }) => isSaturated);
     return {
       utilization: sum / Math.max(1, samples.length),
-      isSaturated: saturated.length >= SATURATED_SAMPLES_MIN,
+      isSaturated: saturated.length >= WINDOW_SAMPLES / 2,
     };
   }
 
@@ -80,6 +77,12 @@ export class EventLoopLoad implements Part {
     return () => this.#listeners.delete(listener);
   }
 
+  /** Records that a consumer has more to read than its response could hold. */
+  recordBehind(consumer: object): void {
+    if (this.#consumersBehind.size > REPLAYS_MAX) return;
+    this.#consumersBehind.add(consumer);
+  }
+
   start(): Promise<void> {
     this.#scheduleSample();
     return Promise.resolve();
@@ -87,7 +90,6 @@ export class EventLoopLoad implements Part {
 
   stop(): Promise<void> {
     this.#cancelTimer();
-    this.#cancelProbe();
     return Promise.resolve();
   }
 
@@ -104,20 +106,12 @@ export class EventLoopLoad implements Part {
   }
 
   #addSample(utilization: number): void {
-    const sample = { utilization, isSaturated: false };
-    this.#samples.push(sample);
+    const { size } = this.#consumersBehind;
+    const isReplay = size > 0 && size <= REPLAYS_MAX;
+    const isSaturated = utilization >= SATURATED_UTILIZATION_MIN && !isReplay;
+    this.#consumersBehind.clear();
+    this.#samples.push({ utilization, isSaturated });
     if (this.#samples.length > WINDOW_SAMPLES) this.#samples.shift();
-    if (utilization >= SATURATED_UTILIZATION_MIN) this.#probeQueue(sample);
     for (const listener of this.#listeners) listener(utilization);
-  }
-
-  /** Marks a sample as saturated if a timer that is due at once has to wait. */
-  #probeQueue(sample: Sample): void {
-    const { clock, scheduler } = this.#options;
-    const startMs = clock.monotonicMs();
-    this.#cancelProbe();
-    this.#cancelProbe = scheduler.after(0, () => {
-      sample.isSaturated = clock.monotonicMs() - startMs >= QUEUE_DELAY_MIN_MS;
-    });
   }
 }

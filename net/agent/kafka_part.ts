@@ -73,7 +73,7 @@ export interface KafkaPartOptions {
   readonly security: Security;
   readonly sockets: Sockets;
   readonly limits: SubjectLimits;
-  readonly load: Pick<EventLoopLoad, "onSample">;
+  readonly load: Pick<EventLoopLoad, "onSample" | "recordBehind">;
   /** Returns the service. It is first called when this part starts. */
   readonly service: () => Service;
   /** Reports whether this node is ready, has caught up, and has all records. */
@@ -348,6 +348,8 @@ export class KafkaPart implements Part {
       fetchSessionStats: this.stats.fetchSessions,
       recordBytesMax: options.recordBytesMax,
       onBytes: this.#options.onBytes,
+      onConsumerBehind: (connection) =>
+        this.#options.load.recordBehind(connection),
       viewCluster: ({ connection, signal }) =>
         this.#brokers.get(connection.listener)!.view(signal),
       getClusterId: () => this.#options.node.identity.clusterId,

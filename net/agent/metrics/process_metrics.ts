@@ -99,7 +99,7 @@ export function createProcessMetrics(
     },
     createGauge(
       "proglog_event_loop_saturated",
-      "1 if that thread was nearly always busy, and work queued, for 20 s of the last minute.",
+      "1 if that thread was at least 90% busy for half of the last minute, apart from Kafka replays.",
       () => Number(load.status.isSaturated),
     ),
     ...createSpaceMetrics(dataDirectory),

@@ -240,6 +240,7 @@ function toRequest(
         inFlightMs,
         needsDefaults: isUncommitted,
       }),
+    onLimited: () => context.onConsumerBehind?.(call.connection),
     replicas: context.viewReplicas(call, {
       rack: request.rackId,
       mayOffload: () => mayOffload(context, call),

@@ -116,6 +116,8 @@ export interface KafkaContext {
   readonly recordBytesMax: number;
   /** Called with the size of temporary buffers, so that they are collected early. */
   readonly onBytes?: (count: number) => void;
+  /** Called if a limit has kept records out of the response to a fetch. */
+  readonly onConsumerBehind?: (connection: KafkaConnection) => void;
   /**
    * Resolves to the view of the cluster. During an election it waits up to two
    * seconds for a leader. Rejects with `unavailable` if the node then has no cluster

@@ -65,6 +65,8 @@ export interface FetchPartitionsRequest {
   readonly includesOpen?: boolean;
   /** Called if an open transaction blocks a read, with the time until the fetch times out. */
   readonly onWithheld?: (logId: LogId, remainingMs: number) => void;
+  /** Called if a limit has kept records out of the response. */
+  readonly onLimited?: () => void;
   /** The replicas that may serve the consumer. Undefined if only the leader does. */
   readonly replicas?: ReadReplicas | undefined;
 }
@@ -350,6 +352,7 @@ export class PartitionFetch {
     if (isComplete) {
       this.#responseBytes = bytes;
       pass.finish(cursors);
+      if (pass.isLimited) request.onLimited?.();
       return outcomes.map(toFetched);
     }
     if (bytes > 0) { for (const { parts } of cursors) parts.length = 0; }

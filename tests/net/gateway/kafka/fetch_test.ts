@@ -377,3 +377,21 @@ testBroker(
   },
   { segmentBytesMax: 64e6 },
 );
+
+testBroker(
+  "Fetch reports a consumer that its response leaves behind",
+  async (broker) => {
+    let count = 0;
+    broker.context.onConsumerBehind = () => count++;
+    for (const value of ["x", "y"]) {
+      await broker.produce(
+        "a",
+        batchOf([value.repeat(1_000)]),
+      );
+    }
+    await broker.fetch({ a: 0 });
+    assert.equal(count, 0);
+    await broker.fetch({ a: 0 }, { maxBytes: 1_200 });
+    assert.equal(count, 1);
+  },
+);

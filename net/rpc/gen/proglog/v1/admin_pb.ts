@@ -257,7 +257,7 @@ export type EventLoopStatus = Message<"proglog.v1.EventLoopStatus"> & {
   utilization: number;
 
   /**
-   * Whether the thread was nearly always busy, and work queued, for at least 20 seconds.
+   * Whether the thread was at least 90% busy for half a minute, apart from Kafka replays.
    *
    * @generated from field: bool is_saturated = 2;
    */

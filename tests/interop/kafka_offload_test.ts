@@ -1,6 +1,6 @@
 /**
  * Tests each Kafka library while the leader offloads consumers to a follower that then
- * fails, lags or cannot be reached. The programs are those of the restart scenario.
+ * fails, lags, changes its role or cannot be reached. The programs are those of the restart scenario.
  */
 import assert from "node:assert/strict";
 import type { Cluster } from "../e2e/support/cluster.ts";
@@ -20,6 +20,8 @@ import {
 /** The nodes. The bystander accepts no offload, so that all consumers go to one follower. */
 const [LEADER, FOLLOWER, BYSTANDER] = ["node-1", "node-2", "node-3"];
 const INTERVAL_MS = 200;
+/** The number of times that all consumers must make progress after a fault. */
+const ROUNDS = 8;
 const TIMEOUT_MS = 120_000;
 
 const LIBRARIES = [
@@ -42,6 +44,10 @@ const FAULTS: Record<
   "lags behind its peers": (_, network) => {
     for (const peer of [LEADER, BYSTANDER]) network.cut(FOLLOWER, peer);
   },
+  "becomes the leader": ({ nodes }) =>
+    nodes.run("transfer-leader", "--to", FOLLOWER),
+  "gets a leader that does not offload": ({ nodes }) =>
+    nodes.run("transfer-leader", "--to", BYSTANDER),
   "is behind a firewall": ({ ports }, network) =>
     network.rejectPort(FOLLOWER, ports.get(FOLLOWER)!),
 };
@@ -112,7 +118,8 @@ async function runScenario(
   for (const driver of drivers) driver.start("busy", INTERVAL_MS);
   await untilProgress();
   await injectFault();
-  await untilProgress();
+  // The follower may take a few seconds to notice the fault.
+  for (let n = 0; n < ROUNDS; n++) await untilProgress();
   await Promise.all(drivers.map((driver) => driver.stop()));
   for (const driver of drivers) {
     const { name } = driver.library;

@@ -17,6 +17,7 @@ export interface Measurement {
     | "MB/s"
     | "ms"
     | "µs"
+    | "s/GB"
     | "MB"
     | "bytes"
     | "x"

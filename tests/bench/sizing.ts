@@ -91,7 +91,7 @@ async function fillTables(
     const append = await startProducer(
       pick(n),
       { name: `topic-${n}` },
-      PARTITION_COUNT,
+      { partitionCount: PARTITION_COUNT },
     );
     await append();
   }

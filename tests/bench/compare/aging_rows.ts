@@ -24,6 +24,14 @@ export const PACKING_FLAGS = [
   "32MiB",
 ];
 
+/** The flags with which an agent reaches the steady state of long retention within seconds. */
+export const ARCHIVING_FLAGS = [
+  "--segment-bytes-max",
+  "32MiB",
+  "--local-bytes",
+  "128MiB",
+];
+
 /**
  * Returns a row that writes at full speed with retention. It reports the rate of the
  * first three million records, which precede packing, and that of the second half of
@@ -75,6 +83,52 @@ export function sustainedWrites(
 }
 
 /**
+ * Returns a row that writes uncompressed JSON at full speed, and reports the rate of the
+ * second half of a burst. An agent with `ARCHIVING_FLAGS` gets an archive, and packs the
+ * records. In any other agent, retention deletes them first.
+ */
+export function packedWrites(): Row {
+  return {
+    setup: BROKER,
+    metric: "megabytes_per_s",
+    rounds: 3,
+    isExclusive: true,
+    writesInBulk: true,
+    prepare: async ({ deployment, system }) => {
+      if (system.flags === ARCHIVING_FLAGS) await deployment.enableArchive();
+    },
+    burst: async ({ deployment, system, scale }) => {
+      await using topic = await Topic.create(deployment.broker, {
+        "json": 1,
+        "partitions": PARTITION_COUNT,
+        "topic.retention.bytes": 2_048 * MIB / PARTITION_COUNT,
+      });
+      const readPackedBytes = async () =>
+        system.kind === "proglog"
+          ? await deployment.readMetric(PACKED_BYTES)
+          : 0;
+      const packedBytes = await readPackedBytes();
+      const report = await meter(deployment.pids, async () => {
+        const { count, lateRate } = await topic.run("write", {
+          seconds: 16 * scale,
+        });
+        return {
+          records: count,
+          bytes: count * RECORD_BYTES,
+          megabytes_per_s: lateRate * RECORD_BYTES / MB,
+        };
+      });
+      assert.equal(
+        await readPackedBytes() > packedBytes,
+        system.flags === ARCHIVING_FLAGS,
+        "Packing must run with an archive, and only with it",
+      );
+      return report;
+    },
+  };
+}
+
+/**
  * Returns a row that measures the time from a producer to three consumers, at 5,000
  * records per second. With `PACKING_FLAGS`, a burst counts only if it wrote a pack.
  */
@@ -100,12 +154,13 @@ export function liveLatency(): Row {
         // The topic is not deleted, so that later bursts have records to pack.
         const topic = await Topic.create(deployment.broker, load);
         const packedBytes = await deployment.readMetric(PACKED_BYTES);
+        const { result } = await topic.startLive({
+          rate: 5_000,
+          groups: 3,
+          seconds: 8 * scale,
+        });
         const report = await meter(deployment.pids, async () => {
-          const { count, p50Ms, p99Ms } = await topic.run("live", {
-            rate: 5_000,
-            readers: 3,
-            seconds: 8 * scale,
-          });
+          const { count, p50Ms, p99Ms } = await result;
           return { records: count, p50_ms: p50Ms, p99_ms: p99Ms };
         });
         const hasPacked =
@@ -129,10 +184,10 @@ export function idempotentAppends(): Row {
     burst: async ({ deployment, scale }) => {
       const topic = await Topic.create(deployment.broker, {});
       await using kafka = await deployment.connectKafka();
-      const append = await startProducer(kafka, topic, 1);
+      const append = await startProducer(kafka, topic, { partitionCount: 1 });
       const records = Math.ceil(30_000 * scale);
       return await meter(deployment.pids, async () => {
-        await forEachConcurrently(records, append);
+        await forEachConcurrently(records, () => append());
         return { records };
       });
     },

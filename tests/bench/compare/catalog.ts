@@ -1,13 +1,21 @@
 /** All rows of the comparisons, and the contenders that run them. */
 import { LZ4, SYNCING } from "../versus_kafka/brokers.ts";
 import {
+  ARCHIVING_FLAGS,
   idempotentAppends,
   liveLatency,
   longestPause,
+  packedWrites,
   PACKING_FLAGS,
   segmentDeletion,
   sustainedWrites,
 } from "./aging_rows.ts";
+import {
+  besideReplay,
+  catchUp,
+  coldPartition,
+  replayElections,
+} from "./catch_up_rows.ts";
 import { AGED } from "./history.ts";
 import {
   BROKER,
@@ -19,6 +27,7 @@ import {
   kafkaWrites,
   nativeReads,
 } from "./kafka_rows.ts";
+import { FAN_OUT, manyClients, SERVICES } from "./many_clients.ts";
 import { withManyUsers } from "./many_users.ts";
 import {
   CLOUD,
@@ -58,6 +67,11 @@ const LZ4_16 = { ...LZ4, partitions: 16 };
 const BROKER_WITHOUT_SYNCS: Setup = { ...BROKER, syncs: "periodically" };
 const TLS_BROKER: Setup = { nodes: 1, kafka: "tls" };
 const THREE_BROKERS: Setup = { nodes: 3, kafka: "tls" };
+/** Three nodes that keep their leader when many clients saturate the machine. */
+const STABLE_BROKERS: Setup = {
+  ...THREE_BROKERS,
+  flags: () => ["--election-timeout", "3s"],
+};
 const JAVA_LATENCY = javaLatency({ partitions: 1, roundTrips: 2_000 });
 const JAVA_PRODUCER = javaProducer({ sizeBytes: 1_024, records: 80_000 });
 const WRITE_16 = kafkaWrites({ partitions: 16 }, 1.5);
@@ -138,6 +152,20 @@ export const KAFKA_ROWS = {
   "read-16": versus(kafkaReads("segments", { partitions: 16 }), "Kafka"),
   "read-lz4": versus(kafkaReads("segments", LZ4_16), "Kafka"),
   "read-lz4-packs": versus(kafkaReads("packs", LZ4_16), "Kafka"),
+  "services": versus(
+    manyClients(BROKER, { ...SERVICES, rate: 1_000 }),
+    "Kafka",
+  ),
+  "services-busy": versus(
+    manyClients(BROKER, { ...SERVICES, rate: 3_000 }),
+    "Kafka",
+  ),
+  "groups": versus(manyClients(BROKER, { ...FAN_OUT, rate: 500 }), "Kafka"),
+  "catch-up": versus(catchUp("cache"), "Kafka"),
+  "catch-up-cold": versus(catchUp("device"), "Kafka"),
+  "catch-up-one": versus(coldPartition(), "Kafka"),
+  "beside-replay": versus(besideReplay(), "Kafka"),
+  "write-packed": versus(packedWrites(), "archiving proglog", "Kafka"),
 };
 
 /** The Kafka rows that only guard against regressions. No figure of theirs is published. */
@@ -178,6 +206,15 @@ export const ROWS = {
   }, ...PEERS),
   "volume": versus(timed(SLOW_VOLUME, "write", 1_000), "NATS"),
   ...KAFKA_ROWS,
+  "services-of-three": versus({
+    ...manyClients(STABLE_BROKERS, { ...SERVICES, rate: 1_000 }),
+    metric: "leader_cpu_us_per_record",
+  }),
+  "groups-of-three": versus({
+    ...manyClients(STABLE_BROKERS, { ...FAN_OUT, rate: 200 }),
+    metric: "leader_percent",
+  }),
+  "replay-elections": versus(replayElections(THREE_BROKERS)),
   "sustained": versus(sustainedWrites("local", { json: 1 })),
   ...REGRESSION_ROWS,
   "native-plain": versus(nativeReads("segments", { json: 1 })),
@@ -266,6 +303,7 @@ function createContenders(proglog: System, kafka: System) {
     },
     "aged proglog": { system: { ...proglog, history: AGED } },
     "packing proglog": { system: { ...proglog, flags: PACKING_FLAGS } },
+    "archiving proglog": { system: { ...proglog, flags: ARCHIVING_FLAGS } },
     "floor": { system: floor },
     "NATS": { system: NATS },
     "Redis": { system: REDIS },

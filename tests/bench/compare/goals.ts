@@ -22,7 +22,7 @@ interface Goal {
   readonly metric: Metric;
   /** Defaults to proglog. */
   readonly subject?: ContenderName;
-  readonly relativeTo?: ContenderName | typeof RELEASE;
+  readonly relativeTo?: ContenderName | Release;
   /** The metric of `relativeTo`, if it differs. */
   readonly relativeMetric?: Metric;
   /** Whether the bound applies to the largest value instead of the median. */
@@ -30,10 +30,65 @@ interface Goal {
   readonly bound: readonly ["at least" | "at most", number];
 }
 
-/** The release to which some goals refer. `--against 2dbed8e4` measures it. */
-const RELEASE = "proglog 0.7.0";
+/** A release to which a goal refers. `--against` 2dbed8e4 or 754a8c8d measures it. */
+type Release = "proglog 0.7.0" | "proglog 0.8.0";
 
 const GOALS: readonly Goal[] = [{
+  row: "replay-elections",
+  label: "elections in ten replays of 8-byte records",
+  metric: "elections",
+  usesWorstBurst: true,
+  bound: ["at most", 0],
+}, {
+  row: "beside-replay",
+  label: "p50 beside a replay, against without",
+  metric: "p50_ms",
+  relativeTo: "proglog",
+  relativeMetric: "quiet_p50_ms",
+  bound: ["at most", 10],
+}, {
+  row: "catch-up",
+  label: "scattered catch-up, against 0.8.0",
+  metric: "records_per_s",
+  relativeTo: "proglog 0.8.0",
+  bound: ["at least", 8],
+}, {
+  row: "catch-up-cold",
+  label: "scattered catch-up from the device, against 0.8.0",
+  metric: "records_per_s",
+  relativeTo: "proglog 0.8.0",
+  bound: ["at least", 8],
+}, {
+  row: "catch-up-one",
+  label: "one scattered partition from the device, against 0.8.0",
+  metric: "records_per_s",
+  relativeTo: "proglog 0.8.0",
+  bound: ["at least", 5],
+}, {
+  row: "write-packed",
+  label: "uncompressed writes while packing, against without",
+  metric: "megabytes_per_s",
+  subject: "archiving proglog",
+  relativeTo: "proglog",
+  bound: ["at least", 0.7],
+}, {
+  row: "groups-of-three",
+  label: "the leader's share of three event loops, 20 groups",
+  metric: "leader_percent",
+  bound: ["at most", 45],
+}, {
+  row: "groups",
+  label: "p50 to 20 groups, against 0.8.0",
+  metric: "p50_ms",
+  relativeTo: "proglog 0.8.0",
+  bound: ["at most", 0.35],
+}, {
+  row: "services-of-three",
+  label: "the leader's CPU per record of 200 producers, against 0.8.0",
+  metric: "leader_cpu_us_per_record",
+  relativeTo: "proglog 0.8.0",
+  bound: ["at most", 0.6],
+}, {
   row: "write-16",
   label: "writes to 16 partitions, against Kafka",
   metric: "records_per_s",
@@ -46,30 +101,6 @@ const GOALS: readonly Goal[] = [{
   relativeTo: "Kafka",
   bound: ["at least", 1.05],
 }, {
-  row: "java-latency",
-  label: "EndToEndLatency, against syncing Kafka",
-  metric: "mean_ms",
-  relativeTo: "syncing Kafka",
-  bound: ["at most", 0.8],
-}, {
-  row: "java-latency-no-sync",
-  label: "EndToEndLatency without syncs, against Kafka",
-  metric: "mean_ms",
-  relativeTo: "Kafka",
-  bound: ["at most", 0.85],
-}, {
-  row: "java-produce-1k",
-  label: "ProducerPerformance, 1 KiB, against Kafka",
-  metric: "megabytes_per_s",
-  relativeTo: "Kafka",
-  bound: ["at least", 0.6],
-}, {
-  row: "java-produce-no-sync",
-  label: "ProducerPerformance without syncs, against Kafka",
-  metric: "megabytes_per_s",
-  relativeTo: "Kafka",
-  bound: ["at least", 1],
-}, {
   row: "sustained",
   label: "sustained writes, against the start",
   metric: "megabytes_per_s",
@@ -80,7 +111,7 @@ const GOALS: readonly Goal[] = [{
   row: "sustained",
   label: "sustained writes, against 0.7.0",
   metric: "megabytes_per_s",
-  relativeTo: RELEASE,
+  relativeTo: "proglog 0.7.0",
   bound: ["at least", 1.6],
 }, {
   row: "deletion",
@@ -108,7 +139,7 @@ const GOALS: readonly Goal[] = [{
   row: "command",
   label: "`proglog produce` of one record, against 0.7.0",
   metric: "mean_ms",
-  relativeTo: RELEASE,
+  relativeTo: "proglog 0.7.0",
   bound: ["at most", 0.5],
 }, {
   row: "idle",

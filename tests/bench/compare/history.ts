@@ -2,6 +2,7 @@
  * Ages a cluster with the state that short-lived clients leave behind. It uses the
  * Kafka protocol, so it also works with earlier versions.
  */
+import type { Buffer } from "node:buffer";
 import {
   INIT_PRODUCER_ID,
   PRODUCE,
@@ -48,7 +49,9 @@ export async function addHistory(
     connections.push(stack.use(await deployment.connectKafka()));
   }
   await forEachConcurrently(history.producers * scale, async () => {
-    const append = await startProducer(connections[0]!, topic, PARTITION_COUNT);
+    const append = await startProducer(connections[0]!, topic, {
+      partitionCount: PARTITION_COUNT,
+    });
     await append();
   });
   await forEachConcurrently(
@@ -61,12 +64,18 @@ export async function addHistory(
   );
 }
 
-/** Starts an idempotent producer. The result appends one record to each partition. */
+/**
+ * Starts an idempotent producer. The result appends one record to each partition. Its
+ * argument holds their values in a row; without one, all values are equal.
+ */
 export async function startProducer(
   kafka: KafkaClient,
   { name }: Topic,
-  partitionCount: number,
-): Promise<() => Promise<void>> {
+  { partitionCount, valueBytes = 1 }: {
+    readonly partitionCount: number;
+    readonly valueBytes?: number;
+  },
+): Promise<(values?: Buffer) => Promise<void>> {
   const producer = await kafka.request(INIT_PRODUCER_ID, 1, {
     transactionalId: null,
     transactionTimeoutMs: TIMEOUT_MS,
@@ -76,19 +85,25 @@ export async function startProducer(
     offset: 0,
     timeMs: Date.now(),
     key: null,
-    value: "78",
+    value: "78".repeat(valueBytes),
     headers: [],
   }]);
   batch.writeBigInt64BE(producer.producerId, 43);
   batch.writeInt16BE(producer.producerEpoch, 51);
   let sequence = 0;
-  return async () => {
+  /** Returns the batch with another value. Only the count of headers follows a value. */
+  const withValue = (values: Buffer, n: number) => {
+    const position = batch.length - 1 - valueBytes;
+    values.copy(batch, position, n * valueBytes, (n + 1) * valueBytes);
+    return seal(batch);
+  };
+  return async (values) => {
     batch.writeInt32BE(sequence++, 53);
-    const records = seal(batch);
-    const partitions = Array.from(
-      { length: partitionCount },
-      (_, partitionIndex) => ({ partitionIndex, records }),
-    );
+    const shared = seal(batch);
+    const partitions = Array.from({ length: partitionCount }, (_, n) => ({
+      partitionIndex: n,
+      records: values ? withValue(values, n) : shared,
+    }));
     const { topics } = await kafka.request(PRODUCE, 9, {
       transactionalId: null,
       acks: -1,

@@ -75,6 +75,7 @@ export function javaConsumer(data: Records): Row<Topic> {
         assert.equal(fields[4], records, output);
         return {
           records,
+          bytes: records * data.sizeBytes,
           megabytes_per_s: fields.at(-1)! * data.sizeBytes / MB,
         };
       }),
@@ -128,7 +129,11 @@ export function kafkaWrites(load: LoadOptions, seconds = 1): Row {
         const { rate, count } = await topic.run("write", {
           seconds: seconds * burst.scale,
         });
-        return { records: count, records_per_s: rate };
+        return {
+          records: count,
+          bytes: count * topic.valueBytes,
+          records_per_s: rate,
+        };
       });
     },
   };
@@ -146,6 +151,7 @@ export function kafkaReads(place: Place, load: LoadOptions): Row<Backlog> {
         const { rate, receivedBytes } = await topic.run("read");
         return {
           records,
+          bytes: records * topic.valueBytes,
           records_per_s: rate,
           stored_bytes_per_record: storedBytes / records,
           fetched_bytes_per_record: receivedBytes / records,
@@ -171,7 +177,11 @@ export function firstRead(load: LoadOptions): Row {
       await topic.run("write");
       return await meter(burst.deployment.pids, async () => {
         const { rate } = await topic.run("read");
-        return { records: count, records_per_s: rate };
+        return {
+          records: count,
+          bytes: count * topic.valueBytes,
+          records_per_s: rate,
+        };
       });
     },
   };
@@ -246,7 +256,11 @@ async function produce(
   const [, sent, rate] =
     [...output.matchAll(/(\d+) records sent, ([\d.]+) records/g)].at(-1) ?? [];
   assert.equal(Number(sent), records, output);
-  return { records, megabytes_per_s: Number(rate) * data.sizeBytes / MB };
+  return {
+    records,
+    bytes: records * data.sizeBytes,
+    megabytes_per_s: Number(rate) * data.sizeBytes / MB,
+  };
 }
 
 function runTool(

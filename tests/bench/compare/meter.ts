@@ -8,9 +8,9 @@ import type { Report } from "./systems.ts";
 const IDLE = { intervalMs: 150, cpuMs: 20, waitMaxMs: 30_000 };
 
 /**
- * Runs a burst, which reports its number of `records`. It adds the CPU time and the
- * peak memory of the servers, and how busy the cores and the compiler threads of a JVM
- * were.
+ * Runs a burst, which reports its number of `records`, and may report the `bytes` of
+ * their values. It adds the CPU time and the peak memory of the servers, and how busy the
+ * cores and the compiler threads of a JVM were.
  */
 export async function meter(
   pids: readonly number[],
@@ -27,9 +27,12 @@ export async function meter(
   const elapsedMs = performance.now() - startMs;
   const { busy, total } = readMachineTicks();
   const peaksKib = pids.map((pid) => readProcField(pid, "status", "VmHWM"));
+  const usedMs = readCpuMs(pids) - cpuMs;
+  const { records, bytes } = report;
   return {
     ...report,
-    cpu_us_per_record: (readCpuMs(pids) - cpuMs) * 1_000 / report["records"]!,
+    cpu_us_per_record: usedMs * 1_000 / records!,
+    ...bytes !== undefined && { cpu_s_per_gb: usedMs / 1_000 / (bytes / 1e9) },
     peak_memory_in_mb: Math.max(...peaksKib) * 1_024 / MB,
     cores_busy_percent: (busy - ticksBefore.busy) /
       Math.max(1, total - ticksBefore.total) * 100,
@@ -60,6 +63,14 @@ export function readThreadTimes(id: number): { cpuMs: number; waitMs: number } {
 /** Returns the bytes that processes have read from files, including the page cache. */
 export function countReadBytes(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + readProcField(pid, "io", "rchar"), 0);
+}
+
+/** Returns the bytes that processes have caused a device to read. */
+export function countDeviceBytes(pids: readonly number[]): number {
+  return pids.reduce(
+    (sum, pid) => sum + readProcField(pid, "io", "read_bytes"),
+    0,
+  );
 }
 
 /** Returns the time for which all cores have been busy, and their total time. */

@@ -23,7 +23,12 @@ import {
   type Rig,
 } from "../rig/rig.ts";
 import { type ApacheKafka, openKafka } from "../versus_kafka/apache_kafka.ts";
-import { type Broker, toBroker, Topic } from "../versus_kafka/brokers.ts";
+import {
+  type Broker,
+  connect,
+  toBroker,
+  Topic,
+} from "../versus_kafka/brokers.ts";
 import type { History } from "./history.ts";
 import { waitUntilIdle } from "./meter.ts";
 
@@ -296,8 +301,14 @@ export class Deployment {
     });
   }
 
-  /** Opens a Kafka connection to proglog's leader. */
+  /** Returns the process ID of proglog's leader. */
+  async findLeaderPid(): Promise<number> {
+    return this.pids[this.#nodes.indexOf(await this.#findLeader())]!;
+  }
+
+  /** Opens a Kafka connection to proglog's leader, or to Kafka's broker. */
   async connectKafka(): Promise<KafkaClient> {
+    if (this.#kafka !== undefined) return await connect(this.broker);
     const leader = await this.#findLeader();
     const target = { host: leader.address, port: leader.kafkaPort };
     const files = this.#tlsFiles;

@@ -49,7 +49,8 @@ export function formatBaseline(results: Results): string {
 /** Returns whether a figure is worse beyond noise: in every round, in the median round, or not. */
 function judge(ours: Measurement, earlier: Measurement): string {
   const losses = isRate(ours) ? ratios(earlier, ours) : ratios(ours, earlier);
-  if (median(losses) <= NOISE_FACTOR) return "no";
+  // Two counts of zero have no ratio.
+  if (!(median(losses) > NOISE_FACTOR)) return "no";
   return losses.every((loss) => loss > 1) ? "YES" : "in some rounds";
 }
 

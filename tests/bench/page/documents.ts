@@ -24,6 +24,7 @@ const BEGIN = "<!-- figures: written by `deno task bench:page` -->";
 const END = "<!-- end of figures -->";
 const RATIO_NOTE =
   "The two systems take turns, and each round gives one ratio. The table shows the median and the range of those ratios. That median is not the quotient of the two results, which can come from different rounds.";
+const CPU_NOTE = "Parentheses give the server's CPU time per GB of values.";
 const FLOOR_NOTE =
   "The [floor program](benchmarks.md#the-floor) only parses, checksums, writes, syncs and replies. It shows what the runtime and the client allow on this machine.";
 const NO_FIGURES = "No figures are published for this version.";
@@ -89,12 +90,13 @@ function describeRun(
   { date, machine, versions = [] }: Results,
   tables: readonly Table[],
 ): string {
-  const burstsMin = Math.min(
-    ...tables.flatMap(({ lines }) => lines.map(({ ours }) => ours.runs.length)),
-  );
+  const lines = tables.flatMap(({ lines }) => lines);
+  const burstsMin = Math.min(...lines.map(({ ours }) => ours.runs.length));
+  const hasCosts = lines.some(({ cpuCosts }) => cpuCosts.length > 0);
+  const note = hasCosts ? ` ${CPU_NOTE}` : "";
   return `Measured on ${date.slice(0, 10)} with ${
     versions.join(", ")
-  }; ${machine}. Each figure is the median of at least ${burstsMin} bursts, and the best is bold.`;
+  }; ${machine}. Each figure is the median of at least ${burstsMin} bursts, and the best is bold.${note}`;
 }
 
 function formatTable({ title, lines }: Table): string {
@@ -126,7 +128,7 @@ function formatFloors(tables: readonly Table[]): string[] {
 }
 
 function formatCells(
-  { label, ours, peers, withheld }: Line,
+  { label, ours, peers, withheld, cpuCosts }: Line,
   columns: readonly string[],
 ): string[] {
   const best = peers.reduce((a, b) => advantage(a, b) < 1 ? b : a, ours);
@@ -137,7 +139,10 @@ function formatCells(
     const measurement = [ours, ...peers].find(({ system }) => system === name);
     if (measurement === undefined) return "";
     const text = formatMeasurement(measurement);
-    return hasWinner && text === formatMeasurement(best) ? `**${text}**` : text;
+    const isBest = hasWinner && text === formatMeasurement(best);
+    const cell = isBest ? `**${text}**` : text;
+    const cost = cpuCosts.find(({ system }) => system === name);
+    return cost === undefined ? cell : `${cell} (${formatMeasurement(cost)})`;
   });
   return [label, ...cells];
 }

@@ -120,12 +120,22 @@ Deno.test("the performance page shows only rows that a run measures", () => {
 const KAFKA_RESULTS: Results = {
   ...RESULTS,
   versions: ["Kafka 4.4.0 on Java 25"],
-  figures: measure("java-produce-1k: megabytes_per_s", "MB/s", {
-    "proglog": [30],
-    "Kafka": [60],
-    "syncing Kafka": [10],
-    "floor": [90],
-  }),
+  figures: [
+    ...measure("java-produce-1k: megabytes_per_s", "MB/s", {
+      "proglog": [30],
+      "Kafka": [60],
+      "syncing Kafka": [10],
+      "floor": [90],
+    }),
+    ...measure("java-consume-1k: megabytes_per_s", "MB/s", {
+      proglog: [30],
+      Kafka: [60],
+    }),
+    ...measure("java-consume-1k: cpu_s_per_gb", "s/GB", {
+      proglog: [2.2],
+      Kafka: [0.9],
+    }),
+  ],
 };
 
 Deno.test("the documents show both configurations of Kafka, and a missed goal", () => {
@@ -135,9 +145,16 @@ Deno.test("the documents show both configurations of Kafka, and a missed goal", 
   ]);
   assert.match(
     formatPage(KAFKA_RESULTS),
-    /\| 0\.50 .* at least 0\.6 \| NO \|$/,
+    /\| 0\.50 .* at least 1\.05 \| NO \|$/,
   );
   assert.ok(!listMissingRows(KAFKA_RESULTS).includes("java-produce-1k"));
+});
+
+Deno.test("formatSummary() shows the CPU time per GB beside a rate against Kafka", () => {
+  assert.equal(
+    formatSummary(KAFKA_RESULTS).split("\n").at(-1),
+    "| ConsumerPerformance | 30 MB/s (2.2 s/GB) | **60 MB/s** (0.9 s/GB) |  |",
+  );
 });
 
 Deno.test("the documents show no figure or ratio of a peer that was warming up", () => {
@@ -148,9 +165,9 @@ Deno.test("the documents show no figure or ratio of a peer that was warming up",
   );
   const results = { ...KAFKA_RESULTS, figures };
   const page = formatPage(results);
-  assert.match(page, /still warming up \| at least 0\.6 \| unknown \|$/);
+  assert.match(page, /still warming up \| at least 1\.05 \| unknown \|$/);
   const all = page + formatHeadline(results) + drawChart(selectTables(results));
-  assert.doesNotMatch(all, /60 MB|0\.50|2\.0(×| times)|\*\*/);
+  assert.doesNotMatch(all, /60 MB|0\.9 s|0\.50|2\.0(×| times)|\*\*/);
   assert.ok(listMissingRows(results).includes("java-produce-1k"));
 });
 

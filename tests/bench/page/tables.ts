@@ -34,6 +34,8 @@ export interface Line extends LineSource {
   readonly peers: readonly Measurement[];
   /** The measurements of the other peers, each of which has a caveat. */
   readonly withheld: readonly Measurement[];
+  /** The CPU time per GB of each system, if the line is a rate that Kafka also has. */
+  readonly cpuCosts: readonly Measurement[];
   /** The measurement of the floor program, if it ran this row. */
   readonly floor: Measurement | undefined;
 }
@@ -46,7 +48,8 @@ export interface Table {
 
 const PEERS = ["NATS", "Redis", "Kafka", "syncing Kafka"];
 const BYTE_RATE = "megabytes_per_s";
-const STORED = "stored_bytes_per_record";
+const CPU = "cpu_us_per_record";
+const LEADER_CPU = "leader_cpu_us_per_record";
 const RATE = "records_per_s";
 const MEMORY = "peak_memory_in_mb";
 const HTTP = "proglog over HTTP";
@@ -54,18 +57,13 @@ const HTTP = "proglog over HTTP";
 /** The lines of each table, by its title. */
 type Sources = Readonly<Record<string, readonly LineSource[]>>;
 
-/** The tables in which no system syncs before it acknowledges a write. */
+/** The table of the peers in which no system syncs before it acknowledges a write. */
 const WITHOUT_SYNCS: Sources = {
   "One node without syncs": [
     line("1 writer", "one-no-sync", RATE),
     line("64 writers", "many-no-sync", RATE),
     line("p50 to a live reader", "live-no-sync", "p50_ms"),
     line("stream of 128 B records", "stream-no-sync", RATE),
-  ],
-  "Kafka clients without syncs": [
-    line("ProducerPerformance", "java-produce-no-sync", BYTE_RATE),
-    line("EndToEndLatency, mean", "java-latency-no-sync", "mean_ms"),
-    line("librdkafka writes to 16 partitions", "write-16-no-sync", RATE),
   ],
 };
 
@@ -79,7 +77,6 @@ export const SUMMARY: Sources = {
     line("stream of 128 B records", "stream", RATE),
     line("stream of 1 MiB records", "huge", BYTE_RATE),
     line("reading 128 B records", "read-small", RATE),
-    line("reading 1 KiB records", "read-large", RATE),
   ],
   "Three nodes": [
     line("1 writer", "cloud-one", RATE),
@@ -92,7 +89,10 @@ export const SUMMARY: Sources = {
     line("ConsumerPerformance", "java-consume-1k", BYTE_RATE),
     line("EndToEndLatency, mean", "java-latency", "mean_ms"),
     line("librdkafka writes to 16 partitions", "write-16", RATE),
-    line("librdkafka reads 16 partitions", "read-16", RATE),
+    line("p50, 200 producers, 3,000 records/s", "services-busy", "p50_ms"),
+    line("p50 to 20 groups", "groups", "p50_ms"),
+    line("catching up on scattered records", "catch-up", RATE),
+    line("p50 of another topic meanwhile", "beside-replay", "p50_ms"),
   ],
   ...WITHOUT_SYNCS,
 };
@@ -110,8 +110,8 @@ const SOURCES: Sources = {
     line("memory for 1 MiB records", "huge", MEMORY),
     line("reading 128 B records", "read-small", RATE),
     line("reading 1 KiB records", "read-large", RATE),
-    line("CPU per delivery to 1,000 readers", "fan-out", "cpu_us_per_record"),
-    line("the same with SSE", "fan-out", "cpu_us_per_record", HTTP),
+    line("CPU per delivery to 1,000 readers", "fan-out", CPU),
+    line("the same with SSE", "fan-out", CPU, HTTP),
     line("CPU to read one of 10,000 logs", "many-logs", "cpu_ms"),
     line("memory for 10,000 logs", "many-logs", MEMORY),
     line("idle memory", "idle", MEMORY),
@@ -132,7 +132,6 @@ const SOURCES: Sources = {
     ),
   ],
   "Kafka's Java tools": [
-    line("ProducerPerformance, 100 B", "java-produce-100", BYTE_RATE),
     line("ProducerPerformance, 1 KiB", "java-produce-1k", BYTE_RATE),
     line("memory for ProducerPerformance", "java-produce-1k", MEMORY),
     line("ConsumerPerformance, 100 B", "java-consume-100", BYTE_RATE),
@@ -145,21 +144,50 @@ const SOURCES: Sources = {
     line("writes to 16 partitions", "write-16", RATE),
     line("writes to 100 partitions", "write-100", RATE),
     line("LZ4 writes to 16 partitions", "write-lz4", RATE),
-    line("reading 1 partition", "read-1", RATE),
-    line("reading 16 partitions", "read-16", RATE),
-    line("the same, directly after writing", "first-read", RATE),
-    line("fetches of 64 KiB from 100 partitions", "small-fetches", RATE),
-    line("reading LZ4 from segments", "read-lz4", RATE),
-    line("reading LZ4 from packs", "read-lz4-packs", RATE),
-    line("an LZ4 record in a segment", "read-lz4", STORED),
-    line("an LZ4 record in a pack", "read-lz4-packs", STORED),
+    line("sustained writes of JSON", "write-packed", BYTE_RATE),
     line(
-      "the same, sent to a consumer",
+      "the same while packing",
+      "write-packed",
+      BYTE_RATE,
+      "archiving proglog",
+    ),
+    line("reading 16 partitions", "read-16", RATE),
+    line("fetches of 64 KiB from 100 partitions", "small-fetches", RATE),
+    line("reading LZ4 from packs", "read-lz4-packs", RATE),
+    line(
+      "an LZ4 record in a pack",
       "read-lz4-packs",
-      "fetched_bytes_per_record",
+      "stored_bytes_per_record",
     ),
   ],
+  "Many clients": [
+    line("p50, 200 producers, 1,000 records/s", "services", "p50_ms"),
+    line("p99 of the same", "services", "p99_ms"),
+    line("CPU per record of the same", "services", CPU),
+    line("its part on the event loop", "services", LEADER_CPU),
+    line("p50, 200 producers, 3,000 records/s", "services-busy", "p50_ms"),
+    line("p99 of the same", "services-busy", "p99_ms"),
+    line("p50 to 20 groups", "groups", "p50_ms"),
+    line("p99 to 20 groups", "groups", "p99_ms"),
+  ],
+  "Catching up on scattered records": [
+    line("100 partitions from the page cache", "catch-up", RATE),
+    line("100 partitions from the device", "catch-up-cold", RATE),
+    line("one partition from the device", "catch-up-one", RATE),
+    line(
+      "p50 of another topic, without a replay",
+      "beside-replay",
+      "quiet_p50_ms",
+    ),
+    line("p50 of another topic, during a replay", "beside-replay", "p50_ms"),
+    line("p99 of the same", "beside-replay", "p99_ms"),
+  ],
   ...WITHOUT_SYNCS,
+  "Kafka clients without syncs": [
+    line("ProducerPerformance", "java-produce-no-sync", BYTE_RATE),
+    line("EndToEndLatency, mean", "java-latency-no-sync", "mean_ms"),
+    line("librdkafka writes to 16 partitions", "write-16-no-sync", RATE),
+  ],
   "Native reads of Kafka records": [
     line("uncompressed, from segments", "native-plain", RATE),
     line("uncompressed, from packs", "native-plain-packs", RATE),
@@ -229,9 +257,21 @@ export function selectTables(results: Results, tables = SOURCES): Table[] {
       const withheld = all.filter(({ caveat }) => caveat !== undefined);
       const floor = findMeasurement(results, { name, system: "floor" });
       return [source.variant ?? "proglog"].flatMap(find)
-        .map((ours) => ({ ...source, ours, peers, withheld, floor }));
+        .map((ours) => {
+          const cpuCosts = isRate(ours)
+            ? listCpuCosts(results, source.row)
+            : [];
+          return { ...source, ours, peers, withheld, cpuCosts, floor };
+        });
     }),
   })).filter(({ lines }) => lines.length > 0);
+}
+
+/** Returns the CPU time per GB of the systems of a row, if Kafka is one of them. */
+function listCpuCosts({ figures }: Results, row: RowName): Measurement[] {
+  if (!ROWS[row].contenders.includes("Kafka")) return [];
+  const name = measurementName(row, "cpu_s_per_gb");
+  return figures.filter((figure) => figure.name === name);
 }
 
 /** Returns the factor by which proglog is better; below 1, the peer is ahead. */

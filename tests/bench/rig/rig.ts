@@ -154,12 +154,8 @@ export class Rig {
   }
 
   /** Removes the files of the volume from the page cache. */
-  async evictVolume(): Promise<void> {
-    await run(["sync", "--file-system", this.#path("volume")]);
-    await run([
-      ...["find", this.#path("volume"), "-type", "f", "-size", "+100k"],
-      ..."-exec dd if={} iflag=nocache count=0 status=none ;".split(" "),
-    ]);
+  evictVolume(): Promise<void> {
+    return evictFiles(this.#path("volume"), "100k");
   }
 
   /** The number of reads that the volume has served. */
@@ -249,6 +245,26 @@ export class Rig {
   #path(name: string): string {
     return join(this.directory, name);
   }
+}
+
+/** Removes the files of a directory that exceed a size, such as "100k", from the page cache. */
+export async function evictFiles(
+  directory: string,
+  size: string,
+): Promise<void> {
+  await run(["sync", "--file-system", directory]);
+  await run([
+    ...[
+      "find",
+      directory,
+      "-ignore_readdir_race",
+      "-type",
+      "f",
+      "-size",
+      `+${size}`,
+    ],
+    ..."-exec dd if={} iflag=nocache count=0 status=none ;".split(" "),
+  ]);
 }
 
 async function ip(...commands: readonly string[]): Promise<void> {

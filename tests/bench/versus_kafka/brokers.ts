@@ -1,7 +1,10 @@
 /** The brokers that the comparison with Kafka measures, and the client that loads them. */
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import net from "node:net";
+import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
 import { DESCRIBE_LOG_DIRS } from "../../../net/protocol/kafka/messages/topics.ts";
 import type {
   AgentProcessOptions,
@@ -34,6 +37,8 @@ export interface LoadResult {
   readonly receivedBytes: number;
   /** The number of records that were written. */
   readonly count: number;
+  /** The number of records that the topics hold after "live". */
+  readonly totalCount: number;
   /** The median time from the first record of a transaction to its commit. */
   readonly transactionP50Ms: number;
   /** The longest time between two commits. */
@@ -103,10 +108,12 @@ export async function getStoredBytes(
   return partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
-/** A topic with a random name. Disposing of it deletes it. */
+/** A topic with a random name, or several with the option `topics`. Disposal deletes them. */
 export class Topic implements AsyncDisposable {
   readonly name = `proglog-bench-${crypto.randomUUID().slice(0, 8)}`;
   readonly #options: LoadOptions;
+  /** The number of records that all calls of `startLive` have written. */
+  #liveCount = 0;
 
   /** Creates a topic. The options apply to all its commands. */
   static async create(broker: Broker, options: LoadOptions): Promise<Topic> {
@@ -123,6 +130,11 @@ export class Topic implements AsyncDisposable {
     return Number(this.#options["partitions"] ?? 1);
   }
 
+  /** The size of a record's value. */
+  get valueBytes(): number {
+    return Number(this.#options["size"] ?? 1_024);
+  }
+
   /** Runs a command of load.c. */
   async run(
     command:
@@ -132,20 +144,44 @@ export class Topic implements AsyncDisposable {
       | "ping"
       | "commit"
       | "paced"
-      | "live"
       | "read",
     options: LoadOptions = {},
   ): Promise<LoadResult> {
-    const args = Object.entries({
-      ...this.#options,
-      ...options,
-      topic: this.name,
-    })
-      .map(([name, value]) => `${name}=${value}`);
+    const args = this.#toArguments(options);
     return JSON.parse(await run([await buildKafkaClient(), command, ...args]));
+  }
+
+  /**
+   * Starts the command "live" of load.c, and resolves when its clients have connected and
+   * warmed up. It can be repeated, if no other command writes to the topic.
+   */
+  async startLive(
+    options: LoadOptions,
+  ): Promise<{ readonly result: Promise<LoadResult> }> {
+    const args = this.#toArguments({ ...options, existing: this.#liveCount });
+    const child = spawn(await buildKafkaClient(), ["live", ...args]);
+    const errors = text(child.stderr);
+    const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+    const readLine = async (): Promise<string> => {
+      const { done, value } = await lines.next();
+      if (done) throw new Error(`The live clients failed: ${await errors}`);
+      return value;
+    };
+    await readLine();
+    const result = readLine().then((line) => {
+      const parsed: LoadResult = JSON.parse(line);
+      this.#liveCount = parsed.totalCount;
+      return parsed;
+    });
+    return { result };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.run("delete");
+  }
+
+  #toArguments(options: LoadOptions): string[] {
+    return Object.entries({ ...this.#options, ...options, topic: this.name })
+      .map(([name, value]) => `${name}=${value}`);
   }
 }

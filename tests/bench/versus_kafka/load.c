@@ -9,7 +9,7 @@
 //   ping     writes one record at a time to an empty topic for seconds=S
 //   commit   commits transactions of one record per partition for seconds=S
 //   paced    writes a record every 5 ms, until the file until=PATH exists
-//   live     writes rate=N records a second for seconds=S, which readers=N consumers follow
+//   live     writes rate=N records a second for seconds=S, which consumers follow
 //   read     reads and verifies the first count=N records
 //
 // size=N is the size of a value, json=1 makes values compressible, and keys=N gives
@@ -17,6 +17,11 @@
 // write also reports the rates of the first start_count=N records and of its second half.
 // With client.transactional.id, write and paced commit every commit_ms=N and at the
 // end. They fail if a transaction is aborted.
+//
+// With topics=N, create, delete and live use N topics. writers=N producers divide their
+// partitions. In live, each topic has groups=N groups of members=N consumers, and all
+// topics together already hold existing=N records. It prints the line "started" when it
+// begins to measure, after warm_up_seconds=S of the same traffic.
 #define _GNU_SOURCE
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
@@ -33,15 +38,28 @@ enum {
   // The number of hexadecimal digits of a key, and of the number that starts a value.
   DIGITS = 16,
   TIMEOUT_MS = 120000,
+  // The timeout of one query. librdkafka waits that long if the broker lacks the topic.
+  QUERY_MS = 1000,
   PING_PAUSE_US = 5000,
   PINGS_MAX = 100000,
 };
 
+// A producer. It is the only one of its partitions, so the offset of each record is known.
+typedef struct {
+  rd_kafka_t *client;
+  long unacknowledged_count;
+} Writer;
+
 static char **arguments;
 static char error_text[512];
 static __thread rd_kafka_t *client;
-static rd_kafka_topic_t *topic;
-static long partition_count, value_bytes, key_count;
+static Writer *writers;
+// The partitions of all topics are numbered together: partition P belongs to the topic
+// P % topic_count, and gets each record whose number % partition_count is P.
+static long topic_count, partitions_per_topic, partition_count;
+// The topic of each partition, as a handle of the partition's writer.
+static rd_kafka_topic_t **topic_handles;
+static long writer_count, value_bytes, key_count, existing_count;
 static char *pool, *value;
 static long sent_count, acknowledged_count, received_bytes;
 static int is_transactional;
@@ -74,6 +92,15 @@ static int parse_setting(const char *argument, const char *prefix, char **name, 
   *text = strdup(rest);
   *name = strsep(text, "=");
   return *text != NULL;
+}
+
+// Returns the name of a topic. The first one has no suffix.
+static char *get_topic_name(int index) {
+  char *name;
+  if (asprintf(&name, index ? "%s-%d" : "%s", get_option("topic=", ""), index) < 0) {
+    fail("name a topic", "there is no memory");
+  }
+  return name;
 }
 
 static double now_seconds(void) {
@@ -127,6 +154,10 @@ static void write_key(char *target, long number) {
   write_hex(target, (number < key_count ? number : hash % key_count) * 0x9e3779b97f4a7c15UL);
 }
 
+static Writer *get_writer(long number) {
+  return &writers[number % partition_count % writer_count];
+}
+
 static void on_delivery(rd_kafka_t *handle, const rd_kafka_message_t *message, void *opaque) {
   if (message->err) fail("write a record", rd_kafka_err2str(message->err));
   long position = (long)message->_private / partition_count;
@@ -134,6 +165,7 @@ static void on_delivery(rd_kafka_t *handle, const rd_kafka_message_t *message, v
   if (is_transactional ? message->offset < position : message->offset != position) {
     fail("write a record", "it has an unexpected offset");
   }
+  get_writer((long)message->_private)->unacknowledged_count--;
   acknowledged_count++;
 }
 
@@ -150,7 +182,8 @@ static void configure(rd_kafka_conf_t *config, const char *name, const char *tex
   }
 }
 
-static void create_client(rd_kafka_type_t type) {
+// Creates the client of this thread. Only a consumer uses the number of its group.
+static void create_client(rd_kafka_type_t type, int group) {
   rd_kafka_conf_t *config = rd_kafka_conf_new();
   configure(config, "log_level", "3");
   configure(config, "socket.nagle.disable", "true");
@@ -160,7 +193,9 @@ static void create_client(rd_kafka_type_t type) {
     configure(config, "queue.buffering.max.kbytes", "32768");
     rd_kafka_conf_set_dr_msg_cb(config, on_delivery);
   } else {
-    configure(config, "group.id", get_option("topic=", ""));
+    char group_id[256];
+    snprintf(group_id, sizeof group_id, "%s-%d", get_option("topic=", ""), group);
+    configure(config, "group.id", group_id);
     configure(config, "enable.auto.commit", "false");
     // By default, a consumer whose queue is full stops fetching for a second.
     configure(config, "fetch.queue.backoff.ms", "5");
@@ -188,12 +223,19 @@ static void await_admin_result(rd_kafka_queue_t *queue, const char *action) {
   if (rd_kafka_topic_result_error(results[0])) {
     fail(action, rd_kafka_topic_result_error_string(results[0]));
   }
-  puts("{}");
+}
+
+// Makes librdkafka forget that a broker did not know a topic yet.
+static void refresh_metadata(void) {
+  const struct rd_kafka_metadata *metadata;
+  rd_kafka_resp_err_t code = rd_kafka_metadata(client, 1, NULL, &metadata, TIMEOUT_MS);
+  if (code) fail("read the metadata", rd_kafka_err2str(code));
+  rd_kafka_metadata_destroy(metadata);
 }
 
 static void create_topic(const char *topic_name) {
   rd_kafka_NewTopic_t *request =
-      rd_kafka_NewTopic_new(topic_name, partition_count, -1, error_text, sizeof error_text);
+      rd_kafka_NewTopic_new(topic_name, partitions_per_topic, -1, error_text, sizeof error_text);
   if (!request) fail("create the topic", error_text);
   char *name, *text;
   for (char **argument = arguments; *argument; argument++) {
@@ -205,11 +247,12 @@ static void create_topic(const char *topic_name) {
   await_admin_result(queue, "create the topic");
   // Kafka responds before it has created the partitions.
   double deadline = now_seconds() + TIMEOUT_MS / 1000;
-  for (int n = 0; n < partition_count; n++) {
+  for (int n = 0; n < partitions_per_topic; n++) {
     int64_t low, high;
-    while (rd_kafka_query_watermark_offsets(client, topic_name, n, &low, &high, TIMEOUT_MS)) {
+    while (rd_kafka_query_watermark_offsets(client, topic_name, n, &low, &high, QUERY_MS)) {
       if (now_seconds() > deadline) fail("create the topic", "a partition has no leader");
       usleep(20000);
+      refresh_metadata();
     }
   }
 }
@@ -221,24 +264,35 @@ static void delete_topic(const char *topic_name) {
   await_admin_result(queue, "delete the topic");
 }
 
+static void for_each_topic(void (*action)(const char *topic_name)) {
+  for (int n = 0; n < topic_count; n++) action(get_topic_name(n));
+  puts("{}");
+}
+
 // Sends the next record. Records go to the partitions in turn.
 static void send_record(void) {
-  long number = sent_count++;
+  long number = sent_count++, partition = number % partition_count;
+  Writer *writer = get_writer(number);
+  writer->unacknowledged_count++;
   char key[DIGITS];
   if (key_count) write_key(key, number);
   write_hex(value, number);
   memcpy(value + DIGITS, get_payload(number), value_bytes - DIGITS);
-  while (rd_kafka_produce(topic, number % partition_count, RD_KAFKA_MSG_F_COPY, value, value_bytes,
-                          key_count ? key : NULL, key_count ? DIGITS : 0, (void *)number)) {
+  while (rd_kafka_produce(topic_handles[partition], partition / topic_count, RD_KAFKA_MSG_F_COPY,
+                          value, value_bytes, key_count ? key : NULL, key_count ? DIGITS : 0,
+                          (void *)number)) {
     rd_kafka_resp_err_t code = rd_kafka_last_error();
     if (code != RD_KAFKA_RESP_ERR__QUEUE_FULL) fail("write a record", rd_kafka_err2str(code));
-    rd_kafka_poll(client, 100);
+    rd_kafka_poll(writer->client, 100);
   }
 }
 
 static void await_acknowledgements(void) {
-  while (acknowledged_count < sent_count) {
-    if (!rd_kafka_poll(client, TIMEOUT_MS)) fail("write a record", "the request timed out");
+  for (Writer *writer = writers; writer < writers + writer_count; writer++) {
+    while (writer->unacknowledged_count > 0) {
+      int event_count = rd_kafka_poll(writer->client, TIMEOUT_MS);
+      if (event_count == 0) fail("write a record", "the request timed out");
+    }
   }
 }
 
@@ -261,23 +315,33 @@ static void commit_if_due(void) {
 }
 
 // Writes one record to each partition, so that no measurement includes the set-up.
-static void start_producer(const char *topic_name) {
+static void start_producers(void) {
   fill_pool(atoi(get_option("json=", "0")));
-  topic = rd_kafka_topic_new(client, topic_name, NULL);
+  writers = calloc(writer_count, sizeof *writers);
+  for (int n = 0; n < writer_count; n++) {
+    if (n > 0) create_client(RD_KAFKA_PRODUCER, 0);
+    writers[n].client = client;
+  }
+  topic_handles = calloc(partition_count, sizeof *topic_handles);
+  for (int n = 0; n < partition_count; n++) {
+    char *name = get_topic_name(n % topic_count);
+    topic_handles[n] = rd_kafka_topic_new(get_writer(n)->client, name, NULL);
+  }
   is_transactional = get_option("client.transactional.id=", NULL) != NULL;
   commit_interval = atof(get_option("commit_ms=", "inf")) / 1000;
   if (is_transactional) {
     check_error(rd_kafka_init_transactions(client, TIMEOUT_MS), "initialize the producer");
     check_error(rd_kafka_begin_transaction(client), "begin a transaction");
   }
-  while (sent_count < partition_count) send_record();
+  sent_count = existing_count;
+  for (int n = 0; n < partition_count; n++) send_record();
   finish_records();
 }
 
-static void write_records(const char *topic_name) {
+static void write_records(void) {
   double count = atof(get_option("count=", "inf"));
   double seconds = atof(get_option("seconds=", "inf"));
-  start_producer(topic_name);
+  start_producers();
   long start_count = atol(get_option("start_count=", "0")), half_count = 0;
   double start = now_seconds(), half = start, starting_rate = 0;
   while (sent_count < count && now_seconds() - start < seconds) {
@@ -301,8 +365,8 @@ static void write_records(const char *topic_name) {
          starting_rate, late_rate);
 }
 
-static void write_paced(const char *topic_name) {
-  start_producer(topic_name);
+static void write_paced(void) {
+  start_producers();
   while (access(get_option("until=", "."), F_OK) != 0) {
     send_record();
     usleep(PING_PAUSE_US);
@@ -323,10 +387,10 @@ static double compute_median_ms(double *seconds, int count) {
   return 1000 * seconds[count / 2];
 }
 
-static void measure_latency(const char *topic_name) {
+static void measure_latency(void) {
   static double latencies[PINGS_MAX];
   int count = 0;
-  start_producer(topic_name);
+  start_producers();
   double end = now_seconds() + atof(get_option("seconds=", "1"));
   do {
     // A random pause keeps the writer out of step with the broker's timers.
@@ -340,10 +404,10 @@ static void measure_latency(const char *topic_name) {
 }
 
 // Measures the commit of acknowledged records, and the whole transaction.
-static void measure_commits(const char *topic_name) {
+static void measure_commits(void) {
   static double commits[PINGS_MAX], transactions[PINGS_MAX];
   int count = 0;
-  start_producer(topic_name);
+  start_producers();
   double end = now_seconds() + atof(get_option("seconds=", "1"));
   do {
     double start = now_seconds();
@@ -359,12 +423,12 @@ static void measure_commits(const char *topic_name) {
 }
 
 // Reads and verifies the next record, and returns its number.
-static long read_record(long *next_offsets) {
+static long read_record(int topic_index, long *next_offsets) {
   rd_kafka_message_t *message = rd_kafka_consumer_poll(client, TIMEOUT_MS);
   if (!message) fail("read a record", "the request timed out");
   if (message->err) fail("read a record", rd_kafka_message_errstr(message));
   long expected_offset = next_offsets[message->partition]++;
-  long number = expected_offset * partition_count + message->partition;
+  long number = expected_offset * partition_count + message->partition * topic_count + topic_index;
   const char *bytes = message->payload;
   char digits[DIGITS];
   write_hex(digits, number);
@@ -377,75 +441,109 @@ static long read_record(long *next_offsets) {
   return number;
 }
 
-// Assigns all partitions from their start, and returns their next offsets.
-static long *start_consumer(const char *topic_name) {
-  rd_kafka_topic_partition_list_t *partitions = rd_kafka_topic_partition_list_new(partition_count);
-  for (int n = 0; n < partition_count; n++) {
-    rd_kafka_topic_partition_list_add(partitions, topic_name, n)->offset = 0;
+// Assigns every step-th partition of a topic, and returns the next offsets of all.
+static long *start_consumer(int topic_index, int first_partition, int step) {
+  long *next_offsets = calloc(partitions_per_topic, sizeof(long));
+  rd_kafka_topic_partition_list_t *partitions = rd_kafka_topic_partition_list_new(0);
+  for (int n = first_partition; n < partitions_per_topic; n += step) {
+    next_offsets[n] = existing_count / partition_count;
+    rd_kafka_topic_partition_list_add(partitions, get_topic_name(topic_index), n)->offset =
+        next_offsets[n];
   }
   rd_kafka_assign(client, partitions);
-  return calloc(partition_count, sizeof(long));
+  return next_offsets;
 }
 
-// The schedule of the command live, which its producer and consumers share.
+// The schedule and the results of the command live, which all its threads share.
 static struct {
-  long count;
+  int group_count, member_count;
+  // The number of the first scheduled record, and the number of scheduled records.
+  long first, count;
   double rate;
   _Atomic double start;
+  // The latency of each scheduled record in each group, in the order of the records.
+  double *latencies;
   pthread_barrier_t connected;
 } live;
 
 // Returns the time at which a record is due. Latency counts from that time, so that
 // it includes back-pressure.
 static double get_due_time(long number) {
-  return live.start + (number - partition_count) / live.rate;
+  return live.start + (number - live.first) / live.rate;
 }
 
-// Runs a consumer, and stores the latency of each record in an array of doubles.
-static void *follow_records(void *latencies) {
-  create_client(RD_KAFKA_CONSUMER);
-  long *next_offsets = start_consumer(get_option("topic=", ""));
-  for (int n = 0; n < partition_count; n++) read_record(next_offsets);
+// Runs one member of one group of one topic. The argument is the index of this consumer.
+static void *follow_records(void *argument) {
+  long index = (long)argument;
+  int member = index % live.member_count;
+  int group = index / live.member_count % live.group_count;
+  int topic_index = index / live.member_count / live.group_count;
+  create_client(RD_KAFKA_CONSUMER, index / live.member_count);
+  long *next_offsets = start_consumer(topic_index, member, live.member_count);
+  long assigned_count = (partitions_per_topic - member - 1) / live.member_count + 1;
+  for (int n = 0; n < assigned_count; n++) read_record(topic_index, next_offsets);
   pthread_barrier_wait(&live.connected);
-  for (long n = 0; n < live.count; n++) {
-    double due = get_due_time(read_record(next_offsets));
-    ((double *)latencies)[n] = now_seconds() - due;
+  for (long n = 0; n < live.count / partition_count * assigned_count; n++) {
+    long number = read_record(topic_index, next_offsets);
+    double latency = now_seconds() - get_due_time(number);
+    live.latencies[(number - live.first) * live.group_count + group] = latency;
   }
   return NULL;
 }
 
-static void measure_deliveries(const char *topic_name) {
-  int reader_count = atoi(get_option("readers=", "1"));
-  live.rate = atof(get_option("rate=", "1000"));
-  live.count = 1 + live.rate * atof(get_option("seconds=", "1"));
-  long total = reader_count * live.count;
-  double *latencies = calloc(total, sizeof(double));
-  pthread_t readers[reader_count];
-  start_producer(topic_name);
-  pthread_barrier_init(&live.connected, NULL, reader_count + 1);
-  for (int n = 0; n < reader_count; n++) {
-    pthread_create(&readers[n], NULL, follow_records, latencies + n * live.count);
-  }
-  pthread_barrier_wait(&live.connected);
-  live.start = now_seconds();
-  while (sent_count < partition_count + live.count) {
-    while (now_seconds() < get_due_time(sent_count)) rd_kafka_poll(client, 1);
+// Sends a number of records, each when it is due.
+static void send_on_schedule(long count) {
+  for (long n = 0; n < count; n++) {
+    double wait = get_due_time(sent_count) - now_seconds();
+    if (wait > 0) usleep(wait * 1e6);
+    rd_kafka_poll(get_writer(sent_count)->client, 0);
     send_record();
   }
-  finish_records();
-  for (int n = 0; n < reader_count; n++) pthread_join(readers[n], NULL);
-  double p50_ms = compute_median_ms(latencies, total);  // This sorts the latencies.
-  printf("{\"count\":%ld,\"p50Ms\":%f,\"p99Ms\":%f}\n", live.count, p50_ms,
-         1000 * latencies[total * 99 / 100]);
 }
 
-static void read_records(const char *topic_name) {
+static void measure_deliveries(void) {
+  live.group_count = atoi(get_option("groups=", "1"));
+  live.member_count = atoi(get_option("members=", "1"));
+  live.rate = atof(get_option("rate=", "1000"));
+  long warm_up_count = live.rate * atof(get_option("warm_up_seconds=", "0"));
+  long count_min = warm_up_count + live.rate * atof(get_option("seconds=", "1"));
+  // All partitions get the same number of records.
+  live.count = (count_min / partition_count + 1) * partition_count;
+  live.latencies = calloc(live.count * live.group_count, sizeof(double));
+  start_producers();
+  live.first = sent_count;
+
+  int reader_count = topic_count * live.group_count * live.member_count;
+  pthread_t readers[reader_count];
+  pthread_barrier_init(&live.connected, NULL, reader_count + 1);
+  for (long n = 0; n < reader_count; n++) {
+    pthread_create(&readers[n], NULL, follow_records, (void *)n);
+  }
+  pthread_barrier_wait(&live.connected);
+
+  live.start = now_seconds();
+  send_on_schedule(warm_up_count);
+  puts("started");
+  fflush(stdout);
+  long count = live.count - warm_up_count;
+  send_on_schedule(count);
+  finish_records();
+  for (int n = 0; n < reader_count; n++) pthread_join(readers[n], NULL);
+
+  double *latencies = live.latencies + warm_up_count * live.group_count;
+  long total = count * live.group_count;
+  double p50_ms = compute_median_ms(latencies, total);  // This sorts the latencies.
+  printf("{\"count\":%ld,\"totalCount\":%ld,\"p50Ms\":%f,\"p99Ms\":%f}\n", count, sent_count,
+         p50_ms, 1000 * latencies[total * 99 / 100]);
+}
+
+static void read_records(void) {
   long count = atol(get_option("count=", "0"));
   fill_pool(atoi(get_option("json=", "0")));
-  long *next_offsets = start_consumer(topic_name);
+  long *next_offsets = start_consumer(0, 0, 1);
   double start = 0;
   for (long n = 0; n < count; n++) {
-    read_record(next_offsets);
+    read_record(0, next_offsets);
     if (n == 0) start = now_seconds();
   }
   double rate = count / (now_seconds() - start);
@@ -458,22 +556,26 @@ static void read_records(const char *topic_name) {
 int main(int argc, char **argv) {
   const char *command = argc > 1 ? argv[1] : "";
   arguments = argv + 1;
-  const char *topic_name = get_option("topic=", "");
-  partition_count = atol(get_option("partitions=", "1"));
+  topic_count = atol(get_option("topics=", "1"));
+  partitions_per_topic = atol(get_option("partitions=", "1"));
+  partition_count = topic_count * partitions_per_topic;
+  writer_count = atol(get_option("writers=", "1"));
+  existing_count = atol(get_option("existing=", "0"));
   value_bytes = atol(get_option("size=", "1024"));
   key_count = atol(get_option("keys=", "0"));
-  if (partition_count < 1 || value_bytes < DIGITS || value_bytes > POOL_BYTES) {
-    fail("start", "the number of partitions or the size is out of range");
+  if (value_bytes < DIGITS || value_bytes > POOL_BYTES) fail("start", "the size is out of range");
+  if (writer_count < 1 || writer_count > partition_count) {
+    fail("start", "each writer needs a partition");
   }
-  create_client(strcmp(command, "read") == 0 ? RD_KAFKA_CONSUMER : RD_KAFKA_PRODUCER);
-  if (strcmp(command, "create") == 0) create_topic(topic_name);
-  else if (strcmp(command, "delete") == 0) delete_topic(topic_name);
-  else if (strcmp(command, "write") == 0) write_records(topic_name);
-  else if (strcmp(command, "ping") == 0) measure_latency(topic_name);
-  else if (strcmp(command, "commit") == 0) measure_commits(topic_name);
-  else if (strcmp(command, "paced") == 0) write_paced(topic_name);
-  else if (strcmp(command, "live") == 0) measure_deliveries(topic_name);
-  else if (strcmp(command, "read") == 0) read_records(topic_name);
+  create_client(strcmp(command, "read") == 0 ? RD_KAFKA_CONSUMER : RD_KAFKA_PRODUCER, 0);
+  if (strcmp(command, "create") == 0) for_each_topic(create_topic);
+  else if (strcmp(command, "delete") == 0) for_each_topic(delete_topic);
+  else if (strcmp(command, "write") == 0) write_records();
+  else if (strcmp(command, "ping") == 0) measure_latency();
+  else if (strcmp(command, "commit") == 0) measure_commits();
+  else if (strcmp(command, "paced") == 0) write_paced();
+  else if (strcmp(command, "live") == 0) measure_deliveries();
+  else if (strcmp(command, "read") == 0) read_records();
   else fail("start", "the command is unknown");
   fflush(stdout);
   _exit(0);

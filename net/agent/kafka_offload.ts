@@ -20,9 +20,9 @@ export const OFFLOAD_MODES = ["busy", "always", "never"] as const;
 export type OffloadMode = typeof OFFLOAD_MODES[number];
 
 /** The utilization that starts an offload. Below it, a redirect would only add latency. */
-const START_UTILIZATION = 0.5;
+const START_UTILIZATION = 0.25;
 /** The utilization that continues an offload, which itself lowers the utilization. */
-const CONTINUE_UTILIZATION = 0.25;
+const CONTINUE_UTILIZATION = 0.12;
 /** The number of consecutive samples that must reach either utilization. */
 const BUSY_SAMPLES_MIN = 5;
 /**

@@ -31,10 +31,10 @@ function createOffload(mode: OffloadMode = "busy") {
   return { offload, changes, lead, follow };
 }
 
-Deno.test("Offload does not start at a moderate load or in short bursts", () => {
+Deno.test("Offload does not start at a low load or in short bursts", () => {
   const { changes, lead } = createOffload();
   for (let round = 0; round < 10; round++) {
-    lead(0.45, 60);
+    lead(0.2, 60);
     lead(1, 4);
   }
   assert.deepEqual(changes, []);
@@ -42,21 +42,21 @@ Deno.test("Offload does not start at a moderate load or in short bursts", () => 
 
 Deno.test("Offload announces itself to the followers before it redirects", () => {
   const { offload, changes, lead } = createOffload();
-  lead(0.6, 5);
+  lead(0.3, 5);
   assert.deepEqual(changes, [true]);
   assert.ok(!offload.isRedirecting);
-  lead(0.6, ANNOUNCEMENT_SECONDS);
+  lead(0.3, ANNOUNCEMENT_SECONDS);
   assert.ok(offload.isRedirecting);
 });
 
 Deno.test("Offload continues at the load that it leaves, and ends long after that", () => {
   const { offload, changes, lead } = createOffload();
   lead(0.9, 5);
-  lead(0.3, 2 * HOLD_SECONDS);
+  lead(0.15, 2 * HOLD_SECONDS);
   lead(0.1, HOLD_SECONDS - 1);
   assert.deepEqual(changes, [true]);
   lead(0.1, 1);
-  lead(0.3, 60);
+  lead(0.15, 60);
   assert.deepEqual(changes, [true, false]);
   assert.ok(!offload.isRedirecting);
 });

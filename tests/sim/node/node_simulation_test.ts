@@ -72,6 +72,9 @@ Deno.test("simulateNodes() keeps its invariants while a busy leader offloads Kaf
         ...drawOptions(seed),
         workloads: ["recreated_topic"],
         hasBusyNodes: true,
+        // An offload starts after 11 s, and leaves out subjects with a quota.
+        safetyMs: 40_000,
+        limits: [],
       });
       assert.equal(violation?.message, undefined, `seed ${seed}: ${violation}`);
       return coverage.keys();

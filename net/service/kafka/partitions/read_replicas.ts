@@ -17,6 +17,12 @@ import type { Outcome, Partition } from "../partition_lookup.ts";
 export const REDIRECT_INTERVAL_MS = MINUTE_MS;
 /** The time that a consumer gets to follow a redirect. librdkafka may fetch the partition once more. */
 const MOVE_MS = 2_000;
+/**
+ * The time for which the leader serves a connection before it offloads it. It exceeds the lag
+ * of a usable follower, so a consumer that stops at the end, like `kcat -e`, gets every record
+ * that was committed before it connected.
+ */
+const STAY_MS = 3_000;
 /** The factor by which the pause in a connection's offload grows, and its maximum. */
 const PAUSE = { factor: 8, maxMs: 64 * MINUTE_MS };
 
@@ -69,7 +75,8 @@ export function deferErrorsToLeader<T>(
 export class Redirects {
   /** The time of each partition's redirect, oldest first. */
   readonly #timesMs = new LinkedMap<LogId, number>();
-  #pausedUntilMs = -Infinity;
+  /** The time until which no offload happens. Undefined before the first attempt. */
+  #pausedUntilMs: number | undefined;
   #nextPauseMs = REDIRECT_INTERVAL_MS;
 
   /**
@@ -83,6 +90,7 @@ export class Redirects {
       this.#timesMs.delete(oldest);
     }
     if (reason === "offload") {
+      this.#pausedUntilMs ??= nowMs + STAY_MS;
       if (nowMs < this.#pausedUntilMs) return false;
       const ageMs = nowMs - (this.#timesMs.get(logId) ?? nowMs);
       if (ageMs >= MOVE_MS) this.#pause(nowMs);

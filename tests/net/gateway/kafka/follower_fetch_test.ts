@@ -158,13 +158,18 @@ testRack(
   },
 );
 
-/** Like `testRack`, for a consumer without a rack during an offload. */
+/**
+ * Like `testRack`, for a consumer without a rack during an offload. It first checks that
+ * the leader serves the new connection, whose consumer may stop at the end of the partition.
+ */
 function testOffload(name: string, test: (fixture) => Promise<void>): void {
-  testRack(name, ({ fetch, ...fixture }) => {
+  testRack(name, async ({ fetch, ...fixture }) => {
     for (const broker of [fixture.leader, fixture.follower]) {
       broker.offload = { ...broker.rack, reason: "offload" };
     }
-    return test({
+    assert.equal(await fetch(fixture.leader, { rackId: "" }), "x");
+    await fixture.world.time.run(3_000);
+    await test({
       ...fixture,
       fetch: (broker, fields) => fetch(broker, { ...fields, rackId: "" }),
     });

@@ -141,14 +141,14 @@ export class KafkaSession {
   }
 
   /**
-   * Fetches one partition as a consumer in a rack (KIP-392), or mostly in none if the nodes
+   * Fetches one partition as a consumer in a rack (KIP-392), or in none if the nodes
    * are busy. It follows a redirect, and stays with that replica until a fetch fails.
    */
   async fetchInRack(fields: FetchFields) {
     const { random, world } = this.#machine;
     if (this.#follower?.isClosed !== false) {
       const index = random.below(RACKS.length);
-      this.#rackId = world.hasBusyNodes && index > 0 ? "" : RACKS[index];
+      this.#rackId = world.hasBusyNodes ? "" : RACKS[index];
       const response = await this.fetch({
         ...fields,
         rackId: this.#rackId,

@@ -153,6 +153,9 @@ export class RecreatedTopic implements Workload {
     if (result?.errorCode === KAFKA_ERROR.OFFSET_OUT_OF_RANGE) {
       fail(`Kafka: ${this.name} is reset at offset ${this.#offset}`);
     }
-    this.#session.forgetLeader();
+    // A leader offloads only connections that it has served for a while.
+    if (this.#context.machine.world.hasBusyNodes) {
+      await this.#session.refreshLeader();
+    } else this.#session.forgetLeader();
   }
 }

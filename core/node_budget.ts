@@ -34,21 +34,27 @@ const POOLS = {
   kafka_responses: { mibPerGib: 36, minMib: 36, maxMib: 48 },
   /** The fetch sessions of Kafka consumers. */
   fetch_sessions: { mibPerGib: 16, maxMib: 64 },
-  /** The newest records of partitions, encoded once for all their Kafka consumers. */
-  fetch_cache: { mibPerGib: 8, maxMib: 16 },
   /** Appends to Durable Streams that are in progress. */
   stream_appends: { mibPerGib: 32, maxMib: 64 },
   /** The jobs that the leader tracks for all work queues, and its filters of keys and job IDs. */
   jobs: { mibPerGib: 128, maxMib: 1024 },
   /** Decompressed blocks of packs. */
   pack_cache: { mibPerGib: 32, maxMib: 64 },
-  /** Decompressed Kafka batches of segments. */
-  batch_cache: { mibPerGib: 16, minMib: 8, maxMib: 32 },
-  /** Windows of segments in which the entries of many logs are interleaved. */
-  window_cache: { mibPerGib: 16, maxMib: 32 },
+  /** The caches of `BATCH_CACHE_SHARES`. */
+  batch_cache: { mibPerGib: 40, minMib: 20, maxMib: 80 },
   /** Blocks of index files, and indexes that have no file. */
   index_cache: { mibPerGib: 28, minMib: 16, maxMib: 56 },
 } as const satisfies Record<string, PoolRule>;
+
+/** The fraction of the pool `batch_cache` that each of its caches may use. */
+const BATCH_CACHE_SHARES = {
+  /** Decompressed Kafka batches of segments. */
+  decoded_batches: 0.4,
+  /** Windows of segments in which the entries of many logs are interleaved. */
+  windows: 0.4,
+  /** The newest records of partitions, encoded once for all their Kafka consumers. */
+  shared_chunks: 0.2,
+} as const;
 
 /** The budget from which a node admits the documented numbers of streams and readers. */
 const FULL_COUNTS_BUDGET_BYTES = 1024 * MIB;
@@ -120,6 +126,14 @@ export class NodeBudget {
 export function getFreeBytes(budget: NodeBudget, pool: PoolName): number {
   const usage = budget.measure().find(({ name }) => name === pool)!;
   return usage.limitBytes - usage.usedBytes;
+}
+
+/** Returns the limit of one of the caches that share the pool `batch_cache`. */
+export function getCacheBytesMax(
+  { limits }: NodeBudget,
+  cache: keyof typeof BATCH_CACHE_SHARES,
+): number {
+  return Math.floor(limits.batch_cache * BATCH_CACHE_SHARES[cache]);
 }
 
 /** Returns the limits of the pools for a budget. */

@@ -5,7 +5,7 @@
 import { releaseBytes } from "../../bytes/releasable_bytes.ts";
 import type { LogId, LogIndex, Offset } from "../../ids.ts";
 import { DECODED_ENTRIES_CACHED_MAX } from "../../limits.ts";
-import type { NodeBudget } from "../../node_budget.ts";
+import { getCacheBytesMax, type NodeBudget } from "../../node_budget.ts";
 import { decodeEntryRecords, decodeStoredBatch } from "../compressed_batch.ts";
 import { type EntryHeader, getEntrySourceBytes } from "../entry.ts";
 import { LruCache } from "../lru_cache.ts";
@@ -39,7 +39,7 @@ export class BatchReader {
   readonly #entries: LruCache<LogIndex, DecodedEntry>;
 
   constructor(budget: NodeBudget) {
-    const bytesMax = budget.limits.batch_cache;
+    const bytesMax = getCacheBytesMax(budget, "decoded_batches");
     this.#entries = new LruCache(
       bytesMax,
       (entry) => this.#release(entry),

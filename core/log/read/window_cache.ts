@@ -9,6 +9,7 @@
 import { allocateWindow, type ByteWindow } from "../../bytes/bytes.ts";
 import { isCold } from "../../cold_read.ts";
 import { READ_AHEAD_BYTES_MAX } from "../../limits.ts";
+import { getCacheBytesMax } from "../../node_budget.ts";
 import { LruCache } from "../lru_cache.ts";
 import { getFirstIndex, type SegmentInfo } from "../segment/segment.ts";
 import type { SegmentSet } from "../segment/segment_set.ts";
@@ -45,7 +46,7 @@ export class WindowCache {
 
   constructor(segments: SegmentSet) {
     const { budget } = segments;
-    const bytesMax = budget.limits.window_cache;
+    const bytesMax = getCacheBytesMax(budget, "windows");
     this.#segments = segments;
     this.windowBytes = Math.min(
       WINDOW_BYTES_MAX,
@@ -57,7 +58,7 @@ export class WindowCache {
       ({ buffer }) => this.#spare = buffer,
     );
     budget.track(
-      "window_cache",
+      "batch_cache",
       () => (this.#windows.size + (this.#spare ? 1 : 0)) * this.windowBytes,
     );
   }

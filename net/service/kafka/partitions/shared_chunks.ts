@@ -10,7 +10,10 @@
  */
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { LruCache } from "../../../../core/log/lru_cache.ts";
-import type { NodeBudget } from "../../../../core/node_budget.ts";
+import {
+  getCacheBytesMax,
+  type NodeBudget,
+} from "../../../../core/node_budget.ts";
 import type { Partition } from "../partition_lookup.ts";
 import type { Chunk, ReadPosition } from "./fetch_types.ts";
 
@@ -47,11 +50,11 @@ export class SharedChunks {
 
   constructor(budget: NodeBudget) {
     this.#entries = new LruCache(
-      budget.limits.fetch_cache,
+      getCacheBytesMax(budget, "shared_chunks"),
       undefined,
       ({ chunk }) => chunk.sizeBytes + CHUNK_OVERHEAD_BYTES,
     );
-    budget.track("fetch_cache", () => this.#entries.totalSize);
+    budget.track("batch_cache", () => this.#entries.totalSize);
   }
 
   /** Returns the chunk that starts at a position, if one is cached. */

@@ -10,6 +10,8 @@ import { fc } from "../../../support/property.ts";
 import { createNextEntry, DIRECTORY, openLog } from "../support/log_fixture.ts";
 
 const KIB = 1024;
+/** The part of their pool that windows may use. */
+const WINDOWS_SHARE = 0.4;
 
 /** Opens a log, and returns it with a model of the values of each log ID. */
 async function createFixture(
@@ -20,7 +22,9 @@ async function createFixture(
     pageBytes: 4 * KIB,
     waitForDevice: () => Promise.resolve(),
   });
-  const budget = new NodeBudget(undefined, { window_cache: cacheBytes });
+  const budget = new NodeBudget(undefined, {
+    batch_cache: cacheBytes / WINDOWS_SHARE,
+  });
   const { log } = await openLog(disk, { segmentBytesMax }, {
     nodeBudget: budget,
   });
@@ -64,7 +68,7 @@ async function createFixture(
     return found;
   };
   const getCachedBytes = () =>
-    budget.measure().find(({ name }) => name === "window_cache").usedBytes;
+    budget.measure().find(({ name }) => name === "batch_cache").usedBytes;
   return {
     log,
     disk,

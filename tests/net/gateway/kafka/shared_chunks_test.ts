@@ -25,7 +25,7 @@ function raiseFeatures(broker) {
 }
 
 function getCachedBytes({ group }) {
-  return group.nodeBudget.measure().find(({ name }) => name === "fetch_cache")
+  return group.nodeBudget.measure().find(({ name }) => name === "batch_cache")
     .usedBytes;
 }
 

@@ -23,6 +23,8 @@ const VERSIONS = {
 } as const;
 /** How long after an election consumers are made to rejoin: their session timeout. */
 const REJOIN_PERIOD_MS = 30_000;
+/** The time for which fetches share the finding that no broker has stopped, which is costly. */
+const RECHECK_MS = 10;
 /** Maximum number of client IDs whose failed fetch is remembered. */
 const FAILED_CLIENTS_MAX = 1_000;
 const RECONNECT_REASON =
@@ -44,6 +46,7 @@ export class KafkaJsWorkaround implements Workaround {
   /** The last connection of each client ID whose only fetch was made to fail. */
   readonly #failed = new Map<string, KafkaConnection>();
   #rejoinUntilMs = -Infinity;
+  #recheckMs = -Infinity;
 
   constructor(context: WorkaroundContext) {
     this.#context = context;
@@ -94,6 +97,7 @@ export class KafkaJsWorkaround implements Workaround {
     const { service, clock } = this.#context;
     this.#electionArrival = service.transactions.nextArrival();
     this.#rejoinUntilMs = clock.monotonicMs() + REJOIN_PERIOD_MS;
+    this.#recheckMs = -Infinity;
     this.#rejoined = new WeakSet();
     this.#failed.clear();
     for (const connection of this.#context.listConnections()) {
@@ -149,7 +153,11 @@ export class KafkaJsWorkaround implements Workaround {
     if (this.#rejoined.has(connection)) return false;
     // Unlike KafkaJS, this client reconnects after an error, so every fetch would fail.
     if (failed?.isDisconnected) return false;
-    if (listStoppedIds(connection).length === 0) return false;
+    if (clock.monotonicMs() < this.#recheckMs) return false;
+    if (listStoppedIds(connection).length === 0) {
+      this.#recheckMs = clock.monotonicMs() + RECHECK_MS;
+      return false;
+    }
     this.#rejoined.add(connection);
     if (this.#failed.size < FAILED_CLIENTS_MAX) {
       this.#failed.set(clientId, connection);

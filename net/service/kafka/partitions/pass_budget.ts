@@ -11,6 +11,8 @@ import { isBacklog } from "../../records/backlog.ts";
 
 /** The time for backlogs. Other requests take several turns, and wait this long in each. */
 const BACKLOG_MS = 1;
+/** The size that only large batches reach in that time. Their reader needs large responses. */
+const BULK_BYTES_MIN = 512 * 1024;
 /** The time that each partition of a fetch adds, because every response has to visit it. */
 const PARTITION_MS = 0.002;
 /** The work of one read, as a number of records. */
@@ -41,10 +43,11 @@ export class PassBudget {
     this.#cost += READ_COST + recordCount;
   }
 
-  /** Reports whether a partition with some unread offsets must wait for the next pass. */
-  isSpent(unreadCount: number): boolean {
+  /** Reports whether a partition with some unread offsets must wait, given the size of the response. */
+  isSpent(unreadCount: number, responseBytes: number): boolean {
     if (this.#cost < UNTIMED_COST) return false;
-    const limitMs = isBacklog(unreadCount) ? BACKLOG_MS : SLICE_MS;
+    const isSlow = isBacklog(unreadCount) && responseBytes < BULK_BYTES_MIN;
+    const limitMs = isSlow ? BACKLOG_MS : SLICE_MS;
     return this.#clock.monotonicMs() - this.#startMs >=
       limitMs + this.#partitionCount * PARTITION_MS;
   }

@@ -110,7 +110,7 @@ export class TopicCopy {
   grownFromCount: number | undefined;
   /** The number of partitions of the source. */
   sourcePartitionCount = 0;
-  /** For a changelog with records to copy, its application if that runs on the target. */
+  /** The application that runs on the target, if this is its changelog and has records to copy. */
   runningOwner: string | undefined;
   /** The readers on the target, as of the last `inspect`. */
   readers: TopicReaders;

@@ -8,12 +8,15 @@
  */
 import type { LogId } from "../../../core/ids.ts";
 import { LruCache } from "../../../core/log/lru_cache.ts";
+import { ScratchBuffer } from "./scratch_buffer.ts";
 
 /** The size of records at which a new range is complete. */
-const RANGE_BYTES = 1024 * 1024;
+export const RANGE_BYTES = 16 * 1024;
 /** Maximum number of ranges per log. Beyond it, adjacent ranges are merged. */
 const LOG_RANGES_MAX = 4096;
-/** Maximum number of ranges of all logs. A range takes about 150 bytes. */
+/** The number of ranges per log below which indexes are evicted instead of merged. */
+const LOG_RANGES_MIN = 4;
+/** Maximum number of ranges of all logs. A range takes about 100 bytes. */
 const RANGES_MAX = 65_536;
 /** The fixed memory cost of an index, as a number of ranges. */
 const INDEX_OVERHEAD_RANGES = 2;
@@ -28,10 +31,10 @@ export interface TimedOffset {
 export interface TimeRange {
   readonly fromOffset: number;
   readonly endOffset: number;
-  /** The size of the records. */
+  /** The size of the records as they are stored. */
   readonly bytes: number;
-  /** The first record with the largest timestamp. Undefined if none has a timestamp. */
-  readonly latest: TimedOffset | undefined;
+  /** The largest timestamp, or -Infinity if no record has one. */
+  readonly timeMaxMs: number;
 }
 
 /** Returns the summary of two ranges, of which the second follows the first. */
@@ -40,12 +43,8 @@ export function joinRanges(first: TimeRange, second: TimeRange): TimeRange {
     fromOffset: first.fromOffset,
     endOffset: second.endOffset,
     bytes: first.bytes + second.bytes,
-    latest: getTimeMs(second) > getTimeMs(first) ? second.latest : first.latest,
+    timeMaxMs: Math.max(first.timeMaxMs, second.timeMaxMs),
   };
-}
-
-function getTimeMs(range: TimeRange | undefined): number {
-  return range?.latest?.timeMs ?? -Infinity;
 }
 
 /** The index of one log. It covers every live record below `endOffset`. */
@@ -68,7 +67,7 @@ export class RecordTimeIndex {
     if (last !== undefined && last.bytes < RANGE_BYTES) {
       this.#ranges[this.size - 1] = joinRanges(last, range);
     } else this.#ranges.push(range);
-    if (this.size > LOG_RANGES_MAX) this.#mergeRanges();
+    if (this.size > LOG_RANGES_MAX) this.merge(LOG_RANGES_MAX / 2);
   }
 
   /** Drops the ranges that end at or before an offset. */
@@ -91,7 +90,7 @@ export class RecordTimeIndex {
    */
   findFirst({ offset, timeMs }: TimedOffset): TimeRange | undefined {
     return this.#ranges.find((range) =>
-      range.endOffset > offset && getTimeMs(range) >= timeMs
+      range.endOffset > offset && range.timeMaxMs >= timeMs
     );
   }
 
@@ -99,16 +98,17 @@ export class RecordTimeIndex {
   findLatest(): TimeRange | undefined {
     let found: TimeRange | undefined;
     for (const range of this.#ranges) {
-      if (getTimeMs(range) > getTimeMs(found)) found = range;
+      if (range.timeMaxMs > (found?.timeMaxMs ?? -Infinity)) found = range;
     }
     return found;
   }
 
-  /** Merges adjacent ranges until at most about half as many remain. */
-  #mergeRanges(): void {
+  /** Merges adjacent ranges until at most about `countMax` remain. */
+  merge(countMax: number): void {
+    if (this.size <= countMax) return;
     const totalBytes = this.#ranges.reduce((sum, { bytes }) => sum + bytes, 0);
     // Afterwards, any two adjacent ranges together exceed this size.
-    const bytesMax = 4 * totalBytes / LOG_RANGES_MAX;
+    const bytesMax = 2 * totalBytes / countMax;
     const merged: TimeRange[] = [];
     for (const range of this.#ranges) {
       const last = merged.at(-1);
@@ -120,12 +120,22 @@ export class RecordTimeIndex {
   }
 }
 
+/** An index in the cache, and the size for which it is charged. */
+interface CachedIndex {
+  readonly logId: LogId;
+  readonly index: RecordTimeIndex;
+  readonly size: number;
+}
+
 /** The indexes of the most recently searched logs of a group. */
 export class RecordTimeIndexes {
-  readonly #cache = new LruCache<
-    LogId,
-    { readonly index: RecordTimeIndex; readonly size: number }
-  >(RANGES_MAX, undefined, ({ size }) => size);
+  /** The buffers for the reads of searches, which keep no record. */
+  readonly buffers: ScratchBuffer = new ScratchBuffer();
+  readonly #cache = new LruCache<LogId, CachedIndex>(
+    RANGES_MAX,
+    undefined,
+    ({ size }) => size + INDEX_OVERHEAD_RANGES,
+  );
   #restoreId = "";
 
   /**
@@ -140,13 +150,29 @@ export class RecordTimeIndexes {
     return index;
   }
 
-  /** Accounts for the growth of a log's index, which may evict other indexes. */
+  /** Accounts for the growth of a log's index, which may shrink or evict others. */
   release(logId: LogId): void {
     const index = this.#cache.get(logId)?.index;
     if (index !== undefined) this.#store(logId, index);
   }
 
   #store(logId: LogId, index: RecordTimeIndex): void {
-    this.#cache.set(logId, { index, size: index.size + INDEX_OVERHEAD_RANGES });
+    const growth = index.size -
+      (this.#cache.get(logId)?.size ?? -INDEX_OVERHEAD_RANGES);
+    if (this.#cache.totalSize + growth > RANGES_MAX) this.#mergeAll();
+    this.#cache.set(logId, { logId, index, size: index.size });
+  }
+
+  /**
+   * Frees about half of the memory by making the indexes coarser. A search of all
+   * partitions of a topic would otherwise evict each index before its next use.
+   */
+  #mergeAll(): void {
+    const countMax = RANGES_MAX / 2 / this.#cache.size;
+    if (countMax < LOG_RANGES_MIN) return;
+    for (const { logId, index } of [...this.#cache.values()]) {
+      index.merge(countMax);
+      this.#cache.set(logId, { logId, index, size: index.size });
+    }
   }
 }

@@ -2,10 +2,18 @@
  * Searches a log by the timestamps of its records. Producers set them, so they
  * are in no particular order. The first search of a log reads it up to the
  * result, and later ones read only what record_time_index.ts cannot rule out.
+ * A stored Kafka batch is decoded only if its header says that it has the result.
  */
+import { byteWindow } from "../../../core/bytes/bytes.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
+import { BATCH_PREFIX_BYTES } from "../../../core/log/entry.ts";
+import {
+  hasLogAppendTime,
+  MAX_TIMESTAMP_AT,
+  NO_TIMESTAMP,
+} from "../../../core/log/kafka/batch_format.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import {
   offsetAfter,
@@ -21,6 +29,7 @@ import { extendEnd } from "./gaps.ts";
 import { batchRecords } from "./record_batch.ts";
 import {
   joinRanges,
+  RANGE_BYTES,
   type RecordTimeIndex,
   type TimedOffset,
   type TimeRange,
@@ -39,6 +48,12 @@ interface Scan {
   readonly range: TimeRange;
   /** The first record at or after the requested time. The scan ends there. */
   readonly match: TimedOffset | undefined;
+}
+
+/** The result of one read. */
+interface BatchScan extends Pick<Scan, "match"> {
+  /** The consecutive parts of the range that were read. There is at least one. */
+  readonly ranges: readonly TimeRange[];
 }
 
 /**
@@ -65,9 +80,9 @@ export async function findByRecordTime(
       ? await search.findLatest()
       : await search.findFirst(target.timeMs);
     if (includesOpen && target === "max") {
-      const { latest } = (await search.scanWithheld(Infinity)).range;
-      if (latest && latest.timeMs > (found?.timeMs ?? -Infinity)) {
-        found = latest;
+      const { timeMaxMs } = (await search.scanWithheld(Infinity)).range;
+      if (timeMaxMs > (found?.timeMs ?? -Infinity)) {
+        found = (await search.scanWithheld(timeMaxMs)).match ?? found;
       }
     } else if (includesOpen && target !== "max") {
       found ??= (await search.scanWithheld(target.timeMs)).match;
@@ -121,13 +136,10 @@ class RecordTimeSearch {
       while (this.#unindexedRange !== undefined) await this.#extendIndex();
       this.#index.trim(this.#log.lowestOffset);
       const range = this.#index.findLatest();
-      if (range?.latest === undefined) return undefined;
+      if (range === undefined) return undefined;
       // The record may have been trimmed or compacted since it was indexed.
-      const { offset: fromOffset, timeMs } = range.latest;
-      const record = { fromOffset, endOffset: fromOffset + 1 };
-      const { match } = await this.#scan(record, timeMs);
+      const match = await this.#rescan(range, range.timeMaxMs);
       if (match !== undefined) return match;
-      await this.#rescan(range, Infinity);
     }
   }
 
@@ -173,7 +185,7 @@ class RecordTimeSearch {
       if (range === undefined) return undefined;
       const scan = this.#scanBatch(range, Infinity);
       if (isCold(scan)) return scan;
-      this.#index.append(scan.range);
+      for (const part of scan.ranges) this.#index.append(part);
       return undefined;
     });
   }
@@ -197,7 +209,7 @@ class RecordTimeSearch {
     while (range.endOffset < endOffset) {
       const rest = { fromOffset: range.endOffset, endOffset };
       const scan = await this.#runStep(() => this.#scanBatch(rest, timeMs));
-      range = joinRanges(range, scan.range);
+      range = scan.ranges.reduce(joinRanges, range);
       if (scan.match !== undefined) return { range, match: scan.match };
     }
     return { range, match: undefined };
@@ -222,28 +234,40 @@ class RecordTimeSearch {
   }
 
   /** Reads the first live records of a range. */
-  #scanBatch(range: OffsetRange, timeMs: number): Scan | Cold {
+  #scanBatch(range: OffsetRange, timeMs: number): BatchScan | Cold {
     const from = Math.max(range.fromOffset, this.#log.lowestOffset);
     if (from >= range.endOffset) {
-      return { range: emptyRange(range), match: undefined };
+      return { ranges: [emptyRange(range)], match: undefined };
     }
+    const { buffers } = this.#group.recordTimes;
     const batch = readUnlessLost(() =>
       this.#log.read({
         offset: offset(from),
         endOffset: offset(range.endOffset),
         bytesMax: READ_BYTES,
         headroomBytes: 0,
+        buffers,
         appendTimes: "all",
         gaps: "span",
         includesOpen: true,
+        // The append time is not known yet, so it counts as the latest possible one.
+        keepsBatch: (batch) =>
+          getBatchTimeMs(batch, Number.MAX_SAFE_INTEGER) < timeMs,
       })
     );
     if (isCold(batch)) return batch;
     if (batch !== undefined && "endOffset" in batch) {
       const endOffset = Math.min(batch.endOffset, range.endOffset);
-      return { range: emptyRange({ ...range, endOffset }), match: undefined };
+      return {
+        ranges: [emptyRange({ ...range, endOffset })],
+        match: undefined,
+      };
     }
-    if (batch !== undefined) return scanRecords(batch, { from, timeMs });
+    if (batch !== undefined) {
+      const scan = scanRecords(batch, { from, timeMs });
+      buffers.giveBack(batch.buffer.buffer);
+      return scan;
+    }
     throw new ProglogError(
       "unavailable",
       `Cannot search the log by time: this node does not have offset ${from} now`,
@@ -257,44 +281,67 @@ function getRestoreId({ resetIndex, restored }: GroupReplica): string {
 }
 
 function emptyRange({ fromOffset, endOffset }: OffsetRange): TimeRange {
-  return { fromOffset, endOffset, bytes: 0, latest: undefined };
+  return { fromOffset, endOffset, bytes: 0, timeMaxMs: -Infinity };
 }
 
-/** Scans a batch that was read at `from` for a timestamp of at least `timeMs`. */
+/**
+ * Scans the result of a read at `from` for a timestamp of at least `timeMs`. Its kept
+ * batches must have none.
+ */
 function scanRecords(
   batch: RecordBatch,
   { from, timeMs }: { readonly from: number; readonly timeMs: number },
-): Scan {
+): BatchScan {
   const cursor = new RecordCursor(batchRecords(batch));
+  const ranges: TimeRange[] = [];
+  let [fromOffset, start, timeMaxMs] = [from, 0, -Infinity];
+  const endRange = (endOffset: number): void => {
+    ranges.push({
+      fromOffset,
+      endOffset,
+      bytes: cursor.end - start,
+      timeMaxMs,
+    });
+    [fromOffset, start, timeMaxMs] = [endOffset, cursor.end, -Infinity];
+  };
   let { appendTimeMs } = batch;
-  let timeIndex = 0;
-  let latestIndex = -1;
-  let latestMs = -Infinity;
-  let count = 0;
-  for (; latestMs < timeMs && cursor.next(); count++) {
-    const change = batch.laterTimes?.[timeIndex];
-    if (change?.first === count) {
-      appendTimeMs = change.appendTimeMs;
-      timeIndex += 1;
+  let [count, timeIndex, keptIndex] = [0, 0, 0];
+  while (count < batch.count && timeMaxMs < timeMs) {
+    if (cursor.end - start >= RANGE_BYTES) endRange(recordOffset(batch, count));
+    if (batch.laterTimes?.[timeIndex]?.first === count) {
+      appendTimeMs = batch.laterTimes[timeIndex++]!.appendTimeMs;
     }
-    const recordMs = getRecordTimeMs(cursor, appendTimeMs);
-    if (recordMs <= latestMs) continue;
-    latestIndex = count;
-    latestMs = recordMs;
+    if (batch.keptBatches?.[keptIndex]?.first === count) {
+      const { header, end } = batch.keptBatches[keptIndex++]!;
+      const kept = cursor.bytes.subarray(cursor.end + BATCH_PREFIX_BYTES, end);
+      timeMaxMs = Math.max(timeMaxMs, getBatchTimeMs(kept, appendTimeMs));
+      cursor.end = end;
+      count += header.recordCount;
+    } else if (cursor.next()) {
+      timeMaxMs = Math.max(timeMaxMs, getRecordTimeMs(cursor, appendTimeMs));
+      count += 1;
+    } else {
+      throw new ProglogError(
+        "corrupt",
+        `Cannot decode the record at offset ${recordOffset(batch, count)}`,
+      );
+    }
   }
-  const latest = latestIndex < 0
-    ? undefined
-    : { offset: recordOffset(batch, latestIndex), timeMs: latestMs };
-  const match = latestMs >= timeMs ? latest : undefined;
-  if (match === undefined && count !== batch.count) {
-    throw new ProglogError(
-      "corrupt",
-      `Cannot decode the record at offset ${recordOffset(batch, count)}`,
-    );
-  }
-  const endOffset = match ? match.offset + 1 : offsetAfter(batch);
-  const range = { fromOffset: from, endOffset, bytes: cursor.end, latest };
-  return { range, match };
+  const match = timeMaxMs >= timeMs
+    ? { offset: recordOffset(batch, count - 1), timeMs: timeMaxMs }
+    : undefined;
+  endRange(match ? match.offset + 1 : offsetAfter(batch));
+  return { ranges, match };
+}
+
+/**
+ * Returns the largest timestamp in a stored batch, or -Infinity if it has none. The
+ * leader has computed that field of the header from the records.
+ */
+function getBatchTimeMs(batch: Uint8Array, appendTimeMs: number): number {
+  if (hasLogAppendTime(batch)) return appendTimeMs;
+  const timeMs = Number(byteWindow(batch).view.getBigInt64(MAX_TIMESTAMP_AT));
+  return timeMs === NO_TIMESTAMP ? -Infinity : timeMs;
 }
 
 /** Returns the timestamp of the current record, or -Infinity if it has none. */

@@ -237,30 +237,38 @@ Deno.test("findByRecordTime() stops when its call ends or its log is deleted", a
   await assert.rejects(search("max"), { code: "not_found" });
 });
 
-Deno.test("RecordTimeIndex merges ranges, and RecordTimeIndexes evicts logs", () => {
+Deno.test("RecordTimeIndexes merges ranges before it evicts logs", () => {
   const fill = (index, count) => {
     for (let offset = 0; offset < count; offset++) {
-      const latest = { offset, timeMs: offset % 5000 };
       index.append({
         fromOffset: offset,
         endOffset: offset + 1,
         bytes: MIB,
-        latest,
+        timeMaxMs: offset % 5000,
       });
     }
     return index;
   };
   const index = fill(new RecordTimeIndex(), 20_000);
   assert.ok(index.size > 1000 && index.size <= 4096, `${index.size} ranges`);
-  assert.deepEqual(index.findLatest().latest, { offset: 4999, timeMs: 4999 });
+  const { fromOffset, endOffset, timeMaxMs } = index.findLatest();
+  assert.ok(fromOffset <= 4999 && endOffset > 4999 && timeMaxMs === 4999);
   const indexes = new RecordTimeIndexes();
-  for (let logId = 0; logId < 20; logId++) {
-    fill(indexes.acquire(logId, ""), 4000);
-    indexes.release(logId);
-  }
-  assert.deepEqual([0, 19].map((id) => indexes.acquire(id, "").size), [
+  const add = (logIds, count) => {
+    for (const logId of logIds) {
+      fill(indexes.acquire(logId, ""), count);
+      indexes.release(logId);
+    }
+  };
+  const logIds = Array.from({ length: 30_000 }, (_, n) => n);
+  add(logIds.slice(0, 1_000), 200);
+  const kept = logIds.slice(0, 1_000).map((id) => indexes.acquire(id, ""));
+  assert.ok(kept.every(({ endOffset }) => endOffset === 200));
+  assert.ok(kept.reduce((sum, { size }) => sum + size, 0) <= 65_536);
+  add(logIds.slice(1_000), 4);
+  assert.deepEqual([0, 29_999].map((id) => indexes.acquire(id, "").size), [
     0,
-    4000,
+    4,
   ]);
 });
 

@@ -5,9 +5,10 @@
 import { onAbort } from "../../../core/abort_listeners.ts";
 import { SubjectCounts } from "../../../core/cluster/subject_counts.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
-import type {
-  SessionPartition,
-  ShareSession,
+import {
+  clearIdle,
+  type SessionPartition,
+  type ShareSession,
 } from "../../service/share_groups/share_fetch.ts";
 import type { ErrorFields } from "./errors.ts";
 import { fitsSessionPool, increment } from "./fetch_sessions.ts";
@@ -128,7 +129,10 @@ export class ShareSessions {
     for (const added of update.added) {
       if (!partitions.has(added.key)) partitions.set(added.key, added);
     }
-    for (const forgotten of update.forgotten) partitions.delete(forgotten.key);
+    for (const forgotten of update.forgotten) {
+      clearIdle(partitions.get(forgotten.key) ?? forgotten);
+      partitions.delete(forgotten.key);
+    }
     session.chargedBytes = SESSION_BYTES + 4 * key.length +
       partitions.size * PARTITION_BYTES;
     const growth = session.chargedBytes - chargedBytes;
@@ -144,6 +148,7 @@ export class ShareSessions {
   #remove(session: OpenShareSession): void {
     this.#sessions.delete(session.key);
     this.#bytes.add(session.subject, -session.chargedBytes);
+    session.partitions.forEach(clearIdle);
     session.end();
   }
 }

@@ -178,6 +178,36 @@ testSingle(
   },
 );
 
+testSingle(
+  "a record does not make the waiting members ask their idle queues",
+  async (broker) => {
+    await setUp(broker, 0);
+    const { time } = broker.world;
+    const members = ["v", "w"].map((id) => new Member(broker, id, ["a", "b"]));
+    const wait = (member) => member.start(SHARE_FETCH, { maxWaitMs: 500 });
+    const fetches = members.map(wait);
+    await time.run(100);
+    const logId = broker.group.replica.logs.findId("b");
+    const { transient } = broker.group.consumers.queues
+      .get({ logId, name: "kafka/g" });
+    const peek = transient.peek.bind(transient);
+    let peekCount = 0;
+    transient.peek = (...args) => (peekCount += 1, peek(...args));
+    await broker.produce("a", batchOf(["x"]));
+    assert.deepEqual(format(await time.settled(fetches[0], 20)), ["0-0/1"]);
+    fetches[0] = wait(members[0]);
+    await time.run(20);
+    assert.equal(peekCount, 0);
+    await broker.produce("b", batchOf(["y"]));
+    const first = await time.settled(Promise.race(fetches), 20);
+    assert.deepEqual(format(first), ["0-0/1"]);
+    await broker.settled(Promise.all(fetches));
+    for (const { connection } of members) connection.end();
+    await time.run(10);
+    assert.equal(transient.size, 0);
+  },
+);
+
 /** The changes that end the queue of topic "a", and the next fetch of another member. */
 const QUEUE_ENDINGS = {
   reset: {

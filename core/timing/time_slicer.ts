@@ -41,6 +41,8 @@ interface Quota {
 const QUOTAS = {
   /** Decoded bytes of compressed batches. Each resumed read repeats a file read. */
   decode: { cost: 2 * 1024 * 1024, resumedMax: 16 },
+  /** Decompressed bytes of the blocks that are loaded from packs. */
+  decompress: { cost: 1024 * 1024 },
   /** Reads of a backlog in any protocol. Cached records never make them wait for I/O. */
   catch_up: { cost: 0, isTimed: true, resumedMax: 64 },
   /** Bytes that are converted to or from Kafka's format, except those of a backlog. */

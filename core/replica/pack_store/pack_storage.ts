@@ -126,8 +126,15 @@ export class PackStorage {
   }
 
   #createCache(source: PackSource, bytesMax: number): PackBlockCache {
-    const { compression } = this;
-    const { clock } = this.#parts.options;
+    const { clock, timeSlicer } = this.#parts.options;
+    const compression: Compression = {
+      ...this.compression,
+      // It runs on the event loop, and many loads may finish in the same turn.
+      decompress: async (bytes, options) => {
+        await timeSlicer.take("decompress", options.bytesMax);
+        return await this.compression.decompress(bytes, options);
+      },
+    };
     return new PackBlockCache({ source, compression, clock, bytesMax });
   }
 

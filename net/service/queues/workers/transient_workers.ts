@@ -74,6 +74,8 @@ export class TransientWorkers {
   readonly #leases = new Map<JobLease, () => void>();
   /** The time of each worker's last request, oldest first, until it is forgotten. */
   readonly #requestTimesMs = new Map<string, number>();
+  /** For each listener of `whenReady`, a function that reports whether its worker waits. */
+  readonly #listeners = new Set<() => boolean>();
   /** The lease of the latest request, if there has been one. */
   #leaseMs: number | undefined;
   #isRegistering = false;
@@ -87,7 +89,8 @@ export class TransientWorkers {
     this.#forgetRequests();
     const names = new Set(this.#requestTimesMs.keys());
     for (const { worker } of this.#leases.keys()) names.add(worker);
-    return Math.max(names.size, this.#options.pump.readyListeners.size);
+    const waiting = [...this.#listeners].filter((isWaiting) => isWaiting());
+    return Math.max(names.size, waiting.length);
   }
 
   /** Whether any of them holds a job. */
@@ -175,13 +178,23 @@ export class TransientWorkers {
 
   /**
    * Calls `listener` once, when a job may start, the log is renamed or the queue ends.
-   * Returns a function that cancels the call.
+   * Until then, the worker counts whenever `isWaiting` returns true. Returns a function
+   * that cancels the call.
    */
-  whenReady(listener: () => void): () => void {
+  whenReady(listener: () => void, isWaiting = (): boolean => true): () => void {
     const { pump } = this.#options;
-    pump.readyListeners.add(listener);
+    const cancel = (): void => {
+      this.#listeners.delete(isWaiting);
+      pump.readyListeners.delete(notify);
+    };
+    const notify = (): void => {
+      cancel();
+      listener();
+    };
+    this.#listeners.add(isWaiting);
+    pump.readyListeners.add(notify);
     pump.wake();
-    return () => void pump.readyListeners.delete(listener);
+    return cancel;
   }
 
   /** Reports whether a worker holds every job of a range. */

@@ -21,7 +21,10 @@ const APPEND_FIELD_HINT = "it is a field of an append of transact()";
  */
 export const GUARANTEE_HINTS: ReadonlyMap<string, string> = new Map([
   ["idempotencyKey", IDEMPOTENCY_HINT],
-  ["jobId", IDEMPOTENCY_HINT],
+  [
+    "jobId",
+    `to give a job an ID, pass the option "id" to add(); ${IDEMPOTENCY_HINT}`,
+  ],
   ["deduplication", IDEMPOTENCY_HINT],
   ["deduplicationId", IDEMPOTENCY_HINT],
   ["expectNextOffset", OFFSET_HINT],

@@ -104,6 +104,8 @@ export function jobId(value: unknown, name: string): string {
   throw invalidArgumentError(name, {
     actual: isText
       ? "a string that is empty, malformed or starts with a byte order mark"
+      : typeof value === "number"
+      ? `${value}`
       : describeType(value),
     expected: "a string or a safe integer",
   });

@@ -401,6 +401,8 @@ Deno.test("JobQueue", async (t) => {
         code: "invalid_argument",
       }, `${call}`);
     }
+    await assert.rejects(queue.add(1, { jobId: "a" }), /the option "id"/);
+    await assert.rejects(queue.add(1, { id: 1.5 }), /safe integer, got 1\.5/);
   });
 
   await t.step("a deleted topic is created again after one error", async () => {

@@ -5,6 +5,7 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { generateCallsPage } from "./calls_page.ts";
+import { generateClientPage } from "./client_page.ts";
 import { generateCommandsPage } from "./commands_page.ts";
 import { generateFormerCommandsPage } from "./former_commands_page.ts";
 import { generateKafkaPage } from "./kafka_page.ts";
@@ -17,6 +18,7 @@ const COMMAND = "deno task gen:reference";
 /** The generator of each page, by the name of its file. */
 const PAGES: Readonly<Record<string, () => string | Promise<string>>> = {
   "calls.md": generateCallsPage,
+  "client.md": generateClientPage,
   "commands.md": generateCommandsPage,
   "former_commands.md": generateFormerCommandsPage,
   "kafka.md": generateKafkaPage,

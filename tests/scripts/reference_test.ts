@@ -15,3 +15,15 @@ Deno.test("readConstant() evaluates the one declaration of a name", () => {
     /Cannot read UNKNOWN_MAX: 0 files/,
   );
 });
+
+Deno.test("the client's reference has the calls of job queues, and no internal ones", () => {
+  const page = Deno.readTextFileSync(
+    new URL("../../docs/reference/client.md", import.meta.url),
+  );
+  for (
+    const call of ["queue(topic, options?)", "unschedule(", "createClient("]
+  ) {
+    assert.ok(page.includes(`| \`${call}`), call);
+  }
+  assert.ok(!page.includes("proxyUnary") && !page.includes("{@link"));
+});

@@ -1,4 +1,7 @@
 /** Formats the command lines that messages suggest, so that they can be pasted. */
+import { quoteForShell } from "../../core/text/shell.ts";
+
+export { quoteForShell };
 
 /**
  * Returns a `proglog` command line. Values are quoted for the shell, and one that
@@ -17,9 +20,4 @@ export function formatCommand(
     ? [...flags, "--", ...quoted]
     : [...quoted, ...flags];
   return ["proglog", command, ...words].join(" ");
-}
-
-/** Quotes a value if a shell would not take it as one literal word. */
-export function quoteForShell(text: string): string {
-  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

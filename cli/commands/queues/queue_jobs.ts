@@ -43,7 +43,7 @@ export function formatJobTable(
     WORKER: escapeInvisible(job.worker ?? ""),
     LETTER: `${job.letter ?? ""}`,
     VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
-    RESULT: elideEnd(decodeForDisplay(job.result), VALUE_WIDTH_MAX),
+    RESULT: formatValueCell(job.result),
     REASON: (job.isForeign ? "(of an earlier or another topic) " : "") +
       (job.isReplaced ? "(replaced) " : "") +
       escapeInvisible(job.reason ?? ""),
@@ -95,6 +95,11 @@ function formatJobTime(job: JobInfo, nowMs: number): string {
 function formatPreview(job: JobInfo): string {
   if (job.record !== undefined) return decodeForDisplay(job.record.value);
   return isCorrected(job) ? "(corrected)" : "(deleted)";
+}
+
+/** Returns the start of a value, as text for the cell of a table. */
+export function formatValueCell(bytes: Uint8Array | undefined): string {
+  return elideEnd(decodeForDisplay(bytes), VALUE_WIDTH_MAX);
 }
 
 function decodeForDisplay(bytes: Uint8Array | undefined): string {

@@ -30,7 +30,11 @@ import {
 } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { parseDurationMs } from "../../text/units.ts";
-import { bytesToJson, formatTimeAndDistance } from "./queue_jobs.ts";
+import {
+  bytesToJson,
+  formatTimeAndDistance,
+  formatValueCell,
+} from "./queue_jobs.ts";
 
 /** Creates the `queues schedule` command. */
 export function scheduleCommand(): AnyCommand {
@@ -182,7 +186,7 @@ function printSchedules(
     return printJson(toPlainJson({ schedules: items }));
   }
   if (schedules.length === 0) return printEscaped("no schedules");
-  const headings = ["SCHEDULE", "RULE", "LAST RUN", "NEXT RUN"];
+  const headings = ["SCHEDULE", "RULE", "LAST RUN", "NEXT RUN", "DATA"];
   formatTable([headings, ...schedules.map(toRow)]).forEach(printEscaped);
 }
 
@@ -193,7 +197,7 @@ function toRow(info: ScheduleInfo): string[] {
     cron ? `${cron} (${timeZone})` : `every ${formatDuration(everyMs)}`,
     formatRun(info.lastMs),
     `${formatRun(info.nextMs)}${error ? `: ${error}` : ""}`,
-  ].map(escapeInvisible);
+  ].map(escapeInvisible).concat(formatValueCell(info.value) || "-");
 }
 
 function formatRun(timeMs: number | undefined): string {

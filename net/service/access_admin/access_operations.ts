@@ -113,13 +113,15 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
     list: onLeader<AccessPageRequest, AccessPage>(dispatcher, {
       method: method.list,
       authorize: (call, request) => authorizeRead(node.guard, call, request),
-      execute: async (raftGroup, _, request) => ({
+      execute: async (raftGroup, { peer }, request) => ({
         ...await addExpiries(
           node,
           request,
           listPage(raftGroup.replica.access, request),
         ),
-        notes: request.includeNotes ? await listStateNotes(raftGroup) : [],
+        notes: request.includeNotes
+          ? await listStateNotes(raftGroup, peer.subject ?? "")
+          : [],
       }),
     }),
     // The ID lets this node repeat a request that it has forwarded.

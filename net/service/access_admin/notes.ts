@@ -39,6 +39,10 @@ import {
 import { type ChangeContext, isAdministrator } from "./authority.ts";
 import { isRemoved } from "./plan.ts";
 import { EVERYONE } from "./recovery.ts";
+import {
+  listOrphanedScheduleNotes,
+  listRevokedScheduleNotes,
+} from "./schedule_notes.ts";
 import { toTokenId } from "../access/credentials.ts";
 
 const CHANGE_NOTES_MAX = 1_000;
@@ -63,27 +67,30 @@ export interface CheckedChange {
 }
 
 /** Returns the warnings about the effect of a change. */
-export function listChangeNotes(
+export async function listChangeNotes(
   raftGroup: RaftGroup,
   change: CheckedChange,
 ): Promise<string[]> {
-  return collectNotes(
-    raftGroup,
-    new Impact(raftGroup, change).scan(),
-    CHANGE_NOTES_MAX,
-  );
+  const impact = new Impact(raftGroup, change);
+  return [
+    ...await collectNotes(raftGroup, impact.scan(), CHANGE_NOTES_MAX),
+    ...await listRevokedScheduleNotes(raftGroup, change),
+  ];
 }
 
-/** Returns the warnings about the current state. */
-export async function listStateNotes(raftGroup: RaftGroup): Promise<string[]> {
+/** Returns the warnings about the current state, for the user `caller`. */
+export async function listStateNotes(
+  raftGroup: RaftGroup,
+  caller: string,
+): Promise<string[]> {
   const { rules } = raftGroup.guard;
   if (rules === undefined) return [];
   const snapshot = rules.over(rules.view.preview([]).view);
-  return await collectNotes(
-    raftGroup,
-    scanState(raftGroup, snapshot),
-    STATE_NOTES_MAX,
-  );
+  const search = scanState(raftGroup, snapshot);
+  return [
+    ...await collectNotes(raftGroup, search, STATE_NOTES_MAX),
+    ...await listOrphanedScheduleNotes(raftGroup, snapshot, caller),
+  ];
 }
 
 async function collectNotes(

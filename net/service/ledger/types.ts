@@ -15,6 +15,7 @@ export const ENTRY_KINDS = {
   replacedJob: "r",
   resetHistory: "e",
   schedule: "s",
+  scheduleAuthor: "a",
 } as const;
 
 /** A key in the ledger of a log. Jobs and schedules belong to their topic's first log. */

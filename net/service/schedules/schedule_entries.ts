@@ -6,6 +6,7 @@
  *   key "s" + ID  handled | rewound from | last | cron | time zone | interval |
  *                 missed u8 | overlap u8 | record; empty if the schedule was deleted
  */
+import { createHash } from "node:crypto";
 import {
   decode,
   encode,
@@ -70,6 +71,13 @@ export function toJobId(id: string, timeMs: number): string {
   return `${id}@${new Date(timeMs).toISOString()}`;
 }
 
+/** Returns the first 16 hexadecimal digits of the SHA-256 hash of a stored definition. */
+export function toFingerprint(definition: Definition): string {
+  return createHash("sha256").update(encode(DEFINITION, definition)).digest(
+    "hex",
+  ).slice(0, 16);
+}
+
 /** Returns the sorted IDs of a topic's schedules. */
 export async function readCatalog(
   ledgers: Ledgers,
@@ -93,6 +101,18 @@ export async function readSchedule(
     ...decode(SCHEDULE, entry.value, "a schedule"),
     offset: entry.offset,
   };
+}
+
+/** Yields the schedules of a topic, ordered by ID. */
+export async function* scanSchedules(
+  ledgers: Ledgers,
+  ownerId: LogId,
+  signal: AbortSignal,
+): AsyncGenerator<ScheduleRef & StoredSchedule> {
+  for (const id of await readCatalog(ledgers, ownerId, signal)) {
+    const stored = await readSchedule(ledgers, { ownerId, id }, signal);
+    if (stored !== undefined) yield { ownerId, id, ...stored };
+  }
 }
 
 /** Returns the entry that replaces the catalog of a topic. */

@@ -28,6 +28,7 @@ import {
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { parseLogName } from "../access/guard.ts";
 import { authorizeRead } from "../cursors/open_cursor.ts";
+import type { NewEntry } from "../ledger/types.ts";
 import { requireTopic } from "../logs/live_topics.ts";
 import { toPreview } from "../queues/jobs/job_operations.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -40,12 +41,14 @@ import type { Call } from "../types.ts";
 import { expandSteps, findDialectConflict } from "./cron_dialects.ts";
 import { invalidCronError, parseOccurrences } from "./occurrences.ts";
 import { runScheduleNow, toJobs, writeEntries } from "./run_schedule.ts";
+import { readAuthor, toAuthorEntry, toAuthorKey } from "./schedule_authors.ts";
 import {
   CATALOG_ID,
   type Definition,
   type Progress,
   readCatalog,
   readSchedule,
+  scanSchedules,
   type ScheduleRef,
   type StoredSchedule,
   toCatalogEntry,
@@ -133,7 +136,7 @@ async function putSchedule(
     await ledgers.create(ownerId, call);
   }
   const keys = [ref, { ownerId, id: CATALOG_ID }].map(toLedgerKey);
-  return await ledgers.withLocks(keys, async () => {
+  return await ledgers.withLocks([...keys, toAuthorKey(ref)], async () => {
     const stored = await readSchedule(ledgers, ref, call.signal);
     const nowMs = Math.floor(clock.wallMs());
     const schedule = definition &&
@@ -143,8 +146,13 @@ async function putSchedule(
       entry.value,
       toScheduleEntry(ref, stored).value,
     );
+    const entries = await planAuthor(raftGroup, call, {
+      ref,
+      stored,
+      definition,
+    });
     if (changed) {
-      const entries = [entry];
+      entries.push(entry);
       if (stored === undefined || schedule === undefined) {
         const others = (await readCatalog(ledgers, ownerId, call.signal))
           .filter((id) => id !== ref.id);
@@ -155,10 +163,40 @@ async function putSchedule(
       }
       // A write that fails may still take effect, so the timer is notified first.
       markUnread(schedules, ref, nowMs);
-      await writeEntries(raftGroup, [], entries);
     }
+    if (entries.length > 0) await writeEntries(raftGroup, [], entries);
     return { changed, nextMs: schedule && getNextMs(schedule) };
   });
+}
+
+/**
+ * Returns the entry that makes the caller the author of a schedule, unless it already is.
+ * An identical declaration counts, so that another user can take a schedule over.
+ */
+async function planAuthor(
+  { ledgers }: RaftGroup,
+  { peer, signal }: Call,
+  { ref, stored, definition }: {
+    readonly ref: ScheduleRef;
+    readonly stored: StoredSchedule | undefined;
+    readonly definition: Definition | undefined;
+  },
+): Promise<NewEntry[]> {
+  const declared = definition ?? stored?.definition;
+  if (declared === undefined) return [];
+  const author = definition === undefined ? "" : peer.subject ?? "";
+  const known = await readAuthor(
+    ledgers,
+    { ...ref, definition: declared },
+    signal,
+  );
+  if (author === known) return [];
+  return [
+    toAuthorEntry(
+      ref,
+      author === "" ? undefined : { definition: declared, author },
+    ),
+  ];
 }
 
 function findOwner(raftGroup: RaftGroup, topic: string): LogId {
@@ -294,9 +332,9 @@ async function listSchedules(
   const { ledgers, timeSlicer } = raftGroup;
   const ownerId = findOwner(raftGroup, topic);
   const schedules = [];
-  for (const id of await readCatalog(ledgers, ownerId, signal)) {
-    const stored = await readSchedule(ledgers, { ownerId, id }, signal);
-    if (stored) schedules.push(describe(raftGroup, { ownerId, id }, stored));
+  for await (const schedule of scanSchedules(ledgers, ownerId, signal)) {
+    const author = await readAuthor(ledgers, schedule, signal);
+    schedules.push({ ...describe(raftGroup, schedule), author });
     await timeSlicer.yieldIfDue();
   }
   return { schedules };
@@ -304,12 +342,11 @@ async function listSchedules(
 
 function describe(
   { schedules }: RaftGroup,
-  ref: ScheduleRef,
-  stored: StoredSchedule,
+  stored: ScheduleRef & StoredSchedule,
 ): Fields<ScheduleInfo> {
-  const { definition, progress: { lastMs } } = stored;
+  const { id, definition, progress: { lastMs } } = stored;
   return {
-    id: ref.id,
+    id,
     schedule: {
       ...definition,
       missed: MISSED_POLICIES.lastIndexOf(definition.missed),
@@ -317,8 +354,8 @@ function describe(
       record: toPreview(decodeRecord(definition.record, 0)),
     },
     lastMs,
-    lastJobId: lastMs === 0 ? "" : toJobId(ref.id, lastMs),
+    lastJobId: lastMs === 0 ? "" : toJobId(id, lastMs),
     nextMs: getNextMs(stored),
-    error: schedules.get(toIndexKey(ref))?.failure?.message,
+    error: schedules.get(toIndexKey(stored))?.failure?.message,
   };
 }

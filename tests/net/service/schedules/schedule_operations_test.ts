@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { writeEntries } from "../../../../net/service/schedules/run_schedule.ts";
+import { readAuthor } from "../../../../net/service/schedules/schedule_authors.ts";
+import { listRevokedScheduleNotes } from "../../../../net/service/access_admin/schedule_notes.ts";
 import {
   readSchedule,
   toScheduleEntry,
@@ -62,5 +64,42 @@ Deno.test("PutSchedule accepts an ambiguous expression only if the schedule alre
   );
   assert.equal(await put("a", ambiguous), "OK");
   assert.equal(await put("b", ambiguous), "INVALID_ARGUMENT");
+  await cluster.stop();
+});
+
+Deno.test("readAuthor() does not credit an author with a schedule that an older version has replaced", async () => {
+  const cluster = await AccessCluster.start();
+  const request = { topic: "default", id: "a", schedule: { cron } };
+  const { forms } = rpc(Queues.method.putSchedule, request);
+  const form = forms.find(({ name }) => name === "application/json");
+  await cluster.settled(form.send(cluster.leader, "bob"));
+  const { group } = cluster.leader;
+  const { signal } = new AbortController();
+  const ref = { ownerId: group.replica.logs.findId("default"), id: "a" };
+  const stored = await cluster.settled(
+    readSchedule(group.ledgers, ref, signal),
+  );
+  const findAuthor = (schedule) =>
+    cluster.settled(readAuthor(group.ledgers, { ...ref, ...schedule }, signal));
+  assert.equal(await findAuthor(stored), "bob");
+  const replaced = {
+    ...stored,
+    definition: { ...stored.definition, cron: "@hourly" },
+  };
+  await cluster.settled(
+    writeEntries(group, [], [toScheduleEntry(ref, replaced)]),
+  );
+  assert.equal(await findAuthor(replaced), "");
+
+  // Any user that may write to the topic can have declared it.
+  const { rules } = group.guard;
+  const listNotes = (subject) =>
+    cluster.settled(listRevokedScheduleNotes(group, {
+      context: { rules, subject: "bob" },
+      changes: [{ operation: "remove", entry: { kind: "password", subject } }],
+      plan: { view: rules.view },
+    }));
+  assert.match((await listNotes("bob")).join(), /declared by an unknown user/);
+  assert.deepEqual(await listNotes("stranger"), []);
   await cluster.stop();
 });

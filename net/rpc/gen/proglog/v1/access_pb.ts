@@ -514,7 +514,8 @@ export type ChangeAccessResponse = Message<"proglog.v1.ChangeAccessResponse"> & 
 
   /**
    * Warnings about the effect: the access that remains after a removal, the access that a
-   * denial or setting ends, and the owners of granted names. Files are those of the leader.
+   * denial or setting ends, the owners of granted names, and the schedules that rely on
+   * withdrawn access. Files are those of the leader.
    *
    * @generated from field: repeated string notes = 6;
    */

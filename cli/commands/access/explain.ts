@@ -41,7 +41,7 @@ export function explainCommand(): AnyCommand {
     )
     .argument(
       "[permission...]",
-      "ACTION:RESOURCE without *, such as consume:orders",
+      "ACTION:RESOURCE, such as consume:orders",
       collectPermissions,
     )
     .action((name, permissions, _, command) =>

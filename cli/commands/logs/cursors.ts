@@ -12,6 +12,10 @@ import type {
   QueueInfo,
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
+import {
+  toReaderPermissions,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
 import { readResetPosition, resetPositionOptions } from "./reset_options.ts";
 import {
   addClientOptions,
@@ -62,6 +66,10 @@ function listCommand(): AnyCommand {
       const { cursors, queues } = await withClient(
         options,
         (client) => listCursors(client, values),
+      );
+      await warnIfFiltered(
+        options,
+        toReaderPermissions(["cursor", "queue"], values.topic ?? values.log),
       );
       if (options.json) {
         return printJson({

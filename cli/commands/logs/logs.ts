@@ -22,6 +22,10 @@ import {
 } from "../../options/if_not_exists.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  toViewPermission,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
+import {
   compactionOptions,
   compactionToJson,
   formatCompaction,
@@ -88,6 +92,7 @@ function listCommand(): AnyCommand {
         options,
         (client) => Array.fromAsync(client.logs.list({ prefix })),
       );
+      await warnIfFiltered(options, [toViewPermission("log", prefix)]);
       if (options.json) printJson({ logs: logs.map(logToJson) });
       else {formatLogTable(logs, Date.now(), outputWidth()).forEach(
           printEscaped,

@@ -15,6 +15,10 @@ import type {
 import { olderLeaderError } from "../../../net/client/topics.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
+import {
+  toReaderPermissions,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
 import { printLines, wrapLine } from "../../terminal/lines.ts";
 import {
   addClientOptions,
@@ -103,6 +107,10 @@ function listCommand(): AnyCommand {
           topic === undefined
             ? listLogQueues(client, log)
             : listTopicQueues(client, { name: topic }),
+      );
+      await warnIfFiltered(
+        options,
+        toReaderPermissions(["queue"], topic ?? log),
       );
       if (options.json) return printJson({ queues: queues.map(queueToJson) });
       if (queues.length === 0) {

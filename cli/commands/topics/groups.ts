@@ -26,6 +26,11 @@ import {
 import { parsePartition } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  toReaderPermissions,
+  toViewPermission,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
+import {
   addDryRunOption,
   addPlanOptions,
   confirmChange,
@@ -84,6 +89,10 @@ function listCommand(): AnyCommand {
         const others = await listCursorReaders(client, { topic });
         return [...groups, ...others.filter(({ name }) => !ofGroups.has(name))];
       }).then((all) => all.filter(({ name }) => name.startsWith(prefix)));
+      await warnIfFiltered(options, [
+        toViewPermission("group", prefix),
+        ...toReaderPermissions(["cursor", "queue"], topic),
+      ]);
       if (options.json) {
         const list = (kind: Reader["kind"]) =>
           readers.filter((it) => it.kind === kind).map(groupSummaryToJson);

@@ -29,6 +29,10 @@ import {
 import { partitionOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  toViewPermission,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
+import {
   addDryRunOption,
   localPlan,
   printPlan,
@@ -102,6 +106,7 @@ function listCommand(): AnyCommand {
       options,
       (client) => Array.fromAsync(client.topics.list({ prefix })),
     );
+    await warnIfFiltered(options, [toViewPermission("log", prefix)]);
     if (options.json) return printJson({ topics: topics.map(topicToJson) });
     const view = { nowMs: Date.now(), width: outputWidth() };
     formatTopicTable(topics, view).forEach(printEscaped);

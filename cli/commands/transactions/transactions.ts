@@ -11,6 +11,10 @@ import {
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  toViewPermission,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
+import {
   addPlanOptions,
   confirmPlan,
   printPlan,
@@ -45,6 +49,7 @@ function listCommand(): AnyCommand {
       options,
       ({ transactions }) => Array.fromAsync(transactions.list()),
     );
+    await warnIfFiltered(options, [toViewPermission("transaction")]);
     if (options.json) printJson({ transactions: open.map(toJson) });
     else formatTransactions(open).forEach(printLine);
   });

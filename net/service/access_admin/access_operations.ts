@@ -34,6 +34,7 @@ import { fetchUses } from "../admin/credential_exchange.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { explain } from "./explain.ts";
+import { explainPrefix } from "./explain_prefix.ts";
 import { listHolders } from "./survey.ts";
 import type { Call } from "../types.ts";
 import { isAdministrator } from "./authority.ts";
@@ -203,8 +204,14 @@ async function explainQuery(
   const subject = query.subject
     ? normalizeName(parseName(query.subject, { kind: "user" }))
     : peer.subject ?? "";
-  const { kind, name, isPrefix, log } = toResource(query.resource);
+  const selector = toResource(query.resource);
+  const { kind, name, isPrefix, log } = selector;
   const needsLog = kind === "cursor" || kind === "queue";
+  const hasPrefix = kind !== "cluster" && (isPrefix || log?.isPrefix);
+  if (hasPrefix && !query.listHolders && needsLog === (log !== undefined)) {
+    const question = { subject, resource: selector, action: query.action };
+    return { subject, ...explainPrefix(raftGroup.guard.rules, question) };
+  }
   if (
     kind !== "cluster" &&
     (name === "" || isPrefix || log?.isPrefix ||

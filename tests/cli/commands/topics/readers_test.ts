@@ -43,9 +43,13 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
       const token = (await run("users create u --grant consume:t/7")).out
         .trim();
       const env = { PROGLOG_AUTH_TOKEN: token };
-      await expect("groups", /^NAME.*\nc +cursor +t\/7 .*\nq +queue .*\n$/, {
-        env,
-      });
+      await expect(
+        "groups",
+        /^NAME.*\nc +cursor +t\/7 .*\nq +queue .*\nproglog: this list may be incomplete: .* lack describe:group:\*, consume:\*\n$/,
+        {
+          env,
+        },
+      );
       await expect("groups describe c --kind cursor", /^cursor +c\n/, { env });
     });
 

@@ -567,7 +567,8 @@ export type ExplainAccessRequest = Message<"proglog.v1.ExplainAccessRequest"> & 
   subject: string;
 
   /**
-   * One resource, without prefixes.
+   * One resource. From 0.9.0 on, and without `list_holders`, it may have prefixes: the action
+   * is then allowed only if one rule covers every name that they can select.
    *
    * @generated from field: proglog.v1.AccessResource resource = 2;
    */

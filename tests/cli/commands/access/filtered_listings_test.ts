@@ -1,0 +1,43 @@
+/** Tests that a listing says when the caller's permissions may have filtered it. */
+import assert from "node:assert/strict";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+const NOTE = /^proglog: this list may be incomplete: /;
+const LISTINGS = [
+  "topics list",
+  "logs list",
+  "groups list",
+  "cursors list",
+  "queues list",
+  "cluster transactions list",
+];
+
+Deno.test("a listing says on stderr that permissions filter it, and names nothing hidden", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    await expect("topics create secret", /secret/);
+    await expect("queues set secret", /secret/);
+    const token = await expect("users create a --grant consume:shop-*", /add/);
+    const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
+    for (const line of LISTINGS) {
+      const { code, out, err } = await run(`${line} --json`, user);
+      assert.equal(code, 0, err);
+      assert.match(err, NOTE, line);
+      assert.doesNotMatch(JSON.stringify(JSON.parse(out)) + err, /secret/);
+      assert.equal((await run(line)).err, "", line);
+    }
+    assert.equal((await run("topics list shop-", user)).err, "");
+    assert.equal((await run("queues list --log shop-a", user)).err, "");
+    await expect("queues schedule secret", /not permitted/, {
+      ...user,
+      code: 1,
+    });
+
+    await expect("access grant a consume:*", /added/);
+    assert.equal((await run("queues list", user)).err, "");
+    await expect("access grants-only on", /added/);
+    assert.match((await run("queues list", user)).err, /describe:queue:\*/);
+    assert.equal((await run("topics list", user)).err, "");
+    await expect("access deny * describe:secret --force", /added/);
+    assert.match((await run("topics list", user)).err, NOTE);
+    assert.equal((await run("topics list shop-", user)).err, "");
+  }));

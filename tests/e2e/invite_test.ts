@@ -92,7 +92,7 @@ testWith(
 
       assert.match(
         await machines.run("log4", "proglog status --context ops"),
-        /^needs attention: .*\n[^]*2 of 3 voters up[^]*topics are not shown/,
+        /^needs attention: .*\n[^]*2 of 3 voters up[^]*orders/,
       );
       assert.match(
         await machines.run("log4", "! proglog doctor --context ops 2>&1"),

@@ -55,6 +55,12 @@ async function checkGrants(shell: Transcript): Promise<void> {
     async () =>
       /state +done/.test(await shell.type("proglog queues show jobs 1")),
   );
+  await shell.type(`
+    ${createUser("team", "create and use own topics")}
+    proglog topics create shop-mail --token-file team.token
+    proglog produce --topic shop-mail hello --token-file team.token`);
+  await shell.start("proglog work shop-mail --token-file team.token --exec cat")
+    .waitForOutput(/^hello$/m);
 }
 
 Deno.test("docs/reference/file_access.md: the example files and commands work", () =>

@@ -57,6 +57,8 @@ export interface ScheduleInfo
   readonly value: Uint8Array | undefined;
   /** The first 256 bytes of the key of its jobs, if they have one. */
   readonly key?: Uint8Array;
+  /** The user that last declared it, if that is known. */
+  readonly author?: string;
   /** The time at which it last added a job, in milliseconds since the Unix epoch. */
   readonly lastMs: number | undefined;
   /** The ID of that job. */
@@ -117,6 +119,7 @@ export function decodeScheduleInfo(info: WireScheduleInfo): ScheduleInfo {
     overlap: !schedule?.skipOverlap,
     value: schedule?.record?.value,
     ...(schedule?.record?.key.length && { key: schedule.record.key }),
+    ...(info.author !== "" && { author: info.author }),
     lastMs: Number(info.lastMs) || undefined,
     lastJobId: info.lastJobId || undefined,
     nextMs: Number(info.nextMs) || undefined,

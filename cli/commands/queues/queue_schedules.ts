@@ -186,7 +186,14 @@ function printSchedules(
     return printJson(toPlainJson({ schedules: items }));
   }
   if (schedules.length === 0) return printEscaped("no schedules");
-  const headings = ["SCHEDULE", "RULE", "LAST RUN", "NEXT RUN", "DATA"];
+  const headings = [
+    "SCHEDULE",
+    "RULE",
+    "LAST RUN",
+    "NEXT RUN",
+    "AUTHOR",
+    "DATA",
+  ];
   formatTable([headings, ...schedules.map(toRow)]).forEach(printEscaped);
 }
 
@@ -197,6 +204,7 @@ function toRow(info: ScheduleInfo): string[] {
     cron ? `${cron} (${timeZone})` : `every ${formatDuration(everyMs)}`,
     formatRun(info.lastMs),
     `${formatRun(info.nextMs)}${error ? `: ${error}` : ""}`,
+    info.author ?? "-",
   ].map(escapeInvisible).concat(formatValueCell(info.value) || "-");
 }
 

@@ -74,11 +74,12 @@ Deno.test("the user that last declared a schedule is its author", () =>
     const shop = await createUser(cluster, "shop --grant produce:orders");
     const declare = "queues schedule orders promo unwanted --every 1h";
     await expect(declare, /set/, shop);
-    await expect("queues schedule orders", /DATA\n.*unwanted/);
+    await expect("queues schedule orders", /AUTHOR +DATA\n.* shop +unwanted/);
     assert.equal(await listNotes(), "");
     await expect("users disable shop", REMOVAL);
     assert.match(await listNotes(), REMOVAL);
     await expect(declare, /unchanged/);
+    await expect("queues schedule orders --json", /"author":"root"/);
     assert.equal(await listNotes(), "");
   }));
 

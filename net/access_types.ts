@@ -97,6 +97,11 @@ export interface TokenInfo {
   readonly untilMs: number;
   /** Whether the token is revoked. */
   readonly isRevoked: boolean;
+  /**
+   * The last use that a running node remembers, in milliseconds since the epoch. Nodes
+   * sample the use of a connection once a minute. Only listings have it.
+   */
+  readonly lastUsedMs?: number;
   /** The subject that created it. */
   readonly createdBy: string;
 }

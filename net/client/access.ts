@@ -419,6 +419,7 @@ const ENTRY_CHECKS: Record<AccessInput<SettingInfo>["kind"], OptionChecks> = {
     secret: anyText,
     subject: anyText,
     untilMs: anyNumber,
+    lastUsedMs: anyNumber,
     isRevoked: anyFlag,
     createdBy: anyText,
   },

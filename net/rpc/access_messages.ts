@@ -234,8 +234,9 @@ function toInfo(message: Plain<api.AccessEntry>): AccessInfo {
       return { kind, subject, state, isRecreated, createdBy, createdMs };
     }
     case "token": {
-      const { id, untilMs = 0 } = message;
-      return { kind, id, subject, untilMs, isRevoked, createdBy };
+      const { id, untilMs = 0, lastUsedMs } = message;
+      const use = lastUsedMs !== undefined && { lastUsedMs };
+      return { kind, id, subject, untilMs, isRevoked, createdBy, ...use };
     }
     case "password": {
       const mechanism = ACCESS_ENUMS.mechanism(message.mechanism, "mechanism");

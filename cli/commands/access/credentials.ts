@@ -17,6 +17,7 @@ import {
   textOption,
   valueOption,
 } from "../../options/options.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import {
   defineChange,
@@ -107,6 +108,8 @@ function listTokensCommand(): AnyCommand {
         USER: ({ subject }) => subject,
         STATE: formatValidity,
         CREATOR: ({ createdBy }) => createdBy,
+        "LAST USE": ({ lastUsedMs }) =>
+          lastUsedMs === undefined ? "unknown" : formatLocalSeconds(lastUsedMs),
       },
     })
   );

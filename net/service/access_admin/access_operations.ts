@@ -30,6 +30,7 @@ import {
   parseLogName,
   parseName,
 } from "../access/guard.ts";
+import { toTokenId } from "../access/credentials.ts";
 import { fetchUses } from "../admin/credential_exchange.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -115,7 +116,7 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
       method: method.list,
       authorize: (call, request) => authorizeRead(node.guard, call, request),
       execute: async (raftGroup, { peer }, request) => ({
-        ...await addExpiries(
+        ...await addKnownUses(
           node,
           request,
           listPage(raftGroup.replica.access, request),
@@ -302,25 +303,45 @@ function recordExpiries(
   }
 }
 
-/** Adds the known expiries to a page. For one subject, it also asks the other members. */
-export async function addExpiries(
+/**
+ * Adds to a page what nodes keep in memory: the expiries of certificates, and the last
+ * uses of tokens. It asks the other members about the first users with tokens, and about
+ * the certificates of a single subject.
+ */
+export async function addKnownUses(
   node: Node,
   { subject }: AccessPageRequest,
   page: AccessPage,
 ): Promise<AccessPage> {
   const usage = node.raftGroup.authenticator?.usage;
-  const addExpiry = (entry: AccessInfo): AccessInfo => {
-    if (entry.kind !== "certificate") return entry;
-    const expiries = (usage?.listOf(entry.subject) ?? [])
-      .filter(({ id }) => id === entry.keyId).map(({ untilMs }) => untilMs);
+  const addUse = (entry: AccessInfo): AccessInfo => {
+    if (entry.kind !== "certificate" && entry.kind !== "token") return entry;
+    const uses = usage?.listOf(entry.subject) ?? [];
+    if (entry.kind === "token") {
+      const times = uses.filter(({ kind, id }) =>
+        kind !== "certificate" && toTokenId(id) === entry.id
+      )
+        .map(({ lastUsedMs }) => lastUsedMs);
+      const lastUsedMs = Math.floor(Math.max(0, ...times));
+      return lastUsedMs === 0 ? entry : { ...entry, lastUsedMs };
+    }
+    const expiries = uses.filter(({ id }) => id === entry.keyId).map((
+      { untilMs },
+    ) => untilMs);
     return expiries.length === 0
       ? entry
       : { ...entry, untilMs: Math.max(...expiries) };
   };
-  const isIncomplete = page.entries.map(addExpiry).some((entry) =>
+  const subjects = new Set(
+    page.entries.flatMap((entry) =>
+      entry.kind === "token" ? [entry.subject] : []
+    ),
+  );
+  const lacksExpiry = page.entries.map(addUse).some((entry) =>
     entry.kind === "certificate" && !entry.isRevoked &&
     entry.untilMs === undefined
   );
-  if (subject && isIncomplete) await fetchUses(node, [normalizeName(subject)]);
-  return { ...page, entries: page.entries.map(addExpiry) };
+  if (subject && lacksExpiry) subjects.add(normalizeName(subject));
+  if (subjects.size > 0) await fetchUses(node, [...subjects]);
+  return { ...page, entries: page.entries.map(addUse) };
 }

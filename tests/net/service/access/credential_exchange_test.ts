@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { DAY_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
-import { addExpiries } from "../../../../net/service/access_admin/access_operations.ts";
+import { addKnownUses } from "../../../../net/service/access_admin/access_operations.ts";
 import { startCredentialExchange } from "../../../../net/service/admin/credential_exchange.ts";
 import { AccessCluster, type AccessNode, toPeer } from "./cluster.ts";
 
@@ -41,7 +41,7 @@ Deno.test("a listing has the expiry of a certificate that only another node has 
   const { validity } = connect(cluster.follower, { keyId: "k", daysLeft: 90 });
   const entry = { kind: "certificate", subject: "alice", keyId: "k" };
   const { entries } = await cluster.settled(
-    addExpiries(cluster.leader.node, entry, { entries: [entry] }),
+    addKnownUses(cluster.leader.node, entry, { entries: [entry] }),
   );
   assert.deepEqual(entries, [{ ...entry, untilMs: validity.untilMs }]);
   await cluster.stop();
@@ -59,5 +59,24 @@ Deno.test("an idle connection keeps its certificate in use", async () => {
   await time.run(1_000);
   assert.ok(authenticator.usage.listOf("alice")[0].lastUsedMs >= idleSinceMs);
   stop();
+  await cluster.stop();
+});
+
+Deno.test("a listing has the last use of a token that only another node has seen", async () => {
+  const cluster = await AccessCluster.start();
+  const { authenticator, clock } = cluster.follower.group;
+  const nowMs = Math.floor(clock.wallMs());
+  const entry = { kind: "token", subject: "alice", id: "a".repeat(12) };
+  const times = {
+    fromMs: nowMs,
+    untilMs: nowMs + DAY_MS,
+    firstUsedMs: nowMs,
+    lastUsedMs: nowMs,
+  };
+  authenticator.usage.record({ ...entry, ...times, id: "a".repeat(64) }, nowMs);
+  const { entries } = await cluster.settled(
+    addKnownUses(cluster.leader.node, {}, { entries: [entry] }),
+  );
+  assert.deepEqual(entries, [{ ...entry, lastUsedMs: nowMs }]);
   await cluster.stop();
 });

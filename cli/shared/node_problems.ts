@@ -54,6 +54,7 @@ export interface NodeProblem {
     | "open_transaction"
     | "damaged_pack"
     | "archive"
+    | "archive_access"
     | "late_backup";
   /** A short description, such as "cannot use the archive". */
   readonly summary: string;
@@ -322,13 +323,25 @@ export function describeDiscarded(
 
 /**
  * Yields the problems of a node's packs and of its access to the archive. A node
- * with a version before 0.4.0 has none.
+ * with a version before 0.4.0 has none. `nodes` are all nodes of the cluster.
  */
 export function* checkNodeStorage(
   { storage }: Status,
+  nodes: readonly { readonly status: Status | undefined }[],
   nowMs: number,
 ): Iterable<NodeProblem> {
   if (storage === undefined) return;
+  // The leader's problem covers an outage of the archive.
+  if (
+    storage.accessError && !nodes.some(({ status }) => isBackupFailing(status))
+  ) {
+    yield {
+      kind: "archive_access",
+      summary:
+        "cannot use the archive, so the backup stops if it becomes the leader",
+      detail: storage.accessError,
+    };
+  }
   if (storage.error !== "") yield describePackingError(storage);
   if (Number(storage.damagedPackCount) > 0) yield describeDamage(storage);
   yield* checkBackup(storage);
@@ -353,6 +366,11 @@ export function* checkNodeStorage(
       summary: `${state} deleted records, ${overdue} after the deadline`,
     };
   }
+}
+
+function isBackupFailing(status: Status | undefined): boolean {
+  const backup = status?.storage?.backup;
+  return Boolean(backup?.error) && backup?.problem !== "archive_held";
 }
 
 function describePackingError(storage: StorageStatus): NodeProblem {

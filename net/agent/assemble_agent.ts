@@ -10,6 +10,7 @@ import type { RootLogger } from "../telemetry/logger.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import { afterSetup } from "./kafka_setup.ts";
 import { ArchiveAccess } from "./archive_access.ts";
+import { ArchiveMonitor } from "./archive_monitor.ts";
 import { type AssembledNode, assembleNode } from "./assemble_node.ts";
 import { UnfitLeaderTransfer } from "./unfit_leader.ts";
 import { DiskMonitor } from "./disk_monitor.ts";
@@ -57,8 +58,9 @@ export function assembleAgent(
   { platform, logger, onLeftCluster }: AgentEnvironment,
 ): AssembledAgent {
   const { host, security, sockets } = platform;
+  const replica = (): Replica | undefined => groups.replica;
   const drain: DrainState = new DrainState({
-    replica: () => groups.replica,
+    replica,
     onChange: () => readiness.update(),
   });
   const onWritten = (bytes: number): void => disk.recordWrite(bytes);
@@ -73,6 +75,7 @@ export function assembleAgent(
     getQuotas: () => groups.replica?.access,
   });
   const archives = new ArchiveAccess(logger, options.storeSettings, platform);
+  const archiveMonitor = new ArchiveMonitor({ host, archives, replica });
   const tables = (): Steps<TableReport[]> =>
     reportTables({ groups, ports: { rpc, kafka } }, host.clock.wallMs());
   const load = new EventLoopLoad({ ...host, getBusyMs: platform.getBusyMs });
@@ -95,6 +98,7 @@ export function assembleAgent(
         checks: () => readiness.checks,
         onLeftCluster,
         archives,
+        archiveError: () => archiveMonitor.error,
         isMemoryExhausted,
         kafkaStatus: () => kafka.status,
         rates: () => rates.samples,
@@ -107,7 +111,7 @@ export function assembleAgent(
     appendGate,
     getStorageSpace: platform.getStorageSpace,
     freeBytesMin: options.diskFreeMinBytes,
-    replica: () => groups.replica,
+    replica,
     members: () => gossip.members(),
     advertise: (tags) => updateTags({ disk: tags }),
     isDraining: () => drain.isDraining,
@@ -131,8 +135,7 @@ export function assembleAgent(
     metrics: createNodeMetrics({
       ...host,
       ...{ ...options, stalls, archives, groups, limits, disk, kafka, tables },
-      isMemoryExhausted,
-      load,
+      ...{ isMemoryExhausted, load },
       server: () => rpc.server,
       queues: () => rpc.queues,
       schedules: () => rpc.schedules,
@@ -146,7 +149,7 @@ export function assembleAgent(
     ...[http, stalls, load, memory, rates, security],
     // Like the RPC port, the Kafka port closes after the leadership transfer.
     ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafkaPart),
-    ...[disk, readiness],
+    ...[archiveMonitor, disk, readiness],
   ];
   return { parts, node, limits, disk, http, kafka, readiness };
 }

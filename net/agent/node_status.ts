@@ -37,6 +37,8 @@ export interface StatusSources {
   readonly tables: Steps<readonly TableReport[]>;
   readonly isMemoryExhausted: boolean;
   readonly eventLoop: LoadStatus;
+  /** Why this follower cannot use the archive, if it cannot. */
+  readonly archiveError: string | undefined;
   readonly kafka: NodeStatus["kafka"];
   readonly security: Pick<
     Security,
@@ -85,7 +87,11 @@ export async function getNodeStatus(
     tables,
     kafka: sources.kafka,
     evictionBounds: groups.replica?.sections.evictionBounds ?? [],
-    storage: groups.replica && getStorageStatus(groups.replica),
+    storage: groups.replica &&
+      {
+        ...getStorageStatus(groups.replica),
+        accessError: sources.archiveError,
+      },
     logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,
       ...replica.stats,

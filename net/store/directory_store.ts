@@ -39,7 +39,8 @@ const DIRECTORY_MODE = 0o770;
 const SYSTEM_ERROR_REASONS: Readonly<Record<string, string>> = {
   EACCES: "permission denied",
   EPERM: "permission denied",
-  EROFS: "the file system is read-only",
+  EROFS:
+    "the file system is read-only; with systemd, add the directory to ReadWritePaths= in the unit",
   ENOSPC: "the file system is full",
   EDQUOT: "the disk quota is exceeded",
 };

@@ -9,6 +9,7 @@ import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import { checkNodeStatus } from "../../shared/node_problems.ts";
+import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type {
   ClusterSnapshot,
   NodeSnapshot,
@@ -27,14 +28,25 @@ import { formatCommand } from "../../text/command_line.ts";
 export type { Finding };
 
 const LAG_MS_MAX = 10_000;
+const CLOCK_REMEDY =
+  "Correct that clock first, for example with NTP: it decides when tokens expire and, on the leader, when delayed jobs and schedules run";
 
-/** Returns the problems of a cluster, most severe first. */
+/** Returns the problems of a cluster, most severe first, and causes before symptoms. */
 export function findProblems(
   snapshot: ClusterSnapshot,
   nowMs: number,
 ): Finding[] {
+  const wrongClocks = findWrongClocks(snapshot.nodes, nowMs);
+  const nodesInSync = snapshot.nodes.filter((node) => !wrongClocks.has(node));
   const findings = [
     ...checkLeadership(snapshot),
+    ...Array.from(wrongClocks, ([{ name }, problem]): Finding => ({
+      severity: "care",
+      node: name,
+      problem,
+      remedy: CLOCK_REMEDY,
+      clock: true,
+    })),
     ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),
     ...snapshot.nodes.flatMap((node) =>
@@ -46,7 +58,7 @@ export function findProblems(
       node: "",
       ...difference,
     })),
-    ...listCredentialExpiries(snapshot.nodes, nowMs)
+    ...listCredentialExpiries(nodesInSync, nowMs)
       .filter(({ isUrgent }) => isUrgent)
       .map(({ subject, problem, remedy }): Finding => ({
         severity: "care",

@@ -25,4 +25,8 @@ export interface Finding {
   readonly credential?: string;
   /** The transactional ID, if the problem is an open transaction. */
   readonly transaction?: string;
+  /** Set if the problem is that the node's clock is wrong. */
+  readonly clock?: boolean;
+  /** Set if the problem is that a follower cannot use the archive. */
+  readonly archive?: boolean;
 }

@@ -50,6 +50,18 @@ const ATTEMPT_TIMEOUT_MIN_MS = 3_000;
 /** Maximum number of queue problems in the text output. */
 const QUEUE_FINDINGS_MAX = 10;
 const DEFAULT_HTTP_ADDRESS = { host: "127.0.0.1", port: 8402 };
+/** The fields that mark a finding as no reason for `--wait` to fail. */
+const IGNORED_BY_WAIT: readonly (keyof Finding)[] = [
+  "table",
+  "loss",
+  "throttled",
+  "transaction",
+  "setting",
+  "memory",
+  "credential",
+  "clock",
+  "archive",
+];
 
 interface Health {
   /**
@@ -193,16 +205,14 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
 /**
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
- * It also ignores a possible loss, low memory and expiring credentials, which waiting does
- * not resolve, and access settings, which differ while a change is rolled out.
+ * It also ignores what waiting does not resolve: a possible loss, low memory, expiring
+ * credentials, a wrong clock and a follower's access to the archive. Access settings
+ * differ while a change is rolled out.
  */
 function isReady({ status, findings }: Health): boolean {
   return status !== "down" &&
-    findings.every((
-      { table, loss, throttled, transaction, setting, memory, credential },
-    ) =>
-      setting !== undefined || table !== undefined || loss || throttled ||
-      transaction !== undefined || memory || credential !== undefined
+    findings.every((finding) =>
+      IGNORED_BY_WAIT.some((key) => finding[key] !== undefined)
     );
 }
 

@@ -23,6 +23,7 @@ export function toFindings(
     ...(problem.kind === "ca" && { setting: "ca" }),
     ...(problem.kind === "throttled" && { throttled: true }),
     ...(problem.kind === "low_memory" && { memory: true }),
+    ...(problem.kind === "archive_access" && { archive: true }),
     ...(problem.transaction !== undefined &&
       { transaction: problem.transaction }),
   }));
@@ -84,9 +85,20 @@ function getRemedy(
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
         "The backup resumes automatically when the cause is fixed";
+    case "archive_access":
+      return getAccessRemedy(storage?.archive?.url ?? "");
     case "late_backup":
       return "Check the archive and the network to it; a restore would lack the newest records";
     default:
       return unreachable(kind);
   }
+}
+
+/** Returns the remedy for a node that cannot use the archive at `url`. */
+function getAccessRemedy(url: string): string {
+  if (!url.startsWith("file://")) {
+    return "Give it the same AWS_* and proxy variables as the leader, and check its network";
+  }
+  const directory = url.slice("file://".length);
+  return `Mount the directory on that node, and let the agent write to it. With systemd, add ReadWritePaths=${directory} to the unit, and restart it`;
 }

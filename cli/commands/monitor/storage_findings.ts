@@ -23,6 +23,6 @@ export function checkStorage(
 ): Finding[] {
   return nodes.flatMap(({ name, status }) => {
     if (status === undefined) return [];
-    return toFindings(name, status, checkNodeStorage(status, nowMs));
+    return toFindings(name, status, checkNodeStorage(status, nodes, nowMs));
   });
 }

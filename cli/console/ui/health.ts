@@ -5,6 +5,7 @@ import {
   checkNodeStatus,
   checkNodeStorage,
 } from "../../shared/node_problems.ts";
+import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
 import { formatTolerance, pluralize } from "./format.ts";
 import {
@@ -119,15 +120,24 @@ function summarizeProblems(
   nodes: readonly NodeState[],
   nowMs: number,
 ): string | undefined {
-  const [first, ...others] = nodes.flatMap(({ server, status }) =>
-    status === undefined ? [] : [
-      ...checkNodeStatus(status, nowMs),
-      ...checkNodeStorage(status, nowMs),
-    ].map(({ summary }) => `${server.id}: ${summary}`)
-  ).concat([
-    ...findSettingDifferences(nodes),
-    ...listCredentialExpiries(nodes, nowMs).filter(({ isUrgent }) => isUrgent),
-  ].map(({ problem }) => problem));
+  const wrongClocks = findWrongClocks(nodes, nowMs);
+  const nodesInSync = nodes.filter((node) => !wrongClocks.has(node));
+  // A wrong clock comes first, because it causes other problems.
+  const [first, ...others] = [
+    ...Array.from(wrongClocks, ([{ server }, text]) => `${server.id}: ${text}`),
+    ...nodes.flatMap(({ server, status }) =>
+      status === undefined ? [] : [
+        ...checkNodeStatus(status, nowMs),
+        ...checkNodeStorage(status, nodes, nowMs),
+      ].map(({ summary }) => `${server.id}: ${summary}`)
+    ),
+    ...[
+      ...findSettingDifferences(nodes),
+      ...listCredentialExpiries(nodesInSync, nowMs).filter(({ isUrgent }) =>
+        isUrgent
+      ),
+    ].map(({ problem }) => problem),
+  ];
   return others.length === 0
     ? first
     : `${first}; ${pluralize(others.length, "more problem")}`;

@@ -33,6 +33,7 @@ export async function statusReport(
     pausedLogs: paused.slice(0, PAUSED_LOGS_MAX),
     pausedLogCount: paused.length,
     recordBytesMax,
+    nowMs: Math.floor(clock.wallMs()),
     nodeId: node.nodeId,
     clusterId: node.clusterId,
     logs: status.logs.map((log) => logReport(log, node.raftStatus(log.name))),

@@ -1,0 +1,85 @@
+/**
+ * Finds the nodes whose clocks are wrong. The local clock may be wrong too, so it
+ * is never the only evidence. This file must run in a browser.
+ */
+import { formatDuration } from "../../core/text/units.ts";
+import { HOUR_MS, MINUTE_MS } from "../../core/timing/time.ts";
+import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import type { Json } from "./message_json.ts";
+
+/** The largest difference between clocks that agree. It allows for slow responses. */
+const SKEW_MAX_MS = MINUTE_MS;
+
+/** A node, with its status if it has responded. */
+interface ReportingNode {
+  readonly status: GetStatusResponse | Json<GetStatusResponse> | undefined;
+}
+
+/** The clock of one node. */
+interface Reading<Node> {
+  readonly node: Node;
+  readonly name: string;
+  /** How far the clock is ahead of the local clock; negative if it is behind. */
+  readonly aheadMs: number;
+  /** Whether the node reports a jump, and the local clock confirms it. */
+  readonly hasJumped: boolean;
+}
+
+/**
+ * Returns a description of each wrong clock, by node. A clock is wrong if it differs
+ * from most others, or if the local clock confirms a jump. A jump alone is no
+ * evidence, because an outage of all nodes looks the same.
+ */
+export function findWrongClocks<Node extends ReportingNode>(
+  nodes: readonly Node[],
+  nowMs: number,
+): Map<Node, string> {
+  const readings = nodes.flatMap((node) => readClock(node, nowMs) ?? []);
+  const reference = findReference(readings.filter((it) => !it.hasJumped));
+  const problems = new Map<Node, string>();
+  for (const reading of readings) {
+    const { node, aheadMs, hasJumped } = reading;
+    if (hasJumped) {
+      problems.set(node, `its clock is ${formatSkew(aheadMs)} the local clock`);
+    } else if (reference !== undefined && !agree(reading, reference)) {
+      const skew = formatSkew(aheadMs - reference.aheadMs);
+      problems.set(node, `its clock is ${skew} the clock of ${reference.name}`);
+    }
+  }
+  return problems;
+}
+
+/** Formats the difference between two clocks, such as "5 min ahead of". */
+export function formatSkew(aheadMs: number): string {
+  const direction = aheadMs > 0 ? "ahead of" : "behind";
+  return `${formatDuration(Math.abs(aheadMs))} ${direction}`;
+}
+
+/** Returns the clock of a node, unless it is unreachable or older than 0.9.0. */
+function readClock<Node extends ReportingNode>(
+  node: Node,
+  nowMs: number,
+): Reading<Node> | undefined {
+  const { status } = node;
+  if (status === undefined || !Number(status.nowMs)) return undefined;
+  const aheadMs = Number(status.nowMs) - nowMs;
+  const jumpMs = Number(status.storage?.clockJumpMs ?? 0);
+  // A jump may include an earlier outage, which the local clock does not confirm.
+  const hasJumped = jumpMs > 0 && aheadMs > Math.min(jumpMs / 2, HOUR_MS);
+  return { node, name: status.nodeName, aheadMs, hasJumped };
+}
+
+/** Returns the clock with which most others agree. The local clock breaks a tie. */
+function findReference<Node>(
+  readings: readonly Reading<Node>[],
+): Reading<Node> | undefined {
+  const countVotes = (reading: Reading<Node>): number =>
+    readings.filter((other) => agree(reading, other)).length;
+  return readings.toSorted((a, b) =>
+    countVotes(b) - countVotes(a) || Math.abs(a.aheadMs) - Math.abs(b.aheadMs)
+  )[0];
+}
+
+function agree<Node>(a: Reading<Node>, b: Reading<Node>): boolean {
+  return Math.abs(a.aheadMs - b.aheadMs) <= SKEW_MAX_MS;
+}

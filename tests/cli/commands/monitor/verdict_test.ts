@@ -1,0 +1,90 @@
+/** Tests that wrong clocks and access to the archive change the verdict. */
+import assert from "node:assert/strict";
+import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
+import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
+import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
+import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { create } from "../../../../net/rpc/protobuf.ts";
+
+const NOW_MS = 1_000 * DAY_MS;
+
+/** Returns the findings and the console's header for nodes a, b and c, of which a leads. */
+function judge(...fields: object[]) {
+  const nodes = fields.map((fields, n) => {
+    const name = "abc"[n];
+    const status = create(GetStatusResponseSchema, {
+      nodeName: name,
+      diskFreeBytes: 10n ** 12n,
+      ...fields,
+    });
+    return { name, server: { id: name }, role: "voter", status };
+  });
+  const cluster = { nodes, leader: "a", logs: [], failure: "" } as never;
+  return {
+    findings: findProblems(cluster, NOW_MS),
+    header: summarizeHealth(cluster, NOW_MS),
+  };
+}
+
+function clock(aheadMs: number, jumpMs = 0): object {
+  return {
+    nowMs: BigInt(NOW_MS + aheadMs),
+    storage: { clockJumpMs: BigInt(jumpMs) },
+  };
+}
+
+const CLOCK_CASES: [string, object[], string[]][] = [
+  ["a single node that has jumped", [clock(DAY_MS, DAY_MS)], ["a"]],
+  ["a restart after an outage", [clock(0, DAY_MS)], []],
+  ["a wrong local clock", [clock(HOUR_MS), clock(HOUR_MS)], []],
+  ["slow responses", [clock(-9_000), clock(0)], []],
+  ["a follower that is behind", [clock(0), clock(-HOUR_MS), clock(0)], ["b"]],
+  ["one of two nodes", [clock(-HOUR_MS), clock(0)], ["a"]],
+  [
+    "a command on the machine with the wrong clock",
+    [clock(0, DAY_MS), clock(-DAY_MS), clock(-DAY_MS)],
+    ["a"],
+  ],
+  [
+    "a majority that has jumped",
+    [clock(DAY_MS, DAY_MS), clock(DAY_MS, DAY_MS), clock(0)],
+    ["a", "b"],
+  ],
+  ["a node that reports no time", [clock(0), {}], []],
+];
+
+for (const [name, nodes, expected] of CLOCK_CASES) {
+  Deno.test(`findProblems() and summarizeHealth() judge the clocks: ${name}`, () => {
+    const { findings, header } = judge(...nodes);
+    assert.deepEqual(findings.map(({ node }) => node), expected);
+    assert.equal(header.kind, expected.length === 0 ? "good" : "warn");
+  });
+}
+
+Deno.test("findProblems() lists a wrong clock first, without the expiries that it causes", () => {
+  const { findings, header } = judge({ ...clock(0), diskFreeBytes: 1n }, {
+    ...clock(45 * DAY_MS),
+    expiringCredentials: [{ subject: "app", kind: "token", isUrgent: true }],
+  });
+  assert.deepEqual(findings.map(({ node }) => node), ["b", "a"]);
+  assert.match(header.text, /^b: its clock is 45 d.* ahead.*; 1 more problem$/);
+});
+
+const FOLLOWER = {
+  storage: { archive: { url: "file:///mnt/a" }, accessError: "read-only" },
+};
+
+Deno.test("findProblems() names a follower that cannot use the archive, and the unit's setting", () => {
+  const { findings: [finding], header } = judge({}, FOLLOWER);
+  assert.equal(finding.node, "b");
+  assert.match(finding.problem, /^cannot use the archive.*: read-only$/);
+  assert.match(finding.remedy, /ReadWritePaths=\/mnt\/a/);
+  assert.match(header.text, /^b: cannot use the archive/);
+});
+
+Deno.test("findProblems() reports an outage of the archive once", () => {
+  const leader = { storage: { backup: { error: "timed out" } } };
+  const { findings, header } = judge(leader, FOLLOWER, FOLLOWER);
+  assert.deepEqual(findings.map(({ node }) => node), ["a"]);
+  assert.equal(header.text, "a: cannot use the archive");
+});

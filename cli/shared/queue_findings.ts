@@ -1,12 +1,8 @@
 /** Finds the problems of work queues for `doctor`, `status` and `queues`. */
-import { isProglogError } from "../../core/errors.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
 import { formatDuration } from "../../core/text/units.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
-import type { ClusterSnapshot } from "./cluster_snapshot.ts";
-import { withClient } from "./connection.ts";
-import type { ClientOptions } from "../options/options.ts";
-import { formatCount, listQueues } from "./queue_table.ts";
+import { formatCount } from "./queue_table.ts";
 import { formatCommand } from "../text/command_line.ts";
 
 /**
@@ -14,11 +10,6 @@ import { formatCommand } from "../text/command_line.ts";
  * The Prometheus alert ProglogQueueBehind uses the same threshold.
  */
 const JOB_AGE_MAX_MS = 15 * 60_000;
-/**
- * The timeout for listing the queues, so that a slow leader does not stall the
- * check.
- */
-const LIST_TIMEOUT_MS = 5_000;
 
 /** A problem of a work queue. */
 export interface QueueFinding {
@@ -35,30 +26,6 @@ export interface QueueFinding {
   readonly subject: string;
   readonly problem: string;
   readonly remedy: string;
-}
-
-/** Returns the problems of all queues that the caller may read. */
-export async function checkQueues(
-  { leader }: ClusterSnapshot,
-  options: ClientOptions,
-): Promise<QueueFinding[]> {
-  if (leader === undefined) return [];
-  const timeoutMs = Math.min(options.timeoutMs, LIST_TIMEOUT_MS);
-  try {
-    const queues = await withClient(
-      { ...options, timeoutMs },
-      (client) => listQueues(client),
-    );
-    return queues.flatMap(findQueueProblems);
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return [{
-      kind: "unknown",
-      subject: "work queues",
-      problem: `not checked: ${error.message}`,
-      remedy: "Try `proglog queues`",
-    }];
-  }
 }
 
 /** Returns the problems of one queue. */

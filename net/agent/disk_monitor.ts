@@ -219,7 +219,9 @@ function lowSpaceError(
 ): ProglogError {
   return new ProglogError(
     "disk_full",
-    `Cannot append: the disk is full but for ${formatMiB(freeBytes)}, and ${
+    `Cannot append: the disk is full: only ${
+      formatMiB(freeBytes)
+    } are left, and ${
       formatMiB(requiredFreeBytes)
     } of space are kept free; appends resume at ${
       formatMiB(requiredFreeBytes * LOW_SPACE_CLEAR_FACTOR)

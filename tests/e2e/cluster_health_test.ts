@@ -149,11 +149,10 @@ Deno.test("doctor passes on a healthy cluster and reports a node that is down", 
     await cluster.agent("node-2").stop("SIGKILL");
     const { bad, code } = await diagnoses();
     assert.equal(code, 3);
-    const gossip = bad.find(({ what }) =>
-      what.startsWith("the gossip port of node-2")
-    );
-    assert.match(gossip?.what ?? "", /is unreachable at 127/);
-    assert.match(gossip?.remedy ?? "", /^Start the node/);
+    const named = bad.filter(({ what }) => /^node-2|port of node-2/.test(what));
+    assert.equal(named.length, 1, JSON.stringify(named));
+    assert.match(named[0].what, /^node-2: is unreachable at 127/);
+    assert.match(named[0].remedy ?? "", /^Start it again/);
   });
 });
 

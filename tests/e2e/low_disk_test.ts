@@ -7,7 +7,7 @@ import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { Workspace } from "./support/process.ts";
 
-const DISK_FULL = /the disk is full but for .* are kept free/;
+const DISK_FULL = /the disk is full: only .* are kept free/;
 
 Deno.test("leadership stays stable when all nodes are low on disk space, and writes resume once space is freed", async () => {
   await Workspace.use(async (workspace) => {

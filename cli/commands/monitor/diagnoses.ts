@@ -10,7 +10,6 @@ import {
 import { join } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { formatDuration } from "../../../core/text/units.ts";
 import {
   describeCertificates,
   EXPIRY_WARNING_DAYS,
@@ -20,8 +19,10 @@ import { getOpenFileLimit } from "../../../net/os/file_limit.ts";
 import {
   type ClusterSnapshot,
   formatVersions,
+  type NodeSnapshot,
   queryNode,
 } from "../../shared/cluster_snapshot.ts";
+import { findWrongClocks, formatSkew } from "../../shared/wrong_clocks.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";
@@ -144,12 +145,7 @@ export async function checkNodes(
   const mixedVersions = formatVersions(snapshot);
   const version = snapshot.nodes.find(({ status }) => status)?.status?.version;
   const nodeDiagnoses = await Promise.all(snapshot.nodes.map(async (node) => [
-    await checkClock(node, options),
-    await checkPort(
-      `the gossip port of ${node.name}`,
-      options.gossipAddresses.get(node.id),
-    ),
-    await checkPort(`the RPC port of ${node.name}`, node.address),
+    ...await checkPorts(node, options.gossipAddresses.get(node.id)),
     node.status === undefined && node.certificateError === undefined
       ? await checkHandshake(node, options)
       : undefined,
@@ -163,33 +159,54 @@ export async function checkNodes(
         ? undefined
         : "Finish the upgrade: mixed versions are meant to be temporary",
     },
+    ...await checkClocks(snapshot, options),
     ...nodeDiagnoses.flat().filter((result) => result !== undefined),
   ];
 }
 
-async function checkClock(
-  node: ClusterSnapshot["nodes"][number],
+/** Measures the clocks of the nodes, except those that a finding reports as wrong. */
+async function checkClocks(
+  { nodes }: ClusterSnapshot,
   options: ClientOptions,
-): Promise<Diagnosis | undefined> {
-  const aheadMs = await queryNode(options, node, async (client) => {
-    const sentMs = Date.now();
-    const { nowMs } = await client.events();
-    return Number(nowMs) - (sentMs + Date.now()) / 2;
-  });
-  if (aheadMs === undefined) return undefined;
-  const isSkewed = Math.abs(aheadMs) > CLOCK_SKEW_MAX_MS;
-  return {
-    observation: `the clock of ${node.name} ${
-      isSkewed
-        ? `is ${formatDuration(Math.abs(aheadMs))} ${
-          aheadMs > 0 ? "ahead of" : "behind"
-        }`
-        : "agrees with"
-    } the local clock`,
-    remedy: isSkewed
-      ? "Synchronize both clocks: retention by age and append times use them"
-      : undefined,
-  };
+): Promise<Diagnosis[]> {
+  const wrongClocks = findWrongClocks(nodes, Date.now());
+  const skews = await Promise.all(
+    nodes.filter((node) => !wrongClocks.has(node)).map((node) =>
+      queryNode(options, node, async (client) => {
+        const sentMs = Date.now();
+        const { nowMs } = await client.events();
+        const aheadMs = Number(nowMs) - (sentMs + Date.now()) / 2;
+        return { name: node.name, aheadMs };
+      })
+    ),
+  );
+  return judgeClocks(skews.filter((skew) => skew !== undefined));
+}
+
+/**
+ * Compares clocks with the local clock. A difference is a problem only if the nodes
+ * also differ from each other, because the local clock may be the wrong one.
+ */
+export function judgeClocks(
+  skews: readonly { readonly name: string; readonly aheadMs: number }[],
+): Diagnosis[] {
+  const valuesMs = skews.map(({ aheadMs }) => aheadMs);
+  const isNotice =
+    Math.max(...valuesMs) - Math.min(...valuesMs) <= CLOCK_SKEW_MAX_MS;
+  const remedy = isNotice
+    ? "Check this machine's clock first: the nodes' clocks do not differ from each other"
+    : "Synchronize the nodes' clocks: retention by age and append times use them";
+  return skews.map(({ name, aheadMs }) =>
+    Math.abs(aheadMs) <= CLOCK_SKEW_MAX_MS
+      ? { observation: `the clock of ${name} agrees with the local clock` }
+      : {
+        observation: `the clock of ${name} is ${
+          formatSkew(aheadMs)
+        } the local clock`,
+        remedy,
+        isNotice,
+      }
+  );
 }
 
 /** Checks whether a node is unreachable because of a certificate or a token. */
@@ -212,6 +229,22 @@ async function checkHandshake(
       remedy: getHandshakeRemedy(error.details["kind"]),
     };
   }
+}
+
+/** Checks both ports of a node from this machine. */
+async function checkPorts(
+  { name, address, state, status }: NodeSnapshot,
+  gossipAddress: string | undefined,
+): Promise<Diagnosis[]> {
+  const gossip = await checkPort(`the gossip port of ${name}`, gossipAddress);
+  const rpc = await checkPort(`the RPC port of ${name}`, address);
+  if (gossip.remedy === undefined) return [gossip, rpc];
+  // The finding that the node is unreachable covers both ports.
+  if (status === undefined && rpc.remedy !== undefined) return [];
+  if (state !== "alive") return [gossip, rpc];
+  const remedy =
+    "Gossip reports the node as alive, and only nodes need this port";
+  return [{ ...gossip, remedy, isNotice: true }, rpc];
 }
 
 async function checkPort(

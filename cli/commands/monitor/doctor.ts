@@ -44,7 +44,7 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
-import { checkQueues } from "../../shared/queue_findings.ts";
+import { checkQueues } from "./queue_health.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
 import { checkHiddenSpace } from "./hidden_space.ts";
@@ -94,19 +94,7 @@ export function doctorCommand(): AnyCommand {
         ...(options.tls && !options.bearer
           ? checkCertificates(findCertificateDirectory(cmd, options.tls.caFile))
           : []),
-        checkOpenFiles(),
-        await checkDisk(cmd.opts().dir).catch((error): Diagnosis => {
-          // A full or read-only working directory must not hide the cluster's problems.
-          const isDefault = optionSource(cmd, "dir") === "default";
-          if (
-            !isProglogError(error) || (!isDefault && error.code !== "disk_full")
-          ) throw error;
-          return {
-            observation: `the sync latency was not measured: ${error.message}`,
-            remedy: "Free some space, or pass another directory with --dir",
-            isNotice: isDefault,
-          };
-        }),
+        ...await checkMachine(cmd.opts().dir, optionSource(cmd, "dir")),
       ];
       const cluster = addFlags(await checkCluster(options), cmd);
       const diagnoses = [...localDiagnoses, ...cluster.diagnoses];
@@ -123,6 +111,36 @@ export function doctorCommand(): AnyCommand {
       if (!cluster.isReachable) throw new ExitError(EXIT.failed);
       if (!diagnoses.every(isOk)) throw new ExitError(EXIT.needsAttention);
     });
+}
+
+/**
+ * Checks this machine's file limit and disk. They say nothing about a cluster on other
+ * machines, so they are problems only if the operator has passed --dir.
+ */
+async function checkMachine(
+  directory: string,
+  source: ReturnType<typeof optionSource>,
+): Promise<Diagnosis[]> {
+  const isDefault = source === "default";
+  const disk = await checkDisk(directory).catch((error): Diagnosis => {
+    // A full or read-only working directory must not hide the cluster's problems.
+    if (!isProglogError(error) || (!isDefault && error.code !== "disk_full")) {
+      throw error;
+    }
+    return {
+      observation: `the sync latency was not measured: ${error.message}`,
+      remedy: "Free some space, or pass another directory with --dir",
+    };
+  });
+  return [checkOpenFiles(), disk].map((diagnosis) =>
+    isDefault && diagnosis.remedy !== undefined
+      ? {
+        ...diagnosis,
+        observation: `on this machine, ${diagnosis.observation}`,
+        isNotice: true,
+      }
+      : diagnosis
+  );
 }
 
 /**
@@ -166,7 +184,9 @@ async function checkCluster(
       ...options,
       gossipAddresses,
     });
-    const healthDiagnoses = findProblems(snapshot, Date.now()).map((
+    const queues = await checkQueues(snapshot, options);
+    const findings = [...findProblems(snapshot, Date.now()), ...queues.stuck];
+    const healthDiagnoses = findings.map((
       finding,
     ) => ({
       observation: `${
@@ -174,7 +194,7 @@ async function checkCluster(
       }: ${finding.problem}`,
       remedy: finding.remedy,
     }));
-    const queueDiagnoses = (await checkQueues(snapshot, options)).map((
+    const queueDiagnoses = queues.problems.map((
       finding,
     ) => ({
       observation: `${finding.subject}: ${finding.problem}`,
@@ -191,9 +211,9 @@ async function checkCluster(
       isReachable: true,
       diagnoses: [
         ...healthDiagnoses,
+        ...nodeDiagnoses,
         ...queueDiagnoses,
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
-        ...nodeDiagnoses,
         ...checkListeners(snapshot, members),
         ...grpcDiagnoses,
         ...checkCredentials(snapshot),

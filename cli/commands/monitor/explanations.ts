@@ -190,7 +190,7 @@ function findCause(change: LeaderChange): CauseWithEvidence {
     detectMissingEvents(change) ?? detectLostMajority(change) ??
     detectDiskProblem(change) ?? detectStall(change) ??
     detectClosedLink(change) ??
-    attributeToNetwork(change);
+    describeLostContact(change);
 }
 
 /**
@@ -566,10 +566,10 @@ function detectStall(
 }
 
 /**
- * Attributes the change to the network if the old leader has logged that it stepped down,
- * which shows that it was running. Otherwise it names no cause.
+ * Describes a loss of contact that nothing else explains. An old leader that has logged
+ * that it stepped down was running. Only stalls are evidence of why contact was lost.
  */
-function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
+function describeLostContact(change: LeaderChange): CauseWithEvidence {
   const { previous, current, nearbyEvents } = change;
   const oldLeader = previous.leader;
   const evidence = nearbyEvents.filter(({ message, node, timeMs }) =>
@@ -583,10 +583,19 @@ function attributeToNetwork(change: LeaderChange): CauseWithEvidence {
   }
   const { description } = findUnavailableNodes(change, findOtherNodes(change));
   const unavailable = description === "" ? "" : ` (${description})`;
+  const stalls = nearbyEvents.filter(({ message }) =>
+    message === LOG_MESSAGES.processStalled
+  );
+  const stalledNodes = [...new Set(stalls.map(({ node }) => node))];
+  const reason = stalls.length === 0
+    ? "No log line shows whether the nodes were overloaded or the network failed"
+    : `Around that time, ${
+      formatNodesWithVerb(stalledNodes)
+    } paused or starved of CPU`;
   return {
     cause:
-      `${oldLeader} was running, but could not reach a majority${unavailable}. The network may have been partitioned or slow, or the nodes overloaded`,
-    evidence,
+      `${oldLeader} was running, but could not reach a majority${unavailable}. ${reason}`,
+    evidence: [...evidence, ...stalls],
   };
 }
 

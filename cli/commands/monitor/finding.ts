@@ -29,4 +29,6 @@ export interface Finding {
   readonly clock?: boolean;
   /** Set if the problem is that a follower cannot use the archive. */
   readonly archive?: boolean;
+  /** Set if the problem is that a queue assigns no job. */
+  readonly queue?: boolean;
 }

@@ -39,7 +39,8 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { EXIT, ExitError, toSafeJson } from "../../terminal/output.ts";
-import { checkQueues, type QueueFinding } from "../../shared/queue_findings.ts";
+import type { QueueFinding } from "../../shared/queue_findings.ts";
+import { checkQueues } from "./queue_health.ts";
 import { parseHostPort } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
@@ -61,6 +62,7 @@ const IGNORED_BY_WAIT: readonly (keyof Finding)[] = [
   "credential",
   "clock",
   "archive",
+  "queue",
 ];
 
 interface Health {
@@ -72,7 +74,7 @@ interface Health {
   /** A one-line description of the quorum and the leader. */
   readonly summary: string;
   readonly findings: readonly Finding[];
-  /** Problems of work queues. They do not affect the status of the cluster. */
+  /** Problems of work queues that do not affect the status of the cluster. */
   readonly queues?: readonly QueueFinding[];
   /** Warnings about the rules of access. They do not affect the status either. */
   readonly access?: readonly string[];
@@ -206,8 +208,8 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
  * It also ignores what waiting does not resolve: a possible loss, low memory, expiring
- * credentials, a wrong clock and a follower's access to the archive. Access settings
- * differ while a change is rolled out.
+ * credentials, a wrong clock, a stuck queue and a follower's access to the archive.
+ * Access settings differ while a change is rolled out.
  */
 function isReady({ status, findings }: Health): boolean {
   return status !== "down" &&
@@ -222,7 +224,11 @@ async function checkHealth(options: ClientOptions): Promise<Health> {
     checkQueues(snapshot, options),
     listAccessNotices(snapshot, options),
   ]);
-  return { ...evaluateHealth(snapshot), queues, access };
+  return {
+    ...evaluateHealth(snapshot, queues.stuck),
+    queues: queues.problems,
+    access,
+  };
 }
 
 /**
@@ -242,8 +248,11 @@ function toDownHealth({ message: summary }: Error): Health {
   return { status: "down", summary, findings: [], snapshot: undefined };
 }
 
-function evaluateHealth(snapshot: ClusterSnapshot): Health {
-  const findings = findProblems(snapshot, Date.now());
+function evaluateHealth(
+  snapshot: ClusterSnapshot,
+  stuckQueues: readonly Finding[],
+): Health {
+  const findings = [...findProblems(snapshot, Date.now()), ...stuckQueues];
   const isDown = findings.some(({ severity }) => severity === "down");
   const leader = snapshot.leader ?? snapshot.unreachableLeader;
   const leadership = leader === undefined ? "no leader" : `${leader} leads`;
@@ -283,7 +292,10 @@ function formatHealth(
     }];
   }
   return [
-    { text: `${status}: ${summary}`, color: STATUS_COLORS[status] },
+    {
+      text: `${status === "care" ? "needs attention" : status}: ${summary}`,
+      color: STATUS_COLORS[status],
+    },
     ...findings.map(({ node, problem, remedy }) => ({
       text: `  ${node === "" ? "" : `${node}: `}${problem}. ${remedy}`,
     })),

@@ -49,6 +49,7 @@ import {
   queueToJson,
 } from "../../shared/queue_table.ts";
 import { findQueueProblems } from "../../shared/queue_findings.ts";
+import { judgeQueues } from "./queue_health.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
@@ -145,6 +146,7 @@ async function renderStatus(
     });
   }
   const { logs = listReportedLogs(snapshot), queues = [] } = value ?? {};
+  findings.push(...(await judgeQueues(queues, snapshot, options)).stuck);
   const view = { snapshot, logs, queues, findings };
   return json
     ? [{ text: toSafeJson(clusterToJson(view)) }]
@@ -309,8 +311,8 @@ const NO_VISIBLE_LOGS = "topics are not shown: you have no permission on any";
 const QUEUES_MAX = 5;
 
 /**
- * Formats the line that says whether the cluster is well. As in `--check`, the problems
- * of work queues do not affect the cluster's health.
+ * Formats the line that says whether the cluster is well. As in `--check`, a queue
+ * affects the cluster's health only if it is stuck, which is one of the findings.
  */
 function formatVerdict(
   findings: readonly Finding[],

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { formatUtilization } from "../../shared/node_problems.ts";
+import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import { call } from "./api.ts";
 import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
@@ -56,10 +57,13 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
     <h2 class="visually-hidden">Cluster</h2>
     ${renderFailure(failure)}
     <div class="notices">
+      ${report?.findings.map(renderFinding)}
       ${renderFailure(
         queueFailure && `The state of the queues is unknown. ${queueFailure}`,
       )}
-      <${QueueNotices} queues=${queues} excludedKind="deleted_jobs" />
+      <${QueueNotices} queues=${queues} excludedKinds=${listExcludedKinds(
+        cluster,
+      )} />
       ${renderNotices(cluster)}
     </div>
     <section class="charts" aria-label="Past hour">
@@ -91,7 +95,6 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
         mergeQueues(queues)
       } initialRows=${QUEUES_SHOWN_MAX} />`}
     <${OpenTransactions} />
-    ${report?.findings.map(renderFinding)}
     ${report !== undefined && report.explanations.length > 0 && html`
       <section class="card lately" aria-label="Recent incidents">
         <ol class="timeline">${report.explanations.slice(-INCIDENTS_SHOWN_MAX)
@@ -130,6 +133,15 @@ export function RestrictedClusterView(
     </div>
     <${OpenTransactions} />
   `;
+}
+
+/** Returns the kinds of queue problems to omit. The leader's clock determines all ages. */
+function listExcludedKinds({ nodes, leader }: Cluster): string[] {
+  const isClockWrong = [...findWrongClocks(nodes, Date.now()).keys()]
+    .some(({ status }) => status === leader);
+  return isClockWrong
+    ? ["deleted_jobs", "old_job", "holds_retention"]
+    : ["deleted_jobs"];
 }
 
 function renderNotices({ nodes }: Cluster) {

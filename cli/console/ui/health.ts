@@ -35,6 +35,8 @@ interface ClusterState {
   readonly failure: string;
   /** Whether the user may not read the status of nodes. */
   readonly isDenied: boolean;
+  /** A description of each queue that assigns no job. */
+  readonly stuckQueues?: readonly string[];
 }
 
 /**
@@ -42,7 +44,7 @@ interface ClusterState {
  * class.
  */
 export function summarizeHealth(
-  { nodes, leader, logs, failure, isDenied }: ClusterState,
+  { nodes, leader, logs, failure, isDenied, stuckQueues = [] }: ClusterState,
   nowMs: number,
 ): { kind: "" | "good" | "warn" | "bad"; text: string } {
   if (isDenied) return { kind: "", text: "No permission to see the health" };
@@ -96,7 +98,7 @@ export function summarizeHealth(
       text: `${unreachableNames} unreachable; ${tolerance}`,
     };
   }
-  const problems = summarizeProblems(nodes, nowMs);
+  const problems = summarizeProblems(nodes, stuckQueues, nowMs);
   if (problems !== undefined) return { kind: "warn", text: problems };
   // A node that has just started may connect to the leader before the console
   // can reach it, so it has no status but is not unreachable.
@@ -118,6 +120,7 @@ export function summarizeHealth(
  */
 function summarizeProblems(
   nodes: readonly NodeState[],
+  stuckQueues: readonly string[],
   nowMs: number,
 ): string | undefined {
   const wrongClocks = findWrongClocks(nodes, nowMs);
@@ -137,6 +140,7 @@ function summarizeProblems(
         isUrgent
       ),
     ].map(({ problem }) => problem),
+    ...stuckQueues,
   ];
   return others.length === 0
     ? first

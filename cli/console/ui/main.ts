@@ -16,6 +16,7 @@ import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
 import { LogsView } from "./logs_view.ts";
+import { useStuckQueues } from "./queue_list.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
 import { TopicView } from "./topic_view.ts";
@@ -45,7 +46,11 @@ function App() {
     return () => removeEventListener("hashchange", handleHashChange);
   }, []);
   const currentView = route.view === "#topics" ? "#logs" : route.view;
-  const { kind, text } = summarizeHealth(cluster, Date.now());
+  const stuckQueues = useStuckQueues(cluster.leader?.nodeName);
+  const { kind, text } = summarizeHealth(
+    { ...cluster, stuckQueues },
+    Date.now(),
+  );
   return html`
     <header>
       <h1><svg viewBox="0 0 20 20" aria-hidden="true"><path

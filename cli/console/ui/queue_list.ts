@@ -3,6 +3,10 @@
  * detection.
  */
 import { call, CallError } from "./api.ts";
+import {
+  findStuckQueues,
+  type QueueSample,
+} from "../../shared/stuck_queues.ts";
 import { stripPartition } from "./links.ts";
 import type { Queue } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
@@ -10,6 +14,7 @@ import { html, renderInlineCode } from "./view.ts";
 import { formatCount, formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
+const STUCK_POLL_INTERVAL_MS = 15_000;
 /**
  * Maximum time that a job may be overdue before it is reported as a problem.
  * The Prometheus alert ProglogQueueBehind uses the same threshold.
@@ -25,6 +30,28 @@ export type Tab = "open" | "running" | "delayed" | "failed" | "dead" | "done";
  */
 export function useQueues(reloadKey?: unknown): PollState<readonly Queue[]> {
   return usePolling(listQueues, POLL_INTERVAL_MS, [reloadKey]);
+}
+
+/** Returns a description of each stuck queue. It polls only while there is a leader. */
+export function useStuckQueues(leader: string | undefined): readonly string[] {
+  const list = async (): Promise<QueueSample[]> =>
+    leader === undefined ? [] : (await listQueues()).map(toSample);
+  const load = async (): Promise<string[]> =>
+    findStuckQueues(await list(), list);
+  const { data = [], failure } = usePolling(load, STUCK_POLL_INTERVAL_MS, [
+    leader,
+  ]);
+  return failure === "" ? data : [];
+}
+
+function toSample(queue: Queue): QueueSample {
+  const { name, oldestOffset, oldestAttempts, oldestMs } = queue;
+  const oldest = oldestOffset === undefined ? undefined : {
+    offset: Number(oldestOffset),
+    attempts: oldestAttempts,
+    ageMs: Number(oldestMs),
+  };
+  return { ...queue, queue: name, oldest };
 }
 
 async function listQueues(): Promise<Queue[]> {

@@ -70,7 +70,7 @@ export function QueueView({ path }: { readonly path: string }) {
       html`<p class="card empty">There is no queue ${name} on log ${log}.</p>`}
     ${queue !== undefined && html`
       ${queue.isPaused && renderPauseNotice()}
-      <${QueueNotices} queues=${[queue]} excludedKind="dead_letters" />
+      <${QueueNotices} queues=${[queue]} excludedKinds=${["dead_letters"]} />
       <${ScheduleTable} key=${log} queue=${queue} />
       <${Toolbar} queue=${queue} tab=${tab} onRequest=${setRequest} />
       ${result?.path === path &&

@@ -41,7 +41,7 @@ export function QueuesView({ name }: { readonly name: string }) {
         onInput=${(event: Event) => setFilter(getInputValue(event))} />
     </div>
     ${renderFailure(failure)}
-    <${QueueNotices} queues=${matching} excludedKind="dead_letters" />
+    <${QueueNotices} queues=${matching} excludedKinds=${["dead_letters"]} />
     ${queues?.length === 0 ? EMPTY_STATE : html`<${QueueTable} rows=${rows} />`}
   `;
 }
@@ -58,13 +58,15 @@ interface Props {
 
 /**
  * Renders up to `NOTICES_MAX` problems of the queues, omitting those of
- * `excludedKind`.
+ * `excludedKinds`.
  */
 export function QueueNotices(
-  { queues, excludedKind }: Props & { readonly excludedKind: string },
+  { queues, excludedKinds }: Props & {
+    readonly excludedKinds: readonly string[];
+  },
 ) {
   const notices = queues.flatMap((queue) =>
-    findProblems(queue).filter(({ kind }) => kind !== excludedKind)
+    findProblems(queue).filter(({ kind }) => !excludedKinds.includes(kind))
       .map((problem) => renderProblemNotice(queue, problem))
   );
   const hiddenCount = notices.length - NOTICES_MAX;

@@ -4,7 +4,10 @@
  */
 import assert from "node:assert/strict";
 import type { NodeSnapshot } from "../../../../cli/shared/cluster_snapshot.ts";
-import { checkNodes } from "../../../../cli/commands/monitor/diagnoses.ts";
+import {
+  checkNodes,
+  judgeClocks,
+} from "../../../../cli/commands/monitor/diagnoses.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import {
   agentOptions,
@@ -72,3 +75,14 @@ testWith(
     }
   },
 );
+
+Deno.test("judgeClocks() reports a problem only if the nodes differ from each other", () => {
+  const listProblems = (a: number, b: number) =>
+    judgeClocks([{ name: "a", aheadMs: a }, { name: "b", aheadMs: b }])
+      .filter(({ remedy, isNotice }) => remedy && !isNotice)
+      .map(({ observation }) => observation);
+  assert.deepEqual(listProblems(5_000, 5_100), []);
+  assert.deepEqual(listProblems(0, -5_000), [
+    "the clock of b is 5 s behind the local clock",
+  ]);
+});

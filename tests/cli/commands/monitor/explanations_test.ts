@@ -134,7 +134,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
         [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
       ],
-      /^a was running, but could not reach a majority\. The network may/,
+      /^a was running, but could not reach a majority\. No log line shows/,
     ],
     [
       "a stalled disk",
@@ -201,7 +201,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [97, "a", "member failed", { member: "c" }],
       ],
-      /^a was running, but could not reach a majority \(c was down\)\. The network/,
+      /^a was running, but could not reach a majority \(c was down\)\. No log line/,
       { c: 98 },
     ],
     [
@@ -232,6 +232,14 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       "that a much earlier pause is unrelated",
       [[78, "a", "the process stood still", { took_ms: 2_000 }]],
       /^the other nodes did not hear from a/,
+    ],
+    [
+      "overloaded processors",
+      [
+        [92, "b", "the process stood still", { took_ms: 1_500 }],
+        [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
+      ],
+      /majority\. Around that time, b was paused or starved of CPU$/,
     ],
     [
       "a partition",

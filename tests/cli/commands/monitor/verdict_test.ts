@@ -88,3 +88,18 @@ Deno.test("findProblems() reports an outage of the archive once", () => {
   assert.deepEqual(findings.map(({ node }) => node), ["a"]);
   assert.equal(header.text, "a: cannot use the archive");
 });
+
+Deno.test("summarizeHealth() warns about a stuck queue", () => {
+  const nodes = [{ server: { id: "a" } }];
+  const cluster = {
+    nodes,
+    leader: "a",
+    logs: [],
+    failure: "",
+    stuckQueues: ["stuck"],
+  };
+  assert.deepEqual(summarizeHealth(cluster as never, NOW_MS), {
+    kind: "warn",
+    text: "stuck",
+  });
+});

@@ -1,0 +1,96 @@
+/** Checks the queues of a cluster, taking the findings about its nodes into account. */
+import { isProglogError } from "../../../core/errors.ts";
+import type { QueueInfo } from "../../../net/client/mod.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import {
+  type ClusterSnapshot,
+  type LeaderResult,
+  queryLeader,
+} from "../../shared/cluster_snapshot.ts";
+import {
+  findQueueProblems,
+  type QueueFinding,
+} from "../../shared/queue_findings.ts";
+import { listQueues } from "../../shared/queue_table.ts";
+import { findStuckQueues } from "../../shared/stuck_queues.ts";
+import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+import type { Finding } from "./finding.ts";
+
+/** The problems of a cluster's queues. */
+export interface QueueHealth {
+  /** The stuck queues, which affect the status of the cluster. */
+  readonly stuck: readonly Finding[];
+  /** The other problems, which do not. */
+  readonly problems: readonly QueueFinding[];
+}
+
+/** Returns the problems of all queues that the caller may read. */
+export async function checkQueues(
+  snapshot: ClusterSnapshot,
+  options: ClientOptions,
+): Promise<QueueHealth> {
+  try {
+    const { value = [], failure } = await queryQueues(snapshot, options);
+    if (failure !== undefined) return describeFailure(failure);
+    return await judgeQueues(value, snapshot, options);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return describeFailure(error.message);
+  }
+}
+
+/**
+ * Returns the problems of the listed queues. The leader's clock determines the age of
+ * a job, so ages are ignored while that clock is wrong.
+ */
+export async function judgeQueues(
+  queues: readonly QueueInfo[],
+  snapshot: ClusterSnapshot,
+  options: ClientOptions,
+): Promise<QueueHealth> {
+  const problems = queues.flatMap(findQueueProblems);
+  const wrongClocks = findWrongClocks(snapshot.nodes, Date.now());
+  if (wrongClocks.keys().some(({ role }) => role === "leader")) {
+    return {
+      stuck: [],
+      problems: problems.filter(({ kind }) =>
+        kind !== "old_job" && kind !== "holds_retention"
+      ),
+    };
+  }
+  const stuck = await findStuckQueues(
+    queues,
+    async () => (await queryQueues(snapshot, options)).value ?? [],
+  );
+  return { stuck: stuck.map(toFinding), problems };
+}
+
+function queryQueues(
+  snapshot: ClusterSnapshot,
+  options: ClientOptions,
+): Promise<LeaderResult<QueueInfo[]>> {
+  return queryLeader(options, snapshot, (client) => listQueues(client));
+}
+
+function toFinding(problem: string): Finding {
+  return {
+    severity: "care",
+    node: "",
+    problem,
+    remedy:
+      "Restart its workers. If it stays stuck, elect another leader with `proglog cluster transfer-leader`, or restart a single node",
+    queue: true,
+  };
+}
+
+function describeFailure(message: string): QueueHealth {
+  return {
+    stuck: [],
+    problems: [{
+      kind: "unknown",
+      subject: "work queues",
+      problem: `not checked: ${message}`,
+      remedy: "Try `proglog queues`",
+    }],
+  };
+}

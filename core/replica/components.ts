@@ -339,6 +339,7 @@ function addPackTaskLayer(
     commands: lower.commands,
     manifests,
     catchUp: (signal) => readBarrier("linearizable", signal),
+    onRepaired: (): void => packs.retryNow(),
     onFailure,
   });
   const leaderPreference = new LeaderPreference({ options, reports });

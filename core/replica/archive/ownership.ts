@@ -48,6 +48,8 @@ export interface OwnershipParts extends ArchiveTermParts {
   readonly commands: TaskCommands;
   /** Resolves when this node has applied every entry that was committed before. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
+  /** Called after an operator's repair, so that work that has failed need not back off. */
+  readonly onRepaired: () => void;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -287,6 +289,7 @@ export class Ownership {
     term.check();
     const clusterId = packs?.getClusterId() ?? "";
     await this.#execute({ kind: "fork", fork: { clusterId, prefix } });
+    this.#parts.onRepaired();
     return { prefix, previousPrefix: term.prefix };
   }
 
@@ -306,6 +309,7 @@ export class Ownership {
     });
     // The tasks start again without their failures.
     term.restart();
+    this.#parts.onRepaired();
     return { prefix: term.prefix, released };
   }
 

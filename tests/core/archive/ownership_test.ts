@@ -88,6 +88,24 @@ Deno.test("a moved directory continues in its prefix after claim()", async () =>
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
+for (const repair of ["claim", "fork"] as const) {
+  Deno.test(`${repair}() ends the backoff of packing`, async () => {
+    await using cluster = await createPacked();
+    await cluster.world.stop("a");
+    cluster.copyDisk("a", "a", "files");
+    const moved = await cluster.openCopy("a");
+    const { replica } = moved;
+    await eraseAll(cluster, moved);
+    await cluster.time.run(60_000);
+    assert.match(
+      replica.packStatus.lastError?.message ?? "",
+      /copied or moved/,
+    );
+    await cluster.time.settled(replica.archiveOwnership[repair](FORCE));
+    await cluster.time.until(() => !replica.packStatus.lastError, 200);
+  });
+}
+
 Deno.test("a moved follower may lead once its cluster has written since the move", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   await cluster.produce(5);

@@ -4,7 +4,7 @@
  * and an exit code (0 success, 1 failure, 2 usage error). Where possible, only
  * the requested command is loaded (see commands.ts).
  */
-import { isArchiveRestore } from "./shared/archive_restore.ts";
+import { isOfflineRestore } from "./shared/archive_restore.ts";
 import { setWarningHandler } from "../net/os/options.ts";
 import {
   exitProcess,
@@ -163,7 +163,7 @@ async function runCommand(
       if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
         return;
       }
-      if (isArchiveRestore(command)) return;
+      if (isOfflineRestore(command)) return;
       client = command;
       await useLocalAgent(command, getEnv);
     });

@@ -1,4 +1,4 @@
-/** Recognizes `proglog backup restore URL`, which contacts no agent. */
+/** Recognizes `proglog backup restore URL`, which contacts no agent without --topic. */
 import type { AnyCommand } from "../options/commander.ts";
 
 /** Matches the URL of an archive, as opposed to the path of a file. */
@@ -8,4 +8,10 @@ const URL_PATTERN = /^[a-z][a-z0-9+]*:\/\//i;
 export function isArchiveRestore(command: AnyCommand): boolean {
   return command.name() === "restore" &&
     URL_PATTERN.test(command.args[0] ?? "");
+}
+
+/** Reports whether a parsed command restores a whole cluster from an archive. */
+export function isOfflineRestore(command: AnyCommand): boolean {
+  const { topic, log } = command.opts() as { topic?: unknown; log?: unknown };
+  return isArchiveRestore(command) && (topic ?? log) === undefined;
 }

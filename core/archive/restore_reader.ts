@@ -177,12 +177,12 @@ async function readStart({ point }: RestorePlan, archive: ClusterArchive) {
 }
 
 /** A downloaded tail object, or the error of its download. */
-type TailDownload =
+export type TailDownload =
   & { readonly tail: Tail }
   & ({ readonly entries: Entry[] } | { readonly error: unknown });
 
 /** Downloads and decodes tail objects in order, with several requests in flight. */
-async function* downloadTails(
+export async function* downloadTails(
   store: ArchiveReader,
   tails: readonly Tail[],
 ): AsyncGenerator<TailDownload> {

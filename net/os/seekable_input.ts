@@ -91,26 +91,45 @@ async function spool(
     ? await peek(gunzip(raw.chunks))
     : raw;
   checkPrefix(decompressed.prefix);
+  using cleanup = new DisposableStack();
+  const file = cleanup.use(createTemporaryFile(name));
+  let position = 0;
+  for await (const chunk of decompressed.chunks) {
+    file.writeAt(chunk, position);
+    position += chunk.length;
+  }
+  cleanup.move();
+  return file;
+}
+
+/** An unlinked file, which the system frees when it is closed. */
+export interface TemporaryFile extends SeekableInput {
+  /** Writes all bytes at a position. */
+  writeAt(bytes: Uint8Array, position: number): void;
+}
+
+/** Creates a file in the temporary directory. `name` describes its content in errors. */
+export function createTemporaryFile(name: string): TemporaryFile {
   const path = join(tmpdir(), `proglog-input-${randomUUID()}`);
   const descriptor = withSpoolErrors(
     name,
     () => fs.openSync(path, "wx+", 0o600),
   );
-  try {
-    withSpoolErrors(name, () => fs.unlinkSync(path));
-    for await (const chunk of decompressed.chunks) {
-      for (let position = 0; position < chunk.length;) {
-        position += withSpoolErrors(
+  using cleanup = new DisposableStack();
+  const file = cleanup.use(new InputFile(descriptor, name));
+  withSpoolErrors(name, () => fs.unlinkSync(path));
+  cleanup.move();
+  return Object.assign(file, {
+    writeAt(bytes: Uint8Array, position: number): void {
+      for (let done = 0; done < bytes.length;) {
+        const [length, at] = [bytes.length - done, position + done];
+        done += withSpoolErrors(
           name,
-          () => fs.writeSync(descriptor, chunk, position),
+          () => fs.writeSync(descriptor, bytes, done, length, at),
         );
       }
-    }
-    return new InputFile(descriptor, name);
-  } catch (error) {
-    fs.closeSync(descriptor);
-    throw error;
-  }
+    },
+  });
 }
 
 /**

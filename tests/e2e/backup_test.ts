@@ -78,7 +78,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       assert.equal(code, 1);
       assert.match(
         stderr,
-        /a log with this name already exists.*--topic orders=/s,
+        /a topic with this name already exists.*--topic orders=/s,
       );
       const missing = await run("restore", path, "--log", "nothing");
       assert.match(missing.stderr, /it is not in the backup/);
@@ -95,7 +95,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       );
       assert.equal(
         restored.stdout,
-        "orders: restored, 3 records; offset 1 in the backup becomes offset 0\n" +
+        "orders: restored, 3 records\n" +
           "other-monday: restored, 1 record\n",
         restored.stderr,
       );
@@ -105,7 +105,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       );
       assert.deepEqual(
         restoredRecords!.map(({ offset, key, value }) => ({
-          offset: offset + 1,
+          offset,
           key,
           value,
         })),
@@ -116,7 +116,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
         original![0].append_time_ms,
       );
       const cursors = JSON.parse(await mustRun("cursors", "--json"));
-      assert.equal(cursors.cursors[0].next_offset, 1);
+      assert.equal(cursors.cursors[0].next_offset, 2);
       const log = JSON.parse(
         await mustRun("logs", "describe", "orders", "--json"),
       );

@@ -28,7 +28,10 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { copyPermissions } from "../../../net/os/files.ts";
 import { resolveTarget } from "../../../net/os/replacement.ts";
-import { openSeekable } from "../../../net/os/seekable_input.ts";
+import {
+  openSeekable,
+  type SeekableInput,
+} from "../../../net/os/seekable_input.ts";
 import {
   isTerminal,
   outputWidth,
@@ -220,6 +223,11 @@ export async function openBackup(argument: string): Promise<BackupInput> {
     name: `the backup ${path}`,
     checkPrefix: (prefix) => checkBackupPrefix(prefix, path),
   });
+  return toBackupInput(input, path);
+}
+
+/** Returns the backup in an open file, which it takes over. `path` names it in messages. */
+export function toBackupInput(input: SeekableInput, path: string): BackupInput {
   const file = {
     size: () => input.size(),
     readAt: input.readAt.bind(input),

@@ -3,7 +3,6 @@
  * written: its feature level, its limits on records and labels, and its tables.
  */
 import { STREAM_TYPE_LABEL } from "../../../core/cluster/topics/compaction_rules.ts";
-import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   type Feature,
   FEATURES,
@@ -21,6 +20,7 @@ import type { BackupContents } from "./read_backup.ts";
 import {
   createLabels,
   type LogSelection,
+  needsGaps,
   type SelectionContext,
   toRestoredLog,
 } from "./restore_logs.ts";
@@ -45,7 +45,7 @@ export function findObstacles(
     const { log, name } = selection;
     const reason = checkLog(context, selection);
     if (reason !== undefined) return [{ log: name, part: "log", reason }];
-    const gapsReason = mayHaveGaps(log)
+    const gapsReason = needsGaps(log)
       ? checkFeature(context.status, FEATURES.queuesWithGaps)
       : undefined;
     const queues = context.contents.sections.queues.listByLog(log.id);
@@ -99,7 +99,7 @@ export function listLogFeatures(
 ): Feature[] {
   const topic = topics.find(log.name);
   const partitionCount = topic?.logIds.length ?? 1;
-  const hasGaps = mayHaveGaps(log);
+  const hasGaps = needsGaps(log);
   return [
     hasGaps && { ...FEATURES.packs, name: "logs with gaps" },
     (partitionCount > 1 || (topic?.configs.size ?? 0) > 0) && FEATURES.topics,

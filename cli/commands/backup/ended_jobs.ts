@@ -49,7 +49,8 @@ export interface EndedJob {
 /** The jobs of some queues that have ended without success, in the order of their offsets. */
 export type EndedJobs = ReadonlyMap<QueueState, readonly EndedJob[]>;
 
-interface Backup {
+/** A backup file that has been validated. */
+export interface Backup {
   readonly disk: BackupDisk;
   readonly path: string;
   readonly contents: BackupContents;
@@ -284,7 +285,7 @@ async function readLetters(
 }
 
 /** Yields the committed records of the logs whose IDs are the keys of `selected`. */
-async function* readRecords(
+export async function* readRecords(
   { disk, path, contents }: Backup,
   selected: ReadonlyMap<LogId, unknown>,
 ) {

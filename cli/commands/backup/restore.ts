@@ -1,7 +1,7 @@
 /**
  * `proglog backup restore FILE`: restores a backup into a new cluster, preserving
- * offsets and append times. With --topic, it restores selected topics into any
- * running cluster. restore_archive.ts handles `proglog backup restore URL`.
+ * offsets and append times. With --topic, it restores selected topics of a file or an
+ * archive into any running cluster. restore_archive.ts restores a whole archive.
  */
 import {
   addOptions,
@@ -38,7 +38,8 @@ import {
   addPartitions,
   checkTargetNames,
   createLabels,
-  getOffsetShift,
+  getStartOffset,
+  type LogNameMapping,
   type LogSelection,
   restoreLogs,
   type RestoreLogsOptions,
@@ -46,6 +47,7 @@ import {
   toRestoredLog,
 } from "./restore_logs.ts";
 import { findLetterLogId } from "./ended_jobs.ts";
+import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
 import {
@@ -56,6 +58,7 @@ import {
   type RetentionReport,
 } from "./retention_report.ts";
 import { type BackupInput, formatContents, openBackup } from "./backup.ts";
+import type { ArchiveSource } from "./restore_archive.ts";
 import { isArchiveRestore } from "../../shared/archive_restore.ts";
 import { previewLevelRaise, withClient } from "../../shared/connection.ts";
 import {
@@ -101,11 +104,12 @@ type RestoreCommand = CommandWith<OptionsOf<typeof declareRestoreCommand>>;
 function declareRestoreCommand() {
   const command = defineCommand("restore", {
     summary:
-      "restore a cluster from a backup or an archive, or logs from a backup",
+      "restore a cluster or single topics from a backup file or an archive",
     examples: [
       "proglog backup restore monday.backup --addr new1:8400 --dry-run",
       "proglog backup restore monday.backup --addr new1:8400",
       "proglog backup restore monday.backup --topic orders,payments=payments-monday",
+      "proglog backup restore s3://my-bucket/proglog --to 2h --topic payments",
       "proglog backup restore s3://my-bucket/proglog --data-dir /var/lib/proglog/data",
       "proglog backup restore s3://my-bucket/proglog --archive s3://drills/monday --data-dir drill",
       "proglog backup restore file:///mnt/shared/proglog --data-dir restored --to 2h",
@@ -223,7 +227,11 @@ async function restore(
   if (skipUnsupported && names === undefined) {
     cmd.error("--skip-unsupported requires --topic");
   }
-  if (isArchiveRestore(cmd)) return await restoreUrl(file, cmd);
+  if (isArchiveRestore(cmd)) {
+    return names === undefined
+      ? await restoreUrl(file, cmd)
+      : await restoreArchivedTopics(file, cmd, names);
+  }
   const archiveFlag = cmd.options.find((option) =>
     option.helpGroupHeading === ARCHIVE_HEADING &&
     cmd.getOptionValueSource(option.attributeName()) === "cli"
@@ -242,15 +250,58 @@ async function restore(
   else await restoreSelected(options, input, { names, skipUnsupported });
 }
 
-async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
-  const { dataDir, dryRun, log, topic, to, cluster, ...options } = cmd.opts();
-  if ((topic ?? log) !== undefined) {
+/** Restores topics from an archive, by way of a temporary backup file. */
+async function restoreArchivedTopics(
+  url: string,
+  cmd: RestoreCommand,
+  names: readonly LogNameMapping[],
+): Promise<void> {
+  const { dryRun: isDryRun = false, skipUnsupported = false, ...flags } = cmd
+    .opts();
+  const { dataDir, archive, archiveEndpoint, archiveRegion } = flags;
+  if ((dataDir ?? archive ?? archiveEndpoint ?? archiveRegion) !== undefined) {
     cmd.error(
-      "--topic applies only to a backup file: restore the archive, and use `proglog copy`",
+      "--topic restores into a running cluster, so --data-dir and --archive do not apply",
     );
   }
+  const options = readClientOptions(cmd);
+  const source = readArchiveSource(url, cmd);
+  const { extractTopics } = await import("./extract_topics.ts");
+  using backup = await withClient(
+    options,
+    (client) => extractTopics({ ...source, client, names }),
+  );
+  const { disk, path } = backup;
+  const contents = await inspectBackup(disk, path);
+  const input = { disk, path, contents, isDryRun };
+  const requiresLedgers = !skipUnsupported;
+  await restoreSelected(options, input, {
+    names,
+    skipUnsupported,
+    requiresLedgers,
+  });
+}
+
+function readArchiveSource(url: string, cmd: RestoreCommand): ArchiveSource {
+  const options = cmd.opts();
+  return {
+    url,
+    endpoint: options.endpoint,
+    region: options.region,
+    clusterId: options.cluster,
+    toMs: options.to,
+    toIndex: options.toEntry,
+    allowMissingPacks: options.allowMissingPacks ?? false,
+    settings: readStoreSettings(cmd, options),
+  };
+}
+
+async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
+  const { dataDir, dryRun, ...options } = cmd.opts();
   if (dataDir === undefined && !dryRun) {
-    cmd.error("Restoring from an archive requires --data-dir");
+    cmd.error(
+      "Restoring from an archive requires --data-dir for a new cluster, or --topic for a running one",
+    );
   }
   const { archive, archiveEndpoint, archiveRegion } = options;
   if (
@@ -261,20 +312,13 @@ async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
   const isBucket = archive?.startsWith("s3:");
   const { restoreArchive } = await import("./restore_archive.ts");
   await restoreArchive({
-    url,
-    endpoint: options.endpoint,
-    region: options.region,
+    ...readArchiveSource(url, cmd),
     directory: dryRun ? undefined : dataDir,
-    clusterId: cluster,
-    toMs: to,
-    toIndex: options.toEntry,
     destination: archive === undefined ? undefined : {
       url: archive,
       endpoint: archiveEndpoint ?? (isBucket ? options.endpoint : undefined),
       region: archiveRegion ?? (isBucket ? options.region : undefined),
     },
-    allowMissingPacks: options.allowMissingPacks ?? false,
-    settings: readStoreSettings(cmd, options),
     json: options.json,
   });
 }
@@ -367,7 +411,9 @@ async function listPaused(client: ProglogClient): Promise<string[]> {
 async function restoreSelected(
   options: ClientOptions,
   input: RestoreInput,
-  { names, skipUnsupported }: {
+  { names, skipUnsupported, requiresLedgers = false }: {
+    /** Whether to fail, instead of warning, if the target cannot take job IDs and schedules. */
+    readonly requiresLedgers?: boolean;
     readonly names: readonly LogNameMapping[];
     readonly skipUnsupported: boolean;
   },
@@ -380,7 +426,7 @@ async function restoreSelected(
   });
   const report = reportAccess(contents.sections.access);
   const requested = addPartitions(contents, namedLogs);
-  const { selections, skipped, retention } = await withClient(
+  const { selections, skipped, retention, notices } = await withClient(
     options,
     async (client) => {
       const context = { ...input, client, status: await readStatus(client) };
@@ -395,15 +441,25 @@ async function restoreSelected(
         skipObstacles(contents, requested, skipped),
         { hasStores: !checkFeature(context.status, FEATURES.jobStores) },
       );
+      const { ledgers, notices } = await planLedgers(context, selections, {
+        requiresLedgers,
+      });
       checkTables(context, await checkTargetNames(context, selections));
       return {
         selections,
         skipped,
-        retention: await runSelection({ ...context, selections, stored }),
+        notices,
+        retention: await runSelection({
+          ...context,
+          selections,
+          stored,
+          ledgers,
+        }),
       };
     },
   );
   for (const selection of selections) printOmissions(contents, selection);
+  for (const notice of notices) printNotice(notice);
   if (options.json) {
     const { backupId, index } = contents.head;
     const counts = {
@@ -421,15 +477,11 @@ async function restoreSelected(
     });
     return;
   }
-  for (const { log, name, expired = [] } of selections) {
-    const shift = getOffsetShift(log);
+  for (const { log, name } of selections) {
     const count = countRecords([log]);
-    const offsetNote = shift === expired.length
-      ? ""
-      : `; offset ${shift} in the backup becomes offset ${expired.length}`;
     const outcome = isDryRun ? "can be restored" : "restored";
     printEscaped(
-      `${name}: ${outcome}, ${formatRecordCount(count)}${offsetNote}`,
+      `${name}: ${outcome}, ${formatRecordCount(count)}`,
     );
   }
   if (report !== undefined) printLine(ACCESS_KEPT);
@@ -450,10 +502,6 @@ function printOmissions(
   const { log } = selection;
   for (const line of describeMissingStores(sections, log.id)) printNotice(line);
   for (const line of describeDeadJobs(contents, selection)) printNotice(line);
-  if (!sections.logs.ledgers.has(log.id)) return;
-  printNotice(
-    `${log.name}: --topic restores no idempotency keys, job IDs, results or schedules; declare the schedules again, or restore into a new cluster. Open jobs still run, but cannot be found or canceled by ID. Dead jobs get the time of the restore, and jobs that were dead before lose those failures`,
-  );
 }
 
 /** Yields a line for each queue whose dead jobs cannot be restored as they were. */
@@ -461,7 +509,7 @@ function* describeDeadJobs(
   contents: BackupContents,
   { log, ended }: LogSelection,
 ): Generator<string> {
-  const range = { fromOffset: getOffsetShift(log), endOffset: Infinity };
+  const range = { fromOffset: getStartOffset(log), endOffset: Infinity };
   for (const [queue, jobs] of ended ?? []) {
     const dead = jobs.filter(({ state }) => state === "dead");
     if (dead.length > 0 && findLetterLogId(contents, queue) === undefined) {
@@ -495,7 +543,12 @@ async function runSelection(
   if (isDryRun) {
     previewLevelRaise(
       status,
-      selections.flatMap((selection) => listLogFeatures(options, selection)),
+      [
+        ...selections.flatMap((selection) =>
+          listLogFeatures(options, selection)
+        ),
+        ...options.ledgers.values().some(hasJobData) ? [FEATURES.ledgers] : [],
+      ],
     );
   }
   const paused = isDryRun ? undefined : await withProgress(
@@ -537,12 +590,6 @@ async function withProgress<T>(
 
 function countRecords(logs: readonly BackupLog[]): number {
   return logs.reduce((sum, log) => sum + log.committedCount, 0);
-}
-
-/** The name of a log in the backup, and its new name. */
-interface LogNameMapping {
-  readonly from: string;
-  readonly to: string;
 }
 
 /** Parses "NAME" or "NAME=NEW-NAME". Log names cannot contain "=". */

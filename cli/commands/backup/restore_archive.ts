@@ -50,17 +50,21 @@ import {
 /** Maximum number of lost ranges in the text output. */
 const LISTED_RANGES_MAX = 20;
 
-/** The arguments of a restore from an archive. */
-export interface ArchiveRestoreArguments extends ArchiveAddressInput {
-  /** The data directory, or undefined for a dry run. */
-  readonly directory: string | undefined;
+/** An archive, and the state to read from it. */
+export interface ArchiveSource extends ArchiveAddressInput {
   readonly clusterId: string | undefined;
   readonly toMs: number | undefined;
   readonly toIndex: number | undefined;
-  /** The archive of the new cluster, if it is not the source. */
-  readonly destination: ArchiveAddressInput | undefined;
   readonly allowMissingPacks: boolean;
   readonly settings: StoreSettings;
+}
+
+/** The arguments of the restore of a cluster from an archive. */
+export interface ArchiveRestoreArguments extends ArchiveSource {
+  /** The data directory, or undefined for a dry run. */
+  readonly directory: string | undefined;
+  /** The archive of the new cluster, if it is not the source. */
+  readonly destination: ArchiveAddressInput | undefined;
   readonly json: boolean;
 }
 
@@ -111,7 +115,8 @@ export async function restoreArchive(
   }
 }
 
-function getTarget({ toMs, toIndex }: ArchiveRestoreArguments): RestoreTarget {
+/** Returns the state that `--to` or `--to-entry` selects. */
+export function getTarget({ toMs, toIndex }: ArchiveSource): RestoreTarget {
   if (toIndex !== undefined) return { kind: "entry", index: toIndex };
   return toMs === undefined
     ? { kind: "latest" }
@@ -119,7 +124,7 @@ function getTarget({ toMs, toIndex }: ArchiveRestoreArguments): RestoreTarget {
 }
 
 /** Returns the selected cluster, or the only one. Otherwise it lists them and throws. */
-async function chooseCluster(
+export async function chooseCluster(
   store: ArchiveReader,
   { url, clusterId }: Pick<ArchiveRestoreArguments, "url" | "clusterId">,
 ): Promise<string> {
@@ -196,7 +201,7 @@ async function printPlan(
 }
 
 /** Runs a restore or a dry run with callbacks that show its progress. */
-async function withProgress<T>(
+export async function withProgress<T>(
   run: (
     callbacks: Required<Pick<RestoreReadOptions, "onProgress" | "onDamage">>,
   ) => Promise<T>,

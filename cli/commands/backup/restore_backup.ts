@@ -101,7 +101,8 @@ export async function hasOwnAccess(
     !equalBytes(toSectionBytes(access), toSectionBytes(sections.access));
 }
 
-async function readState(client: ProglogClient): Promise<Sections> {
+/** Returns the replicated state of a cluster. It needs the permission `admin`. */
+export async function readState(client: ProglogClient): Promise<Sections> {
   const { parts } = await client.backups.readState(SUPPORTED_LEVEL);
   const sections = new Sections({});
   sections.reset(concatBytes(parts));

@@ -1,8 +1,6 @@
 /**
  * Restores selected logs of a backup into a running cluster. They are created
- * as new logs, and existing logs are never modified. A log that may have gaps keeps
- * its offsets. Those of any other log start at 0, or after the offsets of the open and
- * dead jobs whose records have left it.
+ * as new logs that keep their offsets, and existing logs are never modified.
  * An interrupted restore resumes by the same mechanism as `proglog copy`.
  */
 import {
@@ -11,7 +9,10 @@ import {
   batchRecordCount,
 } from "../../../core/cluster/backup/backup_codec.ts";
 import { STREAM_TYPE_LABEL } from "../../../core/cluster/topics/compaction_rules.ts";
-import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
+import {
+  COMPACTION_LABELS,
+  mayHaveGaps,
+} from "../../../core/cluster/logs/compaction_settings.ts";
 import {
   inheritLabels,
   inheritLimits,
@@ -57,19 +58,33 @@ import {
   type BackupLog,
   readBackupRecords,
 } from "./read_backup.ts";
+import type { OffsetRange } from "../../../core/pack/run.ts";
+import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import {
-  listExpiredJobs,
-  type OffsetMapping,
-  restoreQueueLimits,
-  restoreQueues,
-} from "./restore_queues.ts";
+  type LedgerValues,
+  restoreJobEntries,
+  restoreSchedules,
+} from "./restore_ledger.ts";
 import { canPauseRetention } from "./retention_report.ts";
 import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
 
-/** The record that reserves the offset of a job. A compacted log requires its key. */
+/** The record that reserves an offset before the start of a log. A compacted log requires its key. */
 const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
 /** Maximum number of such records in one append. */
 const PLACEHOLDERS_PER_APPEND = 10_000;
+/**
+ * Maximum number of offsets that are reserved one by one. A log with a higher start skips
+ * them, so it allows gaps from then on, which older clients cannot back up.
+ */
+const PLACEHOLDERS_MAX = 1_000_000;
+/** Maximum number of offsets that one append skips. Offset deltas have 32 bits. */
+const SKIPPED_OFFSETS_MAX = 2 ** 31;
+
+/** The name of a log in the backup, and its new name. */
+export interface LogNameMapping {
+  readonly from: string;
+  readonly to: string;
+}
 
 /** A log in the backup, and the name to restore it under. */
 export interface LogSelection {
@@ -79,8 +94,6 @@ export interface LogSelection {
   readonly omitsQueues?: boolean;
   /** Whether a Durable Stream is restored as a plain log. */
   readonly omitsStream?: boolean;
-  /** The offsets of its open and dead jobs that precede its records. `addJobs` sets it. */
-  readonly expired?: readonly number[];
   /** The jobs whose endings the restore repeats. `addJobs` sets it. */
   readonly ended?: EndedJobs;
 }
@@ -98,6 +111,8 @@ export interface RestoreLogsOptions extends SelectionContext {
   readonly path: string;
   readonly selections: readonly LogSelection[];
   readonly stored: StoredJobs;
+  /** The ledgers to restore, by the ID of their owner in the backup. */
+  readonly ledgers: ReadonlyMap<LogId, LedgerValues>;
   readonly onRecords: (count: number) => void;
 }
 
@@ -148,13 +163,15 @@ export async function checkTargetNames(
     const existing = await findLog({ client, log: name });
     const label = positionLabel(toSourceId(contents, log));
     if (existing === undefined) missing.push(selection);
-    else if (!(label in existing.labels)) throw nameTakenError(selection);
+    else if (!(label in existing.labels)) {
+      throw nameTakenError({ from: log.name, to: name });
+    }
   }
   return missing;
 }
 
 /**
- * Reads the stored and the ended jobs of the selections, and adds `expired` and `ended` to
+ * Reads the stored and the ended jobs of the selections, and adds `ended` to
  * each. A dead job can bring its own record only if the target has stores.
  */
 export async function addJobs(
@@ -168,10 +185,9 @@ export async function addJobs(
   const stored = await readStoredJobs(backup, allQueues);
   const allEnded = await readEndedJobs(backup, allQueues, stored);
   const complete = (selection: LogSelection): LogSelection => {
-    const fromOffset = getOffsetShift(selection.log);
     const queues = listQueues(selection);
-    // Copied letters describe the dead jobs of a log that keeps its offsets.
-    const keepsLetters = fromOffset === 0 &&
+    // Copied letters describe the dead jobs of a log that still has all their records.
+    const keepsLetters = getStartOffset(selection.log) === 0 &&
       findLetterSelection({ ...backup, selections }, selection) !== undefined;
     const ended = new Map(queues.map((queue) => [
       queue,
@@ -179,8 +195,7 @@ export async function addJobs(
         .filter((job) => !keepsLetters || !isDescribedByLetter(job))
         .map((job) => hasStores ? job : { ...job, record: undefined }),
     ]));
-    const expired = listExpiredJobs(queues, { stored, ended, fromOffset });
-    return { ...selection, expired, ended };
+    return { ...selection, ended };
   };
   return { selections: selections.map(complete), stored };
 }
@@ -205,9 +220,14 @@ function findLetterSelection(
   );
 }
 
-/** Returns the offset in the backup that becomes the lowest offset of a restored log. */
-export function getOffsetShift(log: BackupLog): number {
+/** Returns the lowest offset of a restored log. A log with gaps may begin with one. */
+export function getStartOffset(log: BackupLog): number {
   return mayHaveGaps(log) && log.recordCount > 0 ? 0 : log.firstOffset;
+}
+
+/** Reports whether the restored copy of a log must allow gaps between its offsets. */
+export function needsGaps(log: BackupLog): boolean {
+  return mayHaveGaps(log) || log.firstOffset > PLACEHOLDERS_MAX;
 }
 
 /** Returns a log as it is right after its restore, which gives its records new append times. */
@@ -223,7 +243,7 @@ export function toRestoredLog({ log, name }: LogSelection): BackupLog {
 }
 
 /**
- * Restores the chosen logs with their records, cursors and work queues. Resolves to
+ * Restores the chosen logs with their records, cursors, queues and ledgers. Resolves to
  * the names of those whose retention stays paused.
  */
 export async function restoreLogs(
@@ -267,11 +287,10 @@ export async function restoreLogs(
   );
   for (const selection of new Set([...letterLogs, ...selections])) {
     // The restored log ends before any aborted records that ended the original.
-    const fromOffset = getOffsetShift(selection.log);
+    const fromOffset = getStartOffset(selection.log);
     const range = {
       fromOffset,
       endOffset: endOffsets.get(selection.log.id) ?? fromOffset,
-      expired: selection.expired ?? [],
     };
     await restoreCursors(options, selection, range);
     if (selection.omitsQueues) continue;
@@ -279,7 +298,7 @@ export async function restoreLogs(
     await restoreQueues(client, {
       ...selection,
       ended: selection.ended ?? new Map(),
-      copiedLetterShift: letters && getOffsetShift(letters.log),
+      hasCopiedLetters: letters !== undefined,
       range,
       sections: contents.sections,
       stored: options.stored,
@@ -290,7 +309,22 @@ export async function restoreLogs(
     const { sections } = contents;
     await restoreQueueLimits(client, { ...selection, sections });
   }
+  await restoreLedgers(options);
   return await completeLogs(options);
+}
+
+/** Restores job IDs and results, and then the schedules, which start to add jobs. */
+async function restoreLedgers(
+  { client, contents, selections, ledgers }: RestoreLogsOptions,
+): Promise<void> {
+  const restores = selections.flatMap(({ log, name }) => {
+    const values = ledgers.get(log.id);
+    if (values === undefined) return [];
+    const source = toSourceId(contents, log);
+    return [{ contents, values, ownerId: log.id, name, source }];
+  });
+  for (const restore of restores) await restoreJobEntries(client, restore);
+  for (const restore of restores) await restoreSchedules(client, restore);
 }
 
 /** Returns an expander for each selected Durable Stream. */
@@ -388,7 +422,9 @@ async function openRestoreTarget(
   const position = readPositions(info).find((candidate) =>
     candidate.source === source
   );
-  if (position === undefined) throw nameTakenError({ log, name });
+  if (position === undefined) {
+    throw nameTakenError({ from: log.name, to: name });
+  }
   if (position.keepsOffsets && !allowsGaps(info)) {
     throw new ProglogError(
       "invalid_argument",
@@ -396,24 +432,39 @@ async function openRestoreTarget(
       { details: { kind: "older_agent" } },
     );
   }
-  await reserveOffsets(client, info, selection.expired?.length ?? 0);
+  if (
+    !position.keepsOffsets && position.endOffset !== position.nextSourceOffset
+  ) {
+    throw new ProglogError(
+      "conflict",
+      `Cannot resume the restore of topic "${name}": an earlier version began it with other offsets; delete the topic and restore it again`,
+    );
+  }
+  await reserveOffsets(client, info, getStartOffset(log));
   return await CopyTarget.resume({ ...side, info }, position);
 }
 
-/**
- * Makes a new log begin at `startOffset`, by appending and trimming records. A job is
- * identified by its offset, so those without a record need the offsets before it.
- */
+/** Makes a new log begin at `startOffset`, by appending and trimming records. */
 async function reserveOffsets(
   client: ProglogClient,
-  { name: log, lowestOffset, nextOffset }: LogInfo,
+  info: LogInfo,
   startOffset: number,
 ): Promise<void> {
+  const { name: log, lowestOffset, nextOffset } = info;
   for (let next = nextOffset; next < startOffset;) {
-    const count = Math.min(startOffset - next, PLACEHOLDERS_PER_APPEND);
+    const skipCount = allowsGaps(info)
+      ? Math.min(startOffset - next - 1, SKIPPED_OFFSETS_MAX)
+      : 0;
+    const count = skipCount > 0
+      ? 1
+      : Math.min(startOffset - next, PLACEHOLDERS_PER_APPEND);
     const records = encodeRecords(Array(count).fill(PLACEHOLDER));
-    await client.produce({ records, count }, { log, expectNextOffset: next });
-    next += count;
+    await client.produce({ records, count }, {
+      log,
+      expectNextOffset: next,
+      ...(skipCount > 0 && { offsetDeltas: [skipCount] }),
+    });
+    next += skipCount + count;
   }
   if (lowestOffset < startOffset) {
     await client.trim({ log, before: startOffset });
@@ -423,18 +474,23 @@ async function reserveOffsets(
 /** Returns the initial labels of a restored log. They pause its retention if they can. */
 export function createLabels(
   { contents, status }: SelectionContext,
-  { log, omitsStream, expired = [] }: LogSelection,
+  { log, omitsStream }: LogSelection,
 ): Record<string, string> {
   const labels = {
+    ...(needsGaps(log) && { [COMPACTION_LABELS.mode]: "off" }),
     ...Object.fromEntries(inheritLabels("restore", log.labels)),
     ...(!omitsStream &&
       streamLabels(
         Object.fromEntries(log.labels),
-        log.firstOffset - expired.length,
+        0,
       )),
+    // Otherwise the record that closes the stream sets this label.
+    ...(!omitsStream &&
+      Number(log.labels.get(CLOSED_LABEL)) <= log.firstOffset &&
+      { [CLOSED_LABEL]: log.labels.get(CLOSED_LABEL)! }),
     [positionLabel(toSourceId(contents, log))]: formatPosition({
       nextSourceOffset: log.firstOffset,
-      endOffset: expired.length,
+      endOffset: getStartOffset(log),
       createdMs: undefined,
       keepsOffsets: mayHaveGaps(log),
     }),
@@ -447,11 +503,12 @@ export function createLabels(
     : labels;
 }
 
-function nameTakenError({ log, name }: LogSelection): ProglogError {
+/** Returns the error for a new name that another topic has. */
+export function nameTakenError({ from, to }: LogNameMapping): ProglogError {
   return new ProglogError(
     "already_exists",
-    `Cannot restore log "${log.name}" as "${name}": a log with this name already exists`,
-    { details: { kind: "restored_log", log: name } },
+    `Cannot restore topic "${from}" as "${to}": a topic with this name already exists`,
+    { details: { kind: "restored_log", log: to } },
   );
 }
 
@@ -471,7 +528,7 @@ async function restoreTopic(
 async function restoreCursors(
   { client, contents }: RestoreContext,
   { log, name, omitsQueues }: LogSelection,
-  { fromOffset, endOffset, expired }: OffsetMapping,
+  { fromOffset, endOffset }: OffsetRange,
 ): Promise<void> {
   for (const cursor of contents.sections.cursors.values()) {
     if (cursor.logId !== log.id) continue;
@@ -488,7 +545,7 @@ async function restoreCursors(
     await client.cursors.put({
       log: name,
       cursor: cursor.name,
-      offset: Math.max(offset - fromOffset, 0) + expired.length,
+      offset: Math.max(offset, fromOffset),
       holdBytesMax: cursor.holdBytesMax,
     });
   }

@@ -24,49 +24,22 @@ const DISCARDED_JOBS_MAX = 1_000;
 /** The due time of a job that the restore is about to end. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER;
 
-/** The offsets of a log in the backup, and where they are in the restored log. */
-export interface OffsetMapping extends OffsetRange {
-  /**
-   * The offsets below `fromOffset` whose jobs are open or dead, in order. They become the
-   * offsets from 0 on, and `fromOffset` becomes the next.
-   */
-  readonly expired: readonly number[];
-}
-
-/** Returns the offsets below `fromOffset` at which the given queues have jobs with a record. */
-export function listExpiredJobs(
-  queues: readonly QueueState[],
-  { stored, ended, fromOffset }: {
-    readonly stored: StoredJobs;
-    readonly ended: EndedJobs;
-    readonly fromOffset: number;
-  },
-): number[] {
-  const offsets = queues.flatMap((
-    queue,
-  ) => [...stored.get(queue) ?? [], ...toStoredJobs(ended.get(queue) ?? [])])
-    .filter((job) => job.offset < fromOffset && hasOwnRecord(job))
-    .map(({ offset }) => offset);
-  return [...new Set(offsets)].sort((a, b) => a - b);
-}
-
 /**
  * Recreates the queues of a log whose records and cursors are already restored.
- * Job offsets are shifted to match the records. Calling it again has no
- * further effect.
+ * Calling it again has no further effect.
  */
 export async function restoreQueues(
   client: ProglogClient,
-  { log, name, range, sections, stored, ended, copiedLetterShift }: {
+  { log, name, range, sections, stored, ended, hasCopiedLetters }: {
     readonly log: BackupLog;
     /** Name of the restored log. */
     readonly name: string;
-    readonly range: OffsetMapping;
+    readonly range: OffsetRange;
     readonly sections: Sections;
     readonly stored: StoredJobs;
     readonly ended: EndedJobs;
-    /** The shift of the offsets of its dead-letter log, if that is restored with it. */
-    readonly copiedLetterShift: number | undefined;
+    /** Whether its dead-letter log is restored with it. */
+    readonly hasCopiedLetters: boolean;
   },
 ): Promise<void> {
   const queues = sections.queues.listByLog(log.id);
@@ -88,12 +61,10 @@ export async function restoreQueues(
     const target = { log: name, queue: queue.name };
     if (!existing.has(queue.name)) {
       // Unless it imports progress, a new queue resolves the letters of its log's jobs.
-      const keepsStored = copiedLetterShift !== undefined;
-      await client.queues.import({ options, keepsStored });
-      const letterShift = copiedLetterShift ?? 0;
-      await resolveOldLetters(client, target, { jobs: endedJobs, letterShift });
+      await client.queues.import({ options, keepsStored: hasCopiedLetters });
+      await resolveOldLetters(client, target, endedJobs);
     }
-    const { finished, failed } = shiftProgress(queue, range, endedJobs);
+    const { finished, failed } = listProgress(queue, range, endedJobs);
     do {
       await client.queues.import({
         options,
@@ -106,7 +77,7 @@ export async function restoreQueues(
     for (const jobs of toRequests(storedJobs, range)) {
       await client.queues.import({ options, stored: jobs });
     }
-    await endJobs(client, target, { jobs: endedJobs, range });
+    await endJobs(client, target, endedJobs);
     if (sections.queues.pauses.has(queue)) {
       await client.queues.pause(target);
     }
@@ -115,19 +86,16 @@ export async function restoreQueues(
 
 /**
  * Resolves the letters that dead jobs already have in the target, because new ones replace
- * them. They were restored too, or have outlived the topic, and name the former offsets.
+ * them. They were restored too, or have outlived the topic.
  */
 async function resolveOldLetters(
   client: ProglogClient,
   target: { readonly log: string; readonly queue: string },
-  { jobs, letterShift }: {
-    readonly jobs: readonly EndedJob[];
-    readonly letterShift: number;
-  },
+  jobs: readonly EndedJob[],
 ): Promise<void> {
   const jobsByLetter = new Map(
     jobs.flatMap((job) =>
-      job.letter === undefined ? [] : [[job.letter - letterShift, job] as const]
+      job.letter === undefined ? [] : [[job.letter, job] as const]
     ),
   );
   if (jobsByLetter.size === 0) return;
@@ -175,14 +143,10 @@ function toStoredJobs(jobs: readonly EndedJob[]): ImportedJob[] {
 async function endJobs(
   client: ProglogClient,
   target: Pick<JobDiscard, "log" | "queue">,
-  { jobs, range }: {
-    readonly jobs: readonly EndedJob[];
-    readonly range: OffsetMapping;
-  },
+  jobs: readonly EndedJob[],
 ): Promise<void> {
-  const mapOffset = createOffsetMap(range);
   const toOffsets = (group: readonly EndedJob[]) =>
-    group.map(({ offset }) => mapOffset(offset));
+    group.map(({ offset }) => offset);
   const toDiscard = ({ state, reason, attempts, record }: EndedJob) => {
     if (state === "canceled") return { reason, drop: true };
     // The import has made this job dead, unless the leader had parked it for its delay.
@@ -208,15 +172,6 @@ async function discardJobs(
     const offsets = selection.offsets.slice(from, from + DISCARDED_JOBS_MAX);
     await client.queues.discardJobs({ ...selection, offsets });
   }
-}
-
-/** Returns the function that maps the offset of a job to that in the restored log. */
-function createOffsetMap(
-  { fromOffset, expired }: OffsetMapping,
-): (offset: number) => number {
-  const expiredOffsets = new Map(expired.map((offset, n) => [offset, n]));
-  return (offset) =>
-    expiredOffsets.get(offset) ?? offset - fromOffset + expired.length;
 }
 
 /**
@@ -249,12 +204,11 @@ function hasOwnRecord({ isDead, record }: ImportedJob): boolean {
   return !isDead || record.length > 0;
 }
 
-/** Yields the jobs of a store with their new offsets, in parts that fit into a request. */
+/** Yields the jobs of a store in parts that fit into a request. */
 function* toRequests(
   jobs: readonly ImportedJob[],
-  range: OffsetMapping,
+  range: OffsetRange,
 ) {
-  const mapOffset = createOffsetMap(range);
   let [part, sizeBytes] = [[] as ReturnType<typeof toMessage>[], 0];
   for (const job of jobs) {
     if (job.offset < range.fromOffset && !hasOwnRecord(job)) continue;
@@ -264,7 +218,7 @@ function* toRequests(
       yield part;
       [part, sizeBytes] = [[], 0];
     }
-    part.push(toMessage({ ...job, offset: mapOffset(job.offset) }));
+    part.push(toMessage(job));
     sizeBytes += jobBytes;
   }
   if (part.length > 0) yield part;
@@ -280,18 +234,17 @@ function toMessage(job: ImportedJob) {
 }
 
 /**
- * Returns the finished ranges and failed jobs of a queue's main line, with their new offsets.
+ * Returns the finished ranges and failed jobs of a queue's main line.
  * The ranges omit the jobs that are to end in another way than as done.
  */
-function shiftProgress(
+function listProgress(
   queue: QueueState,
-  { fromOffset, endOffset, expired }: OffsetMapping,
+  { fromOffset, endOffset }: OffsetRange,
   endedJobs: readonly EndedJob[],
 ) {
   const ended = endedJobs.filter(({ record, isStored }) =>
     record === undefined && !isStored
   );
-  const shift = fromOffset - expired.length;
   const { floor, runs } = queue.finished;
   const finished = omitJobs([
     { start: queue.store.startOffset, end: floor },
@@ -303,7 +256,7 @@ function shiftProgress(
     .map(({ start, end }) => {
       const from = Math.max(start, fromOffset);
       return {
-        offset: BigInt(from - shift),
+        offset: BigInt(from),
         count: BigInt(Math.min(end, endOffset) - from),
       };
     });
@@ -324,7 +277,7 @@ function shiftProgress(
         isDead: job.state !== "canceled",
       })),
   ).map((job) => ({
-    offset: BigInt(job.offset - shift),
+    offset: BigInt(job.offset),
     attempts: job.attempts,
     dueMs: BigInt(job.dueMs),
     reason: job.reason,

@@ -43,9 +43,17 @@ import type { Throttle } from "./throttle.ts";
 /** Maximum bytes of encoded state per block. */
 const STATE_BLOCK_BYTES_MAX = 1024 * 1024;
 
+/** The source of a backup: a running cluster, or an archive. */
+export type BackupSource = Pick<
+  ProglogClient["backups"],
+  "readState" | "readRecords"
+>;
+
 /** The arguments of {@link writeBackup}. */
 export interface BackupOptions {
-  readonly client: ProglogClient;
+  readonly client: { readonly backups: BackupSource };
+  /** The ID by which a restore resumes. By default, each backup has a new one. */
+  readonly backupId?: string;
   /** Selects logs by name; `*` matches any text. Each pattern must match a log. */
   readonly patterns: readonly string[];
   /** The first offset to back up, by log name. By default, a log is complete. */
@@ -151,7 +159,7 @@ export async function writeBackup(
     options.patterns,
   );
   const logs = applyStartOffsets(selected, options.startOffsets ?? new Map());
-  const backupId = `${clusterId}-${index}-${createdMs}`;
+  const backupId = options.backupId ?? `${clusterId}-${index}-${createdMs}`;
   const head = { backupId, clusterId, index, createdMs, version: VERSION };
   await writer.writeBlock("head", encodeHead(head));
   const bytes = sections.encode();

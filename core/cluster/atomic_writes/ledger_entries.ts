@@ -18,7 +18,8 @@ import {
 import { encodeRecords } from "../../log/record/record.ts";
 import type { EntryChange } from "./commands.ts";
 
-const STORED_VALUE = struct({
+/** The layout of the value of a ledger's record. */
+export const STORED_VALUE = struct({
   /** The time of expiry on the clock of the producer table. */
   expiresAtMs: optionalVarint,
   offsets: list(varint),

@@ -51,7 +51,8 @@ export function* decodeRuns(chunk: EntryChunk): Generator<Run[]> {
   if (runs.length > 0) yield runs;
 }
 
-function toRun(entry: Entry, searchTimeMs: number): Run {
+/** Converts a data entry to a run. A Kafka batch stays encoded. */
+export function toRun(entry: Entry, searchTimeMs: number): Run {
   const { logId, baseOffset, recordCount: count, records } = entry;
   return {
     logId,

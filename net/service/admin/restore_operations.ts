@@ -1,6 +1,7 @@
 /**
  * The operations that restore a backup into an unused cluster. Each one is
- * idempotent: records that the log already has are not appended again.
+ * idempotent: records that the log already has are not appended again. Outside such a
+ * restore, `appendRecords` takes the job entries of a topic that is being restored.
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
@@ -37,6 +38,7 @@ import {
   type RequestScope,
 } from "../requests/level_raise.ts";
 import { findDeclinedRaise } from "../../../core/cluster/features/level_raise.ts";
+import { isTopicRestore, restoreJobEntries } from "./restore_job_entries.ts";
 import { RESTORE } from "../../../core/cluster/section_tags.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
@@ -141,6 +143,13 @@ async function restoreRecords(
   { backupId, records }: Plain<api.RestoreRecordsRequest>,
 ): Promise<Fields<api.RestoreRecordsResponse>> {
   const { restored, logs } = raftGroup.replica;
+  if (records !== undefined && !restored.isInProgress) {
+    const ownerId = records.logId as LogId;
+    if (isTopicRestore(raftGroup, ownerId, backupId)) {
+      await restoreJobEntries(raftGroup, call, { ...records, ownerId });
+      return { nextOffset: 0 };
+    }
+  }
   const isInProgress = restored.isInProgress && restored.backup === backupId;
   if (!isInProgress || records === undefined) {
     throw new ProglogError(

@@ -59,7 +59,8 @@ const PROGRESS = struct({
   lastMs: varint,
 });
 
-const SCHEDULE = struct({ progress: PROGRESS, definition: DEFINITION });
+/** The layout of the value of a schedule's entry. */
+export const SCHEDULE = struct({ progress: PROGRESS, definition: DEFINITION });
 
 /** Returns the ledger key of a schedule or a catalog. */
 export function toLedgerKey({ ownerId, id }: ScheduleRef): LedgerKey {

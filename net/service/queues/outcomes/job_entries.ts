@@ -179,19 +179,30 @@ export function toOutcomeKey(
   kind: JobEntryKind,
 ): LedgerKey {
   const { ownerId, partition } = locateLog(replica, logId);
-  const prefix = ENTRY_KINDS.outcome + KEY_MARKS[kind];
-  return { ownerId, key: `${prefix}${partition} ${offset} ${epoch} ${name}` };
+  const key = formatEntryKey({ kind, partition, offset, epoch, name });
+  return { ownerId, key };
 }
 
-/** Parses a key that `toOutcomeKey` has returned. Returns undefined for any other key. */
-export function parseEntryKey(key: string): {
+/** The parts of the key of a job's outcome, last failure or last death. */
+export interface JobEntryKey {
   readonly kind: JobEntryKind;
   readonly partition: number;
   readonly offset: number;
   readonly epoch: number;
   /** The name of the queue. */
   readonly name: string;
-} | undefined {
+}
+
+/** Returns the text of a key. It is the inverse of `parseEntryKey`. */
+export function formatEntryKey(
+  { kind, partition, offset, epoch, name }: JobEntryKey,
+): string {
+  const prefix = ENTRY_KINDS.outcome + KEY_MARKS[kind];
+  return `${prefix}${partition} ${offset} ${epoch} ${name}`;
+}
+
+/** Parses a key that `toOutcomeKey` has returned. Returns undefined for any other key. */
+export function parseEntryKey(key: string): JobEntryKey | undefined {
   const [, mark, partition, offset, epoch, name] = ENTRY_KEY.exec(key) ?? [];
   if (name === undefined) return undefined;
   const failureKind = mark === KEY_MARKS.death ? "death" : "failure";

@@ -83,20 +83,37 @@ Deno.test("keys, job IDs, results and schedules follow their topic", async (t) =
     await run(cluster, `backup ${some} --topic mail`);
   });
 
+  await t.step("through restore --topic, except for the keys", async () => {
+    const output = await run(
+      cluster,
+      `backup restore ${all} --topic mail=restored`,
+    );
+    assert.match(output, /restored: .*no idempotency keys/);
+    assert.match(output, /restored: .*schedules add jobs.*"leap"/);
+    const queue = cluster.client.queue("restored");
+    assert.equal((await queue.get("job"))?.result, 21);
+    assert.equal((await queue.tryAdd(0, { id: "job" })).added, false);
+    const [{ id, cron, value }] = await queue.schedules();
+    assert.deepEqual(
+      [id, cron, new TextDecoder().decode(value)],
+      ["leap", "0 0 29 2 *", '"tick"'],
+    );
+    assert.ok(!await sendKeyed(cluster.client, "restored"));
+  });
+
   await t.step(
-    "but not through restore --topic or copy, which say so",
+    "but not through copy, which says so",
     async () => {
       for (
         const line of [
-          `backup restore ${all} --topic mail=restored`,
           "copy --topic mail --to copied",
           "copy --from mail --to copied-log",
           "copy --from ma* --to copied-*",
         ]
       ) assert.match(await run(cluster, line), /mail: .*schedules/, line);
-      assert.ok(!await sendKeyed(cluster.client, "restored"));
+      assert.ok(!await sendKeyed(cluster.client, "copied"));
       assert.doesNotMatch(
-        await run(cluster, "copy --from restored --to r"),
+        await run(cluster, "copy --from copied --to r"),
         /sched/,
       );
     },

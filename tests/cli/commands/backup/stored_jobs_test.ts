@@ -65,8 +65,8 @@ Deno.test("no command silently loses the jobs in a store", async (t) => {
   });
 
   await t.step("restore --topic keeps them", async () => {
-    const output = await run(cluster, `backup restore ${file} --topic mail=r`);
-    assert.match(output, /offset 6 in the backup becomes offset 4/);
+    await run(cluster, `backup restore ${file} --topic mail=r`);
+    assert.equal((await cluster.client.logs.describe("r")).lowestOffset, 6);
     assert.deepEqual(await cluster.values("r"), await cluster.values("mail"));
     await checkStoredJobs(cluster.client, "r", sample);
   });
@@ -149,21 +149,19 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
     ["done", "done", 0, undefined],
   ];
   for (
-    const [title, log, args, firstOffset] of [
-      ["alone", "a", `${whole} -t mail=a`, 1],
-      ["with its letters", "b", `${whole} -t mail=b -t mail.dead=b.dead`, 1],
-      ["at other offsets", "c", `${trimmed} -t mail=c`, 0],
+    const [title, log, args] of [
+      ["alone", "a", `${whole} -t mail=a`],
+      ["with its letters", "b", `${whole} -t mail=b -t mail.dead=b.dead`],
+      ["after a trim", "c", `${trimmed} -t mail=c`],
       [
-        "at other offsets, with its letters",
+        "after a trim, with its letters",
         "d",
         `${trimmed} -t mail=d -t mail.dead=d.dead`,
-        0,
       ],
       [
         "beside the letters of the deleted topic",
         "mail",
         `${trimmed} -t mail`,
-        0,
       ],
     ]
   ) {
@@ -172,7 +170,7 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
       await run(cluster, `backup restore ${args}`);
       const restored = { log, queue: "workers" };
       for (const [index, expected] of ended.entries()) {
-        const offset = firstOffset + index;
+        const offset = 1 + index;
         const job = await client.queues.job({ ...restored, offset });
         assert.deepEqual([
           JSON.parse(new TextDecoder().decode(job.record.value)),
@@ -181,6 +179,17 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
           job.reason?.replace("Error: ", ""),
         ], expected);
       }
+      const states = [];
+      for (const id of ["canceled", "dead", "discarded", "last"]) {
+        const job = await client.queues.job({ ...restored, id });
+        states.push(`${job.offset} ${job.isCanceled ? "canceled" : job.state}`);
+      }
+      assert.deepEqual(states, [
+        "2 canceled",
+        "3 dead",
+        "4 resolved",
+        "5 done",
+      ]);
       const describe = async () =>
         (await Array.fromAsync(client.queues.list({ log })))[0];
       assert.partialDeepStrictEqual(await describe(), {
@@ -194,7 +203,7 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
       });
       assert.equal(
         (await client.logs.describe(log)).nextOffset,
-        firstOffset + 5,
+        6,
       );
     });
   }

@@ -1,0 +1,245 @@
+/**
+ * Restores the job IDs, results and schedules of a topic from its ledger in a backup.
+ * restore_queues.ts recreates the deaths of jobs. Idempotency keys cannot be restored,
+ * because their digests include the ID of the original log.
+ */
+import { concatBytes } from "../../../core/bytes/bytes.ts";
+import { decode, encode } from "../../../core/bytes/layout.ts";
+import {
+  decodeStoredValue,
+  STORED_VALUE,
+} from "../../../core/cluster/atomic_writes/ledger_entries.ts";
+import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { encodeRecords } from "../../../core/log/record/record.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { RESTORED_ENTRIES_MAX } from "../../../net/service/admin/restore_job_entries.ts";
+import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
+import {
+  decodeDeath,
+  decodeFailure,
+  formatEntryKey,
+  parseEntryKey,
+  POSITION,
+} from "../../../net/service/queues/outcomes/job_entries.ts";
+import {
+  CATALOG_ID,
+  SCHEDULE,
+} from "../../../net/service/schedules/schedule_entries.ts";
+import { type Backup, readRecords } from "./ended_jobs.ts";
+import type { BackupContents } from "./read_backup.ts";
+import { readState } from "./restore_backup.ts";
+
+/** The size of the entries at which a request is full. */
+const REQUEST_BYTES_MAX = 128 * 1024;
+
+/** The newest stored value of each key in a ledger. */
+export type LedgerValues = ReadonlyMap<string, Uint8Array>;
+
+/** The ledger of a topic in a backup, and the restored topic. */
+export interface LedgerRestore {
+  readonly contents: BackupContents;
+  readonly values: LedgerValues;
+  /** The first log of the topic in the backup. */
+  readonly ownerId: LogId;
+  /** The name of the restored topic. */
+  readonly name: string;
+  /** The source ID in the position label of its first log. */
+  readonly source: string;
+}
+
+/** A queue in the backup, and its restored copy. */
+interface QueuePair {
+  readonly partition: number;
+  readonly original: QueueState;
+  readonly copy: QueueState;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Reads the ledgers of some logs into memory. Logs without a ledger are omitted. */
+export async function readLedgerValues(
+  backup: Backup,
+  ownerIds: readonly LogId[],
+): Promise<Map<LogId, LedgerValues>> {
+  const byOwner = new Map<LogId, LedgerValues>();
+  const byLedger = new Map<LogId, Map<string, Uint8Array>>();
+  for (const ownerId of new Set(ownerIds)) {
+    const id = backup.contents.sections.logs.ledgers.get(ownerId);
+    if (id === undefined) continue;
+    const values = new Map<string, Uint8Array>();
+    byOwner.set(ownerId, values);
+    byLedger.set(id, values);
+  }
+  for await (const { logId, record } of readRecords(backup, byLedger)) {
+    const [values, key] = [byLedger.get(logId)!, decoder.decode(record.key)];
+    if (record.tombstone) values.delete(key);
+    // A copy does not keep the whole block in memory.
+    else values.set(key, record.value.slice());
+  }
+  return byOwner;
+}
+
+/** Reports whether a ledger has entries of one of `ENTRY_KINDS`. */
+export function hasEntries(values: LedgerValues, kind: string): boolean {
+  return values.keys().some((key) => key.startsWith(kind));
+}
+
+/**
+ * Restores the IDs, results and last failures of a topic's jobs, with the lifetimes that
+ * they had left. Its queues must exist. Calling it again has no further effect.
+ */
+export async function restoreJobEntries(
+  client: ProglogClient,
+  restore: LedgerRestore,
+): Promise<void> {
+  const { values, name, source } = restore;
+  const kinds = [ENTRY_KINDS.jobId, ENTRY_KINDS.outcome];
+  if (!kinds.some((kind) => hasEntries(values, kind))) return;
+  const target = await readState(client);
+  const logId = target.logs.findId(name);
+  if (logId === undefined) {
+    throw new ProglogError(
+      "not_found",
+      `Cannot restore the job IDs of topic "${name}": it was deleted or renamed`,
+    );
+  }
+  for (const entries of toRequests(convertEntries(restore, target))) {
+    const records = concatBytes(entries);
+    const batch = { logId, baseOffset: 0, appends: [], records };
+    await client.backups.restoreRecords(source, batch);
+  }
+}
+
+/** Yields the encoded entries of jobs, with the epochs and the clock of the target. */
+function* convertEntries(
+  restore: LedgerRestore,
+  target: Sections,
+): Generator<Uint8Array> {
+  const { contents: { head, sections }, values } = restore;
+  const queues = pairQueues(restore, target);
+  const shiftMs = target.producers.getClockMsAt(Date.now()) -
+    sections.producers.getClockMsAt(head.createdMs);
+  for (const [originalKey, stored] of values) {
+    const key = convertKey(originalKey, values, queues);
+    if (key === undefined) continue;
+    const { expiresAtMs, offsets, value } = decodeStoredValue(stored);
+    const converted = encode(STORED_VALUE, {
+      expiresAtMs: expiresAtMs === undefined
+        ? undefined
+        : Math.max(Math.floor(expiresAtMs + shiftMs), 0),
+      offsets,
+      value: key.startsWith(ENTRY_KINDS.jobId)
+        ? convertPosition(value, queues)
+        : value,
+    });
+    yield encodeRecords([{ key: encoder.encode(key), value: converted }]);
+  }
+}
+
+function pairQueues(
+  { contents: { sections }, ownerId, name }: LedgerRestore,
+  target: Sections,
+): QueuePair[] {
+  const copyIds = target.topics.find(name)?.logIds ?? [];
+  const logIds = sections.topics.findByLog(ownerId)?.topic.logIds ?? [];
+  return logIds.flatMap((id, partition) =>
+    sections.queues.listByLog(id).flatMap((original) => {
+      const logId = copyIds[partition];
+      if (logId === undefined) return [];
+      const copy = target.queues.get({ logId, name: original.name });
+      return copy === undefined ? [] : [{ partition, original, copy }];
+    })
+  );
+}
+
+/** Returns the key of an entry in the target, or undefined if the entry is not copied. */
+function convertKey(
+  key: string,
+  values: LedgerValues,
+  queues: readonly QueuePair[],
+): string | undefined {
+  if (key.startsWith(ENTRY_KINDS.jobId)) return key;
+  if (key.startsWith(ENTRY_KINDS.replacedJob)) return key;
+  const entry = parseEntryKey(key);
+  if (entry === undefined || entry.kind === "death") return undefined;
+  if (entry.kind === "failure") {
+    // Without the entry of its retry, the fatal failure would describe the job as dead.
+    const death = values.get(formatEntryKey({ ...entry, kind: "death" }));
+    const isRetried = death && decodeDeath(decodeStoredValue(death)).isRetried;
+    const { isDead } = decodeFailure(decodeStoredValue(values.get(key)!));
+    if (isRetried && isDead) return undefined;
+  }
+  const pair = queues.find(({ partition, original }) =>
+    partition === entry.partition && original.name === entry.name &&
+    original.epoch === entry.epoch
+  );
+  return pair && formatEntryKey({ ...entry, epoch: pair.copy.epoch });
+}
+
+/** Returns the value of an ID entry, with the copies of the queues that it still matches. */
+function convertPosition(
+  value: Uint8Array,
+  pairs: readonly QueuePair[],
+): Uint8Array {
+  const position = decode(POSITION, value, "the position of a job");
+  const queues = pairs.filter(({ partition, original }) =>
+    partition === position.partition &&
+    position.queues.some(({ epoch, deletedCount }) =>
+      epoch === original.epoch && deletedCount === original.deletedCount
+    )
+  ).map(({ copy: { epoch, deletedCount } }) => ({ epoch, deletedCount }));
+  return encode(POSITION, { ...position, queues });
+}
+
+/** Groups encoded entries into parts that fit into a request. */
+function* toRequests(entries: Iterable<Uint8Array>): Generator<Uint8Array[]> {
+  let [part, sizeBytes]: [Uint8Array[], number] = [[], 0];
+  for (const entry of entries) {
+    const isFull = part.length === RESTORED_ENTRIES_MAX ||
+      sizeBytes + entry.length > REQUEST_BYTES_MAX;
+    if (isFull && part.length > 0) {
+      yield part;
+      [part, sizeBytes] = [[], 0];
+    }
+    part.push(entry);
+    sizeBytes += entry.length;
+  }
+  if (part.length > 0) yield part;
+}
+
+/** Returns the IDs of the schedules in a ledger. A deleted schedule has an empty value. */
+export function listScheduleIds(values: LedgerValues): string[] {
+  return [...values].filter(([key, stored]) =>
+    key.startsWith(ENTRY_KINDS.schedule) &&
+    decodeStoredValue(stored).value.length > 0
+  ).map(([key]) => key.slice(ENTRY_KINDS.schedule.length))
+    .filter((id) => id !== CATALOG_ID).sort();
+}
+
+/** Declares the schedules of a topic again. They continue with their next occurrence. */
+export async function restoreSchedules(
+  client: ProglogClient,
+  { values, name }: LedgerRestore,
+): Promise<void> {
+  for (const id of listScheduleIds(values)) {
+    const stored = decodeStoredValue(values.get(ENTRY_KINDS.schedule + id)!);
+    const { definition } = decode(SCHEDULE, stored.value, "a schedule");
+    const { cron, timeZone, intervalMs, missed, overlap } = definition;
+    const { key, value, headers } = decodeRecord(definition.record, 0);
+    await client.queues.putSchedule(name, id, {
+      cron: cron || undefined,
+      timeZone: timeZone || undefined,
+      everyMs: intervalMs || undefined,
+      missed,
+      overlap: overlap === "allow",
+      value,
+      headers,
+      ...(key.length > 0 && { key }),
+    });
+  }
+}

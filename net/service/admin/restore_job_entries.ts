@@ -1,0 +1,128 @@
+/**
+ * Adds the job IDs and results of a backup to a topic that `backup restore --topic` is
+ * restoring. The client has adapted them to this cluster's queue epochs and clock.
+ */
+import { decode } from "../../../core/bytes/layout.ts";
+import { decodeStoredValue } from "../../../core/cluster/atomic_writes/ledger_entries.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import {
+  checkRecords,
+  decodeRecord,
+  skipRecords,
+} from "../../../core/log/record/record_walk.ts";
+import { authorizeRestoredRecords } from "../access/rules/indirect_access.ts";
+import {
+  ENTRY_KINDS,
+  ledgerMissingError,
+  type NewEntry,
+} from "../ledger/types.ts";
+import {
+  decodeFailure,
+  decodeOutcome,
+  parseEntryKey,
+  parseReplacedKey,
+  POSITION,
+} from "../queues/outcomes/job_entries.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { raiseForRequest } from "../requests/level_raise.ts";
+import type { Call } from "../types.ts";
+
+/** Maximum number of entries in one request. */
+export const RESTORED_ENTRIES_MAX = 256;
+/** Maximum size of a ledger key. */
+const KEY_BYTES_MAX = 255;
+
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Reports whether a log is the first of a topic that is being restored from `source`. */
+export function isTopicRestore(
+  { replica: { logs, topics } }: RaftGroup,
+  logId: LogId,
+  source: string,
+): boolean {
+  const label = `${LOG_SETTINGS.copyPositions.label}${source}`;
+  return topics.findByLog(logId)?.partition === 0 &&
+    logs.get(logId)!.labels.has(label);
+}
+
+/** Writes encoded entries to the ledger of a log, except those whose keys it already has. */
+export async function restoreJobEntries(
+  { replica, ledgers, guard }: RaftGroup,
+  call: Call,
+  { ownerId, records }: {
+    readonly ownerId: LogId;
+    readonly records: Uint8Array;
+  },
+): Promise<void> {
+  authorizeRestoredRecords(guard, call.peer, replica.logs.name(ownerId)!);
+  const entries = decodeEntries(ownerId, records);
+  if (entries.some(describesReplacement)) {
+    await raiseForRequest({ replica, call }, FEATURES.jobStores);
+  }
+  await ledgers.create(ownerId, call);
+  await ledgers.withLocks(entries, async () => {
+    const missing: NewEntry[] = [];
+    for (const entry of entries) {
+      if (!await ledgers.get(entry, call.signal)) missing.push(entry);
+    }
+    if (missing.length === 0) return;
+    const result = await ledgers.write({}, missing);
+    if (result.kind !== "applied") throw ledgerMissingError();
+  });
+}
+
+function decodeEntries(ownerId: LogId, records: Uint8Array): NewEntry[] {
+  const check = checkRecords(records);
+  if (!check.ok || check.count > RESTORED_ENTRIES_MAX) {
+    throw invalidEntriesError(`send up to ${RESTORED_ENTRIES_MAX} records`);
+  }
+  const entries: NewEntry[] = [];
+  for (let at = 0; at < records.length; at = skipRecords(records, at, 1)) {
+    const { key: keyBytes, value } = decodeRecord(records, at);
+    const key = decoder.decode(keyBytes);
+    const isKeyValid = keyBytes.length <= KEY_BYTES_MAX &&
+      new TextEncoder().encode(key).length === keyBytes.length;
+    if (!isKeyValid || !isJobEntry(key, value)) {
+      throw invalidEntriesError(`entry ${entries.length} is malformed`);
+    }
+    entries.push({ ownerId, key, value, ttlMs: Infinity, stamp: "copy" });
+  }
+  return entries;
+}
+
+/** Reports whether a record is a valid ID, outcome, failure or replacement of a job. */
+function isJobEntry(key: string, stored: Uint8Array): boolean {
+  try {
+    const entry = decodeStoredValue(stored);
+    const kind = parseEntryKey(key)?.kind;
+    if (kind === "outcome") decodeOutcome(entry);
+    else if (kind === "failure") decodeFailure(entry);
+    else if (key.startsWith(ENTRY_KINDS.jobId)) {
+      decode(POSITION, entry.value, "the position of a job");
+      return entry.offsets.length === 1;
+    } else return parseReplacedKey(key) !== undefined;
+    return true;
+  } catch (error) {
+    if (isProglogError(error, "corrupt")) return false;
+    throw error;
+  }
+}
+
+/** Reports whether an entry uses the layouts that came with the replacement of jobs. */
+function describesReplacement({ key, value: stored }: NewEntry): boolean {
+  if (!key.startsWith(ENTRY_KINDS.jobId)) {
+    return parseReplacedKey(key) !== undefined;
+  }
+  const { value } = decodeStoredValue(stored);
+  return decode(POSITION, value, "the position of a job").origin !== undefined;
+}
+
+function invalidEntriesError(reason: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot restore job IDs and results: ${reason}`,
+  );
+}

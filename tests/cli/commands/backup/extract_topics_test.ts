@@ -1,0 +1,215 @@
+/** Tests `proglog backup restore URL --topic` on the directory archive of a running cluster. */
+import assert from "node:assert/strict";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TransactionalProducer } from "../../../support/transactional_producer.ts";
+import { writeLedgerSample } from "../../../support/ledger_sample.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function run(cluster: TestCluster, line: string): Promise<string> {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out + err;
+}
+
+async function fail(cluster: TestCluster, line: string): Promise<string> {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.notEqual(code, 0, out);
+  return err;
+}
+
+/** Returns the records of a log as "OFFSET VALUE". */
+function read(cluster: TestCluster, log: string): Promise<string[]> {
+  return Array.fromAsync(
+    cluster.client.records({ log }),
+    ({ offset, value }) => `${offset} ${new TextDecoder().decode(value)}`,
+  );
+}
+
+/** Returns the paths and contents of all files in a directory. */
+function readTree(path: string): Map<string, Uint8Array> {
+  return new Map(
+    [...Deno.readDirSync(path)].flatMap(({ name, isDirectory }) =>
+      isDirectory
+        ? [...readTree(`${path}/${name}`)]
+        : [[`${path}/${name}`, Deno.readFileSync(`${path}/${name}`)] as const]
+    ),
+  );
+}
+
+/** Waits until the archive has everything that the cluster has committed. */
+async function waitForArchive(cluster: TestCluster, url: string) {
+  const { index } = await cluster.client.backups.readState();
+  for (const deadlineMs = Date.now() + 60_000; Date.now() < deadlineMs;) {
+    const { code, out } = await cluster.run(
+      ["backup", "restore", url, "--dry-run", "--json"],
+    );
+    if (code === 0 && JSON.parse(out).index >= index) return;
+    await new Promise((resolve) => setTimeout(resolve, 200));
+  }
+  assert.fail(`The archive has not reached entry ${index}`);
+}
+
+Deno.test("restore URL --topic restores a topic into a running cluster", async (t) => {
+  await using source = await TestCluster.start();
+  const { client } = source;
+  const directory = `${source.directory}/archive`;
+  const url = `file://${directory}`;
+  Deno.mkdirSync(directory);
+  await run(source, `backup enable --archive ${url}`);
+  await run(source, "backup set --backup-every 1s");
+  const listPacks = () =>
+    [...readTree(directory).keys()].filter((path) => /\/packs?\//.test(path));
+  await source.create("other", "x", "y");
+  await run(source, "cluster pack");
+  const otherPacks = listPacks();
+  await source.create("pay", "a", "b", "c");
+  await run(source, "topics create wide --partitions 2");
+  await client.produce(["p"], { log: "wide/1" });
+  await run(source, "cluster pack");
+  const ownPacks = listPacks().filter((path) => !otherPacks.includes(path));
+  // Without the earlier entries, a restore must read the packs.
+  await run(source, "repair reset-backup --yes");
+  await writeLedgerSample(client, "mail");
+  await client.produce(["d"], { log: "pay" });
+  await client.produce(["q"], { log: "wide/1" });
+  await client.cursors.put({ log: "pay", cursor: "billing", offset: 3 });
+  await client.trim({ log: "pay", before: 1 });
+  await waitForArchive(source, url);
+  const time = new Date().toISOString();
+  await new Promise((resolve) => setTimeout(resolve, 5));
+  await client.produce(["late"], { log: "pay" });
+  await run(source, "topics delete pay --yes");
+  await waitForArchive(source, url);
+  const restore = `backup restore ${url} --to ${time} --topic`;
+  const expected = ["1 b", "2 c", "3 d"];
+
+  await t.step("but not as of a time after its deletion", async () => {
+    const err = await fail(source, `backup restore ${url} --topic pay`);
+    assert.match(err, /topic "pay": it did not exist at .*--to/);
+  });
+
+  await t.step("with its offsets and cursors, under its own name", async () => {
+    await run(source, `${restore} pay --dry-run`);
+    await assert.rejects(read(source, "pay"), { code: "not_found" });
+    assert.match(await run(source, `${restore} pay`), /pay: restored, 3 rec/);
+    assert.deepEqual(await read(source, "pay"), expected);
+    const cursors = await Array.fromAsync(client.cursors.list({ log: "pay" }));
+    assert.deepEqual(cursors.map(({ nextOffset }) => nextOffset), [3]);
+  });
+
+  await t.step("but not over an existing topic", async () => {
+    assert.match(await fail(source, `${restore} pay`), /already exists/);
+    assert.deepEqual(await read(source, "pay"), expected);
+  });
+
+  await t.step("with all partitions, under a new name", async () => {
+    await run(source, `${restore} wide=copy`);
+    assert.deepEqual(await read(source, "copy/1"), ["0 p", "1 q"]);
+  });
+
+  await t.step("with its job IDs, results and schedules", async () => {
+    await run(source, "topics delete mail --yes");
+    await run(source, `${restore} mail`);
+    const queue = client.queue("mail");
+    assert.equal((await queue.get("job"))?.result, 21);
+    assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);
+  });
+
+  await t.step("but omits them only on request", async () => {
+    await using pinned = await TestCluster.start({ featureLevelPin: 13 });
+    const err = await fail(pinned, `${restore} mail`);
+    assert.match(err, /job IDs, results and schedules of topic "mail"/);
+    await assert.rejects(read(pinned, "mail"), { code: "not_found" });
+    const output = await run(pinned, `${restore} mail --skip-unsupported`);
+    assert.match(output, /job IDs, results and schedules are omitted/);
+  });
+
+  await source.stop();
+  await using target = await TestCluster.start();
+
+  await t.step("without changing the archive", async () => {
+    const before = readTree(directory);
+    await run(target, `${restore} pay`);
+    assert.deepEqual(await read(target, "pay"), expected);
+    assert.deepEqual(readTree(directory), before);
+  });
+
+  await t.step("and resumes after an interruption", async () => {
+    // The cursor is restored after the records, and exceeds this limit.
+    const limits = [{ subject: "*", resource: "cursors", max: 1 }];
+    await using limited = await TestCluster.start({ limits });
+    await limited.create("blocker");
+    await limited.client.cursors.put({
+      log: "blocker",
+      cursor: "c",
+      offset: 0,
+    });
+    assert.match(await fail(limited, `${restore} pay`), /incomplete/);
+    await run(limited, "topics delete blocker --yes");
+    const err = await fail(
+      limited,
+      `backup restore ${url} --to 0s --topic pay`,
+    );
+    assert.match(err, /resume it with --to-entry \d+/);
+    await run(limited, `backup restore ${url} --topic pay`);
+    assert.deepEqual(await read(limited, "pay"), expected);
+  });
+
+  const damage = (paths: readonly string[]): void => {
+    assert.notEqual(paths.length, 0);
+    for (const path of paths) {
+      Deno.writeFileSync(path, new Uint8Array(Deno.statSync(path).size));
+    }
+  };
+
+  await t.step("without reading the packs of other topics", async () => {
+    damage(otherPacks);
+    await run(target, `${restore} pay=second`);
+    assert.deepEqual(await read(target, "second"), expected);
+  });
+
+  await t.step("but creates nothing if its own pack is damaged", async () => {
+    damage(ownPacks);
+    const err = await fail(target, `${restore} pay=third`);
+    assert.match(err, /Cannot read offsets 0 to 2 of topic "pay"/);
+    await assert.rejects(read(target, "third"), { code: "not_found" });
+  });
+});
+
+Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const { client } = cluster;
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  for (const log of ["ended", "mixed"]) await cluster.create(log);
+  await run(cluster, "topics create keyed --compact");
+  for (const [key, value] of [["k", "old"], ["k", "new"], ["l", "only"]]) {
+    await client.produce([{ key, value }], { log: "keyed" });
+  }
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const producer = await TransactionalProducer.start(kafka, "id");
+  for (const topic of ["ended", "mixed"]) {
+    await producer.send({ topic }, ["kept"]);
+  }
+  await producer.commit();
+  for (const topic of ["ended", "mixed"]) {
+    await producer.send({ topic }, ["no", "no"]);
+  }
+  await producer.abort();
+  await run(cluster, "cluster pack");
+  await run(cluster, "repair reset-backup --yes");
+  // This batch is large enough to be stored compressed.
+  const large = "large".padEnd(5_000);
+  await producer.send({ topic: "mixed" }, [large], { codec: "gzip" });
+  await producer.commit();
+  await producer.send({ topic: "mixed" }, ["open"]);
+  await waitForArchive(cluster, url);
+  await run(cluster, `backup restore ${url} --topic ended=e,mixed=m,keyed=k`);
+  assert.deepEqual(await read(cluster, "e"), ["0 kept"]);
+  assert.deepEqual(await read(cluster, "m"), ["0 kept", `3 ${large}`]);
+  assert.deepEqual(await read(cluster, "k"), ["1 new", "2 only"]);
+});

@@ -151,7 +151,12 @@ Deno.test("a backup restores offsets, times and cursors, whole or by log", () =>
 
     const log = contents.logs.find(({ name }) => name === "table")!;
     const restoreAs = (name, target) =>
-      restoreLogs({ ...options, client: target, selections: [{ log, name }] });
+      restoreLogs({
+        ...options,
+        client: target,
+        selections: [{ log, name }],
+        ledgers: new Map(),
+      });
     await assert.rejects(restoreAs("again", crashingClient(client)), /killed/);
     await restoreAs("again", client);
     assert.deepEqual(await offsetsOf(client, "again"), OFFSETS);

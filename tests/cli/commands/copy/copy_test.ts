@@ -54,9 +54,16 @@ Deno.test("copy", async (t) => {
       assert.equal(response.headers.get("stream-closed"), "true");
       const { labels } = await cluster.client.logs.describe(log);
       assert.equal(labels["team"], "chat");
-      assert.equal(labels["stream.closed"], "2");
+      // A restore keeps the offsets.
+      assert.equal(labels["stream.closed"], log === "r/a" ? "3" : "2");
       assert.equal(labels["stream.ttl"], log === "r/a" ? "600" : undefined);
     }
+    await cluster.client.trim({ log: "r/a", before: 3 });
+    await cluster.run(["backup", file, "--force"]);
+    const empty = await cluster.run(["restore", file, "--log", "r/a=r/b"]);
+    assert.equal(empty.code, 0, empty.err);
+    const { labels, nextOffset } = await cluster.client.logs.describe("r/b");
+    assert.deepEqual([labels["stream.closed"], nextOffset], ["3", 3]);
   });
 
   await t.step(

@@ -89,6 +89,7 @@ import {
   reportAccess,
 } from "../../shared/access_report.ts";
 import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
+import { avoidDeniedTrims } from "./untrimmed_restore.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
@@ -425,11 +426,14 @@ async function restoreSelected(
     return { log, name: to };
   });
   const report = reportAccess(contents.sections.access);
-  const requested = addPartitions(contents, namedLogs);
   const { selections, skipped, retention, notices } = await withClient(
     options,
     async (client) => {
       const context = { ...input, client, status: await readStatus(client) };
+      const requested = await avoidDeniedTrims(
+        context,
+        addPartitions(contents, namedLogs),
+      );
       const skipped = findObstacles(context, requested);
       if (skipped.length > 0 && !skipUnsupported) {
         throw unsupportedError(

@@ -88,6 +88,40 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
   );
 
   await t.step(
+    "a user who may not trim restores a trimmed topic at its offsets",
+    () =>
+      withCluster("trimmed", async (client) => {
+        const [file, teamFile] = ["trimmed.backup", "team"].map((name) =>
+          `${directory}/${name}`
+        );
+        for (const log of ["empty", "orders"]) {
+          await client.topics.create(log);
+          await client.produce(["a", "b", "c"], { log });
+        }
+        await client.trim({ log: "empty", before: 3 });
+        await client.trim({ log: "orders", before: 2 });
+        await run("backup", file);
+        const grant = ["--grant", "create,produce,consume:shop-*"];
+        Deno.writeTextFileSync(
+          teamFile,
+          await run("users", "create", "team", ...grant),
+        );
+        const names = [
+          "--log",
+          "orders=shop-orders",
+          "--log",
+          "empty=shop-empty",
+        ];
+        await run("restore", file, ...names, "--token-file", teamFile);
+        const records = await Array.fromAsync(
+          client.records({ log: "shop-orders", start: "earliest" }),
+          ({ offset, value }) => [offset, new TextDecoder().decode(value)],
+        );
+        assert.deepEqual(records, [[2, "c"]]);
+      }),
+  );
+
+  await t.step(
     "a new cluster gets the access of the backup",
     () =>
       withCluster("new", async (client) => {

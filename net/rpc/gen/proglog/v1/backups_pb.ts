@@ -465,7 +465,8 @@ export const Backups: GenService<{
     output: typeof BeginRestoreResponseSchema;
   },
   /**
-   * Appends records with their original offsets and times.
+   * Appends records with their original offsets and times. For a topic that is being
+   * restored into a running cluster, it adds job IDs and results instead.
    *
    * @generated from rpc proglog.v1.Backups.RestoreRecords
    */

@@ -74,8 +74,8 @@ export class TransientWorkers {
   readonly #leases = new Map<JobLease, () => void>();
   /** The time of each worker's last request, oldest first, until it is forgotten. */
   readonly #requestTimesMs = new Map<string, number>();
-  /** For each listener of `whenReady`, a function that reports whether its worker waits. */
-  readonly #listeners = new Set<() => boolean>();
+  /** The `isWaiting` functions of the pending `whenReady` calls. */
+  readonly #waitChecks = new Set<() => boolean>();
   /** The lease of the latest request, if there has been one. */
   #leaseMs: number | undefined;
   #isRegistering = false;
@@ -89,7 +89,7 @@ export class TransientWorkers {
     this.#forgetRequests();
     const names = new Set(this.#requestTimesMs.keys());
     for (const { worker } of this.#leases.keys()) names.add(worker);
-    const waiting = [...this.#listeners].filter((isWaiting) => isWaiting());
+    const waiting = [...this.#waitChecks].filter((isWaiting) => isWaiting());
     return Math.max(names.size, waiting.length);
   }
 
@@ -184,14 +184,14 @@ export class TransientWorkers {
   whenReady(listener: () => void, isWaiting = (): boolean => true): () => void {
     const { pump } = this.#options;
     const cancel = (): void => {
-      this.#listeners.delete(isWaiting);
+      this.#waitChecks.delete(isWaiting);
       pump.readyListeners.delete(notify);
     };
     const notify = (): void => {
       cancel();
       listener();
     };
-    this.#listeners.add(isWaiting);
+    this.#waitChecks.add(isWaiting);
     pump.readyListeners.add(notify);
     pump.wake();
     return cancel;

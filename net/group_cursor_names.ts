@@ -1,9 +1,11 @@
-/** Maps the ID of a consumer group to the name of its cursors, and back. */
+/**
+ * Maps the ID of a consumer group to the name of its cursors. The inverse is
+ * `parseCursorName` in core/text/vocabulary.ts.
+ */
 import { createHash } from "node:crypto";
 import { isShortName, SHORT_NAME_BYTES_MAX } from "../core/names.ts";
+import { GROUP_CURSOR_PREFIX } from "../core/text/vocabulary.ts";
 
-/** The start of the name of every cursor of a consumer group. */
-const GROUP_CURSOR_PREFIX = "kafka/";
 /** The length of the readable part of a hashed cursor name. */
 const HASHED_PREFIX_CHARS = 64;
 
@@ -23,25 +25,6 @@ export function toCursorName(groupId: string): string {
   const start = escaped.slice(0, HASHED_PREFIX_CHARS);
   const hash = createHash("sha256").update(groupId).digest("hex");
   return `${GROUP_CURSOR_PREFIX}hashed/_${start}-${hash}`;
-}
-
-/**
- * Returns the ID of the group whose cursors would have a name, or undefined if the
- * name has none of the forms. For a hashed name it returns the start of the ID.
- */
-export function parseCursorName(name: string): string | undefined {
-  if (!name.startsWith(GROUP_CURSOR_PREFIX)) return undefined;
-  const rest = name.slice(GROUP_CURSOR_PREFIX.length);
-  if (!rest.includes("/")) return rest;
-  const match = /^(?:escaped\/_(.*)|hashed\/_(.*)-[0-9a-f]{64})$/.exec(rest);
-  const escaped = match?.[1] ?? match?.[2];
-  if (escaped === undefined) return undefined;
-  const bytes = Uint8Array.from(
-    escaped.match(/_[0-9a-f]{2}|./g) ?? [],
-    (unit) =>
-      unit.length > 1 ? parseInt(unit.slice(1), 16) : unit.charCodeAt(0),
-  );
-  return new TextDecoder().decode(bytes);
 }
 
 function escapeGroupId(groupId: string): string {

@@ -2,6 +2,7 @@
  * `JobQueue`, the API for jobs with IDs, JSON data and results. It is a thin layer over
  * `Queues`, transactions and `Work`.
  */
+import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { JOB_RESULT_BYTES_MAX } from "../../core/limits.ts";
 import { quoteName } from "../../core/names.ts";
@@ -45,7 +46,6 @@ import { abandonOnAbort, retryDuringOutage } from "./outages.ts";
 import {
   JOB_QUEUE_CHECKS,
   type JobQueueOptions,
-  QUEUE_NAME_DEFAULT,
   type QueuePauseResult,
   type Queues,
 } from "./queues.ts";

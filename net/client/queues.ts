@@ -59,9 +59,7 @@ import {
   type ScheduleInfo,
 } from "./schedules.ts";
 import { olderLeaderError } from "./topics.ts";
-
-/** The name of a topic's queue, unless the application chooses another. */
-export const QUEUE_NAME_DEFAULT = "workers";
+import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
 
 /**
  * The limits of a queue across all workers and partitions. An omitted limit keeps its

@@ -1,7 +1,7 @@
 /** `proglog queues set`, and the options for a queue's settings that it shares with `work`. */
 import { isProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import { QUEUE_NAME_DEFAULT } from "../../../net/client/queues.ts";
+import { QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
 import {
   addOptions,
   type AnyCommand,

@@ -2,7 +2,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { delayIgnoredError } from "../../../core/log/record/job_headers.ts";
 import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
-import { parseCursorName } from "../../../net/group_cursor_names.ts";
+import { parseCursorName } from "../../../core/text/vocabulary.ts";
 import { printNotice } from "../../terminal/output.ts";
 
 /** The options of `produce` that select the target and the delay. */

@@ -1,7 +1,7 @@
 /** Resolves a cursor to the resource that it stands for, and authorizes access to it. */
 import type { CursorRef } from "../../../core/cluster/cursors/cursor_commands.ts";
 import { isShareGroup } from "../../../core/cluster/groups/generation_changes.ts";
-import { parseCursorName } from "../../group_cursor_names.ts";
+import { parseCursorName } from "../../../core/text/vocabulary.ts";
 import {
   findOwningGroup,
   toResource,

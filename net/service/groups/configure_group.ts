@@ -7,7 +7,8 @@ import { ProglogError } from "../../../core/errors.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { createAccessPredicate } from "../access/ownership.ts";
-import { parseCursorName, toCursorName } from "../../group_cursor_names.ts";
+import { parseCursorName } from "../../../core/text/vocabulary.ts";
+import { toCursorName } from "../../group_cursor_names.ts";
 import {
   readGroupConfigs,
   requireGroupKey,

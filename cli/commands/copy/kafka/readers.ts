@@ -5,10 +5,8 @@ import type {
   GroupInfo,
   ProglogClient,
 } from "../../../../net/client/mod.ts";
-import {
-  parseCursorName,
-  toCursorName,
-} from "../../../../net/group_cursor_names.ts";
+import { parseCursorName } from "../../../../core/text/vocabulary.ts";
+import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import type { TopicPartition } from "../../../../net/kafka_client/types.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 

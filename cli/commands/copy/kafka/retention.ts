@@ -12,7 +12,7 @@ import type {
   Plan,
   ProglogClient,
 } from "../../../../net/client/mod.ts";
-import { parseCursorName } from "../../../../net/group_cursor_names.ts";
+import { parseCursorName } from "../../../../core/text/vocabulary.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import { isImported, listUncommittedGroups } from "./readers.ts";
 import {

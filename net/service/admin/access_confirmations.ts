@@ -1,4 +1,4 @@
-/** Asks the members of a cluster to confirm that they have applied a change of access. */
+/** Asks the members of a cluster to confirm that they have applied a change of access or a repair. */
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import {
@@ -34,6 +34,20 @@ export async function findUnconfirmedMembers(node: Node): Promise<string[]> {
   return replies.filter(({ id, response }) =>
     !response?.isCurrent || response.nodeId !== id
   ).map(({ name }) => name).sort();
+}
+
+/**
+ * Resolves to the result of a repair when the reachable nodes have applied it, so that
+ * the operator's next command sees it on any node. A dry run changes nothing.
+ */
+export async function awaitRepair<Result>(
+  node: Node,
+  repair: Promise<Result>,
+  { dryRun = false }: { readonly dryRun?: boolean } = {},
+): Promise<Result> {
+  const result = await repair;
+  if (!dryRun) await findUnconfirmedMembers(node);
+  return result;
 }
 
 /** Sends a request to all other members, and waits up to a second for their responses. */

@@ -19,6 +19,7 @@ import { parseLogName, parseName } from "../access/guard.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";
+import { awaitRepair } from "./access_confirmations.ts";
 import {
   adminOperation,
   authorizeAdmin,
@@ -219,9 +220,10 @@ function dismissalSpec(
     isUnlimited: true,
     isAudited: unlessDryRun,
     authorize: (call) => authorizeAdmin(node, call),
-    execute: async (_group, _call, request) => ({
-      plan: planReport(await node.dismissLoss(request), request),
-    }),
+    execute: async (_group, _call, request) => {
+      const plan = await awaitRepair(node, node.dismissLoss(request), request);
+      return { plan: planReport(plan, request) };
+    },
   };
 }
 

@@ -17,6 +17,7 @@ import {
 } from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Sink } from "../types.ts";
+import { awaitRepair } from "./access_confirmations.ts";
 import { adminOperation, adminStream, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess, NodeStorage } from "./agent_process.ts";
 import {
@@ -126,14 +127,17 @@ export function storageOperations(
     forkArchive: dispatcher.onLeader({
       ...change,
       method: method.forkArchive,
-      execute: (raftGroup, call) => fork(raftGroup, getContext(call)),
+      execute: (raftGroup, call) =>
+        awaitRepair(node, fork(raftGroup, getContext(call))),
     }),
     claimArchive: dispatcher.onLeader({
       ...change,
       method: method.claimArchive,
       isAudited: ({ dryRun }) => !dryRun,
       execute: (_group, _call, request: Plain<api.ClaimArchiveRequest>) =>
-        requireStorage(agent).claim(request).catch(rethrowStoreError),
+        awaitRepair(node, requireStorage(agent).claim(request), request).catch(
+          rethrowStoreError,
+        ),
     }),
     resetBackup: dispatcher.onLeader({
       ...change,
@@ -147,7 +151,11 @@ export function storageOperations(
       method: method.acceptLoss,
       isAudited: ({ dryRun }) => !dryRun,
       execute: (raftGroup, call, request: Plain<api.AcceptLossRequest>) =>
-        acceptLoss(raftGroup, getContext(call), request),
+        awaitRepair(
+          node,
+          acceptLoss(raftGroup, getContext(call), request),
+          request,
+        ),
     }),
     configure: dispatcher.onLeader({
       ...change,

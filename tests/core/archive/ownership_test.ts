@@ -106,6 +106,24 @@ for (const repair of ["claim", "fork"] as const) {
   });
 }
 
+Deno.test("claim() outlasts a leader that stops right after it", async () => {
+  const ids = ["a", "b", "c"];
+  await using cluster = await ArchiveWorld.create(ids);
+  await cluster.produce(5);
+  await cluster.backUp();
+  for (const id of ids) await cluster.world.stop(id);
+  for (const id of ids) cluster.copyDisk(id, id, "files");
+  await cluster.time.run(5);
+  for (const id of ids) await cluster.open(id);
+  const leader = await cluster.leader();
+  await cluster.untilProblem(leader, "archive_copy");
+
+  await cluster.time.settled(leader.replica.archiveOwnership.claim(FORCE));
+  await cluster.world.stop(leader.id);
+  const rest = ids.filter((id) => id !== leader.id);
+  await cluster.untilProblem(await cluster.world.leader(rest), undefined);
+});
+
 Deno.test("a moved follower may lead once its cluster has written since the move", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   await cluster.produce(5);

@@ -8,23 +8,19 @@ import type { LogId } from "../../../core/ids.ts";
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
 import { checkFeature } from "./check_selection.ts";
 import type { Backup } from "./ended_jobs.ts";
-import {
-  hasEntries,
-  type LedgerValues,
-  listScheduleIds,
-  readLedgerValues,
-} from "./restore_ledger.ts";
+import { type LedgerSummary, summarizeLedgers } from "./read_ledger.ts";
+import { listScheduleIds } from "./restore_ledger.ts";
 import type { LogSelection, SelectionContext } from "./restore_logs.ts";
 
 /** The ledgers that a restore brings back, and the notices about them. */
 export interface LedgerPlan {
   /** The ledgers, by the ID of their owner in the backup. */
-  readonly ledgers: ReadonlyMap<LogId, LedgerValues>;
+  readonly ledgers: ReadonlyMap<LogId, LedgerSummary>;
   readonly notices: readonly string[];
 }
 
 /**
- * Reads the ledgers of the selections. If the target cannot take them, the plan omits
+ * Examines the ledgers of the selections. If the target cannot take them, the plan omits
  * them, or with `requiresLedgers` it rejects with `invalid_argument`.
  */
 export async function planLedgers(
@@ -33,19 +29,19 @@ export async function planLedgers(
   { requiresLedgers }: { readonly requiresLedgers: boolean },
 ): Promise<LedgerPlan> {
   const ids = selections.map(({ log }) => log.id);
-  const ledgers = await readLedgerValues(context, ids);
+  const ledgers = await summarizeLedgers(context, ids);
   const obstacle = checkLedgerSupport(context);
   const notices: string[] = [];
   for (const { log, name } of selections) {
-    const values = ledgers.get(log.id);
-    if (values === undefined) continue;
-    if (requiresLedgers && obstacle !== undefined && hasJobData(values)) {
+    const summary = ledgers.get(log.id);
+    if (summary === undefined) continue;
+    if (requiresLedgers && obstacle !== undefined && hasJobData(summary)) {
       throw new ProglogError(
         "invalid_argument",
         `Cannot restore the job IDs, results and schedules of topic "${name}": ${obstacle}. Nothing was changed; --skip-unsupported restores the rest`,
       );
     }
-    for (const line of describeLedger(values, obstacle)) {
+    for (const line of describeLedger(summary, obstacle)) {
       notices.push(`${name}: ${line}`);
     }
   }
@@ -60,25 +56,25 @@ function checkLedgerSupport({ status }: SelectionContext): string | undefined {
 }
 
 /** Reports whether a ledger has job IDs, results or schedules. */
-export function hasJobData(values: LedgerValues): boolean {
+export function hasJobData(summary: LedgerSummary): boolean {
   const { jobId, outcome, schedule } = ENTRY_KINDS;
-  return [jobId, outcome, schedule].some((kind) => hasEntries(values, kind));
+  return [jobId, outcome, schedule].some((kind) => summary.kinds.has(kind));
 }
 
 /** Yields lines about the parts of a ledger that a restore omits or starts. */
 function* describeLedger(
-  values: LedgerValues,
+  summary: LedgerSummary,
   obstacle: string | undefined,
 ): Generator<string> {
-  if (hasEntries(values, ENTRY_KINDS.idempotencyKey)) {
+  if (summary.kinds.has(ENTRY_KINDS.idempotencyKey)) {
     yield "--topic restores no idempotency keys, so a repeated request is applied again";
   }
-  if (!hasJobData(values)) return;
+  if (!hasJobData(summary)) return;
   if (obstacle !== undefined) {
     yield `job IDs, results and schedules are omitted: ${obstacle}. Open jobs still run, but cannot be found or canceled by ID; declare the schedules again`;
     return;
   }
-  const ids = listScheduleIds(values).map((id) => JSON.stringify(id));
+  const ids = listScheduleIds(summary).map((id) => JSON.stringify(id));
   if (ids.length === 0) return;
   yield `after the restore, these schedules add jobs, with you as their author: ${
     ids.join(", ")

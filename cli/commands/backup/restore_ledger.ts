@@ -29,20 +29,20 @@ import {
   CATALOG_ID,
   SCHEDULE,
 } from "../../../net/service/schedules/schedule_entries.ts";
-import { type Backup, readRecords } from "./ended_jobs.ts";
-import type { BackupContents } from "./read_backup.ts";
+import type { Backup } from "./ended_jobs.ts";
+import {
+  type LedgerSummary,
+  type LedgerValues,
+  readJobEntries,
+} from "./read_ledger.ts";
 import { readState } from "./restore_backup.ts";
 
 /** The size of the entries at which a request is full. */
 const REQUEST_BYTES_MAX = 128 * 1024;
 
-/** The newest stored value of each key in a ledger. */
-export type LedgerValues = ReadonlyMap<string, Uint8Array>;
-
 /** The ledger of a topic in a backup, and the restored topic. */
-export interface LedgerRestore {
-  readonly contents: BackupContents;
-  readonly values: LedgerValues;
+export interface LedgerRestore extends Backup {
+  readonly summary: LedgerSummary;
   /** The first log of the topic in the backup. */
   readonly ownerId: LogId;
   /** The name of the restored topic. */
@@ -59,35 +59,6 @@ interface QueuePair {
 }
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-
-/** Reads the ledgers of some logs into memory. Logs without a ledger are omitted. */
-export async function readLedgerValues(
-  backup: Backup,
-  ownerIds: readonly LogId[],
-): Promise<Map<LogId, LedgerValues>> {
-  const byOwner = new Map<LogId, LedgerValues>();
-  const byLedger = new Map<LogId, Map<string, Uint8Array>>();
-  for (const ownerId of new Set(ownerIds)) {
-    const id = backup.contents.sections.logs.ledgers.get(ownerId);
-    if (id === undefined) continue;
-    const values = new Map<string, Uint8Array>();
-    byOwner.set(ownerId, values);
-    byLedger.set(id, values);
-  }
-  for await (const { logId, record } of readRecords(backup, byLedger)) {
-    const [values, key] = [byLedger.get(logId)!, decoder.decode(record.key)];
-    if (record.tombstone) values.delete(key);
-    // A copy does not keep the whole block in memory.
-    else values.set(key, record.value.slice());
-  }
-  return byOwner;
-}
-
-/** Reports whether a ledger has entries of one of `ENTRY_KINDS`. */
-export function hasEntries(values: LedgerValues, kind: string): boolean {
-  return values.keys().some((key) => key.startsWith(kind));
-}
 
 /**
  * Restores the IDs, results and last failures of a topic's jobs, with the lifetimes that
@@ -97,9 +68,9 @@ export async function restoreJobEntries(
   client: ProglogClient,
   restore: LedgerRestore,
 ): Promise<void> {
-  const { values, name, source } = restore;
+  const { summary, ownerId, name, source } = restore;
   const kinds = [ENTRY_KINDS.jobId, ENTRY_KINDS.outcome];
-  if (!kinds.some((kind) => hasEntries(values, kind))) return;
+  if (!kinds.some((kind) => summary.kinds.has(kind))) return;
   const target = await readState(client);
   const logId = target.logs.findId(name);
   if (logId === undefined) {
@@ -108,19 +79,22 @@ export async function restoreJobEntries(
       `Cannot restore the job IDs of topic "${name}": it was deleted or renamed`,
     );
   }
-  for (const entries of toRequests(convertEntries(restore, target))) {
-    const records = concatBytes(entries);
-    const batch = { logId, baseOffset: 0, appends: [], records };
-    await client.backups.restoreRecords(source, batch);
+  for await (const values of readJobEntries(restore, ownerId)) {
+    for (const entries of toRequests(convertEntries(restore, values, target))) {
+      const records = concatBytes(entries);
+      const batch = { logId, baseOffset: 0, appends: [], records };
+      await client.backups.restoreRecords(source, batch);
+    }
   }
 }
 
 /** Yields the encoded entries of jobs, with the epochs and the clock of the target. */
 function* convertEntries(
   restore: LedgerRestore,
+  values: LedgerValues,
   target: Sections,
 ): Generator<Uint8Array> {
-  const { contents: { head, sections }, values } = restore;
+  const { head, sections } = restore.contents;
   const queues = pairQueues(restore, target);
   const shiftMs = target.producers.getClockMsAt(Date.now()) -
     sections.producers.getClockMsAt(head.createdMs);
@@ -213,9 +187,8 @@ function* toRequests(entries: Iterable<Uint8Array>): Generator<Uint8Array[]> {
 }
 
 /** Returns the IDs of the schedules in a ledger. A deleted schedule has an empty value. */
-export function listScheduleIds(values: LedgerValues): string[] {
-  return [...values].filter(([key, stored]) =>
-    key.startsWith(ENTRY_KINDS.schedule) &&
+export function listScheduleIds({ schedules }: LedgerSummary): string[] {
+  return [...schedules].filter(([, stored]) =>
     decodeStoredValue(stored).value.length > 0
   ).map(([key]) => key.slice(ENTRY_KINDS.schedule.length))
     .filter((id) => id !== CATALOG_ID).sort();
@@ -224,10 +197,12 @@ export function listScheduleIds(values: LedgerValues): string[] {
 /** Declares the schedules of a topic again. They continue with their next occurrence. */
 export async function restoreSchedules(
   client: ProglogClient,
-  { values, name }: LedgerRestore,
+  { summary, name }: LedgerRestore,
 ): Promise<void> {
-  for (const id of listScheduleIds(values)) {
-    const stored = decodeStoredValue(values.get(ENTRY_KINDS.schedule + id)!);
+  for (const id of listScheduleIds(summary)) {
+    const stored = decodeStoredValue(
+      summary.schedules.get(ENTRY_KINDS.schedule + id)!,
+    );
     const { definition } = decode(SCHEDULE, stored.value, "a schedule");
     const { cron, timeZone, intervalMs, missed, overlap } = definition;
     const { key, value, headers } = decodeRecord(definition.record, 0);

@@ -60,11 +60,8 @@ import {
 } from "./read_backup.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
-import {
-  type LedgerValues,
-  restoreJobEntries,
-  restoreSchedules,
-} from "./restore_ledger.ts";
+import type { LedgerSummary } from "./read_ledger.ts";
+import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
 import { canPauseRetention } from "./retention_report.ts";
 import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
 
@@ -112,7 +109,7 @@ export interface RestoreLogsOptions extends SelectionContext {
   readonly selections: readonly LogSelection[];
   readonly stored: StoredJobs;
   /** The ledgers to restore, by the ID of their owner in the backup. */
-  readonly ledgers: ReadonlyMap<LogId, LedgerValues>;
+  readonly ledgers: ReadonlyMap<LogId, LedgerSummary>;
   readonly onRecords: (count: number) => void;
 }
 
@@ -315,13 +312,13 @@ export async function restoreLogs(
 
 /** Restores job IDs and results, and then the schedules, which start to add jobs. */
 async function restoreLedgers(
-  { client, contents, selections, ledgers }: RestoreLogsOptions,
+  { client, disk, path, contents, selections, ledgers }: RestoreLogsOptions,
 ): Promise<void> {
   const restores = selections.flatMap(({ log, name }) => {
-    const values = ledgers.get(log.id);
-    if (values === undefined) return [];
+    const summary = ledgers.get(log.id);
+    if (summary === undefined) return [];
     const source = toSourceId(contents, log);
-    return [{ contents, values, ownerId: log.id, name, source }];
+    return [{ disk, path, contents, summary, ownerId: log.id, name, source }];
   });
   for (const restore of restores) await restoreJobEntries(client, restore);
   for (const restore of restores) await restoreSchedules(client, restore);

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { positionLabel } from "../../../../cli/commands/copy/copy_target.ts";
+import { inspectBackup } from "../../../../cli/commands/backup/read_backup.ts";
+import { readJobEntries } from "../../../../cli/commands/backup/read_ledger.ts";
+import { createDisk } from "../../../../net/os/disk.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 async function run(cluster: TestCluster, line: string): Promise<void> {
@@ -31,6 +34,30 @@ Deno.test("restore --topic keeps the job IDs and results of all partitions", asy
   assert.equal((await copy.get("later"))?.state, "delayed");
   await copy.cancel("later");
   assert.notEqual((await copy.get("later"))?.state, "delayed");
+});
+
+Deno.test("readJobEntries() divides a ledger into small shards, and omits no entry", async () => {
+  await using cluster = await TestCluster.start();
+  const path = `${cluster.directory}/f`;
+  const queue = cluster.client.queue("mail");
+  const ids = Array.from({ length: 60 }, (_, n) => `job${n}`);
+  await queue.addBulk(ids.map((id) => ({ id, data: id })));
+  const worker = queue.work(() => "sent", { concurrency: 20 });
+  for (const id of ids) await queue.waitFor(id);
+  await worker.close();
+  await run(cluster, `backup take ${path}`);
+
+  const disk = createDisk();
+  const backup = { disk, path, contents: await inspectBackup(disk, path) };
+  const ownerId = backup.contents.sections.logs.findId("mail");
+  const shards = await Array.fromAsync(readJobEntries(backup, ownerId, 4_000));
+  const keys = shards.flatMap((values) => [...values.keys()]);
+  assert.deepEqual(
+    keys.filter((key) => key.startsWith("j")).sort(),
+    ids.map((id) => `j${id}`).sort(),
+  );
+  assert.equal(keys.filter((key) => key.startsWith("o")).length, ids.length);
+  assert.ok(shards.every(({ size }) => size < keys.length / 3));
 });
 
 Deno.test("restore --topic keeps an offset that is too high to reserve one by one", async () => {

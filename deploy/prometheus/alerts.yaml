@@ -513,7 +513,7 @@ groups:
           runbook: docs/reference/operations.md#archive-and-packs
 
       - alert: ProglogArchiveFailing
-        expr: sum by (job, instance) (increase(proglog_archive_request_failures_total[5m])) > 0
+        expr: sum by (job, instance) (increase(proglog_archive_request_failures_total[5m])) > 0 or max by (job, instance) (proglog_archive_test_failing) > 0
         for: 10m
         labels:
           severity: warning

@@ -767,6 +767,23 @@ tests:
               description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
               runbook: docs/reference/operations.md#archive-and-packs
 
+  - name: a follower fails its test of the archive
+    interval: 1m
+    input_series:
+      - series: 'proglog_archive_test_failing{job="proglog", instance="a"}'
+        values: "0x30"
+      - series: 'proglog_archive_test_failing{job="proglog", instance="b"}'
+        values: "1x30"
+    alert_rule_test:
+      - alertname: ProglogArchiveFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: b, severity: warning }
+            exp_annotations:
+              summary: "Requests of b to the archive fail"
+              description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
+              runbook: docs/reference/operations.md#archive-and-packs
+
   - name: a table and a quota are 80% full, and a dead letter cannot be written
     interval: 1m
     input_series:

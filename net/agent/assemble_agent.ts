@@ -19,7 +19,10 @@ import type { Host } from "./host.ts";
 import { HttpPart } from "./http_part.ts";
 import { KafkaPart } from "./kafka_part.ts";
 import { MemoryManager } from "./memory_manager.ts";
-import { createNodeMetrics } from "./metrics/node_metrics.ts";
+import {
+  createNodeMetrics,
+  type MetricSources,
+} from "./metrics/node_metrics.ts";
 import type { Part } from "./parts.ts";
 import type { Platform } from "./platform.ts";
 import { RateHistory } from "./rate_history.ts";
@@ -129,20 +132,15 @@ export function assembleAgent(
     advertise: (tags) => updateTags({ kafka: tags }),
     isInSync: () => readiness.isInSync,
   });
-  const http = new HttpPart({
-    ...{ options, host },
-    checks: () => readiness.checks,
-    metrics: createNodeMetrics({
-      ...host,
-      ...{ ...options, stalls, archives, groups, limits, disk, kafka, tables },
-      ...{ isMemoryExhausted, load },
-      server: () => rpc.server,
-      queues: () => rpc.queues,
-      schedules: () => rpc.schedules,
-      members: () => gossip.members(),
-      authenticator: () => rpc.service?.authenticator,
-      certificates: () => security.chainExpiries,
-    }),
+  const http = createHttpPart({
+    ...wiring,
+    readiness,
+    stalls,
+    archives,
+    disk,
+    kafka,
+    isMemoryExhausted,
+    archiveError: () => archiveMonitor.error,
   });
   const kafkaPart = afterSetup(kafka, options.kafkaSetup, { node, host });
   const parts = [
@@ -152,6 +150,47 @@ export function assembleAgent(
     ...[archiveMonitor, disk, readiness],
   ];
   return { parts, node, limits, disk, http, kafka, readiness };
+}
+
+/** The subsystems whose state the HTTP port reports. */
+interface HttpSources extends
+  Pick<
+    MetricSources,
+    | "stalls"
+    | "archives"
+    | "limits"
+    | "disk"
+    | "kafka"
+    | "tables"
+    | "isMemoryExhausted"
+    | "load"
+    | "archiveError"
+  > {
+  readonly options: AgentOptions;
+  readonly host: Host;
+  readonly node: AssembledNode<RpcPart>;
+  readonly security: Security;
+  readonly readiness: Readiness;
+}
+
+/** Creates the HTTP port, which serves the health checks and the metrics. */
+function createHttpPart(sources: HttpSources): HttpPart {
+  const { options, host, node, security, readiness } = sources;
+  const { rpc, groups, gossip } = node;
+  const metrics = createNodeMetrics({
+    ...host,
+    ...options,
+    ...sources,
+    groups,
+    server: () => rpc.server,
+    queues: () => rpc.queues,
+    schedules: () => rpc.schedules,
+    members: () => gossip.members(),
+    authenticator: () => rpc.service?.authenticator,
+    certificates: () => security.chainExpiries,
+  });
+  const checks = () => readiness.checks;
+  return new HttpPart({ options, host, checks, metrics });
 }
 
 /** Creates the manager of the process's memory, within the node's budget. */

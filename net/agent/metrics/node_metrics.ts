@@ -40,6 +40,7 @@ import { listPausedLogs } from "../../../core/cluster/logs/retention_pause.ts";
 export interface MetricSources
   extends ConsumerSources, MemorySources, QueueSources {
   readonly archives: StorageSources["archives"];
+  readonly archiveError: StorageSources["archiveError"];
   readonly dataDirectory: string;
   readonly stalls: StallMonitor;
   readonly load: EventLoopLoad;

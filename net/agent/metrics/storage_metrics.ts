@@ -16,6 +16,8 @@ export interface StorageSources {
   readonly clock: Clock;
   readonly groups: { readonly replica: Replica | undefined };
   readonly archives: { readonly stats: ObjectStoreStats };
+  /** Returns why this follower cannot use the archive, if it cannot. */
+  readonly archiveError: () => string | undefined;
 }
 
 /** A metric whose series are derived from a status. */
@@ -204,11 +206,17 @@ const REQUEST_METRICS: readonly (readonly [
 
 /** Returns the metrics of packs, erasure and the archive. */
 export function createStorageMetrics(
-  { clock, groups, archives }: StorageSources,
+  { clock, groups, archives, archiveError }: StorageSources,
 ): readonly Metric[] {
   return [
     ...bindMetrics(PACK_METRICS, clock, () => groups.replica?.packStatus),
     ...bindMetrics(BACKUP_METRICS, clock, () => getBackup(groups.replica)),
+    {
+      name: "proglog_archive_test_failing",
+      help: "1 on a follower whose periodic test of the archive fails.",
+      type: "gauge",
+      read: () => [{ value: archiveError() === undefined ? 0 : 1 }],
+    },
     {
       name: "proglog_clock_jump_seconds",
       help:

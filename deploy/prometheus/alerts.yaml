@@ -13,8 +13,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No agent of {{ or $labels.job \"proglog\" }} responds"
-          description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
+          summary: "No node of {{ or $labels.job \"proglog\" }} responds"
+          description: "All nodes are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
           runbook: docs/runbook.md#no-leader
 
       - alert: ProglogAgentDown
@@ -24,7 +24,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} does not respond"
-          description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
+          description: "The node is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
           runbook: docs/runbook.md#a-node-is-down
 
       - alert: ProglogNoLeader
@@ -85,7 +85,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The leader has lost contact with {{ $value }} of its members"
+          summary: "The leader has lost contact with {{ $value }} of the other nodes"
           description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog cluster remove`."
           runbook: docs/runbook.md#a-node-is-down
 
@@ -94,7 +94,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "An absent member was removed from the cluster"
+          summary: "An unreachable node was removed from the cluster"
           description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. The node rejoins if it is restarted. This alert clears a day after the removal."
           runbook: docs/runbook.md#a-node-is-down
 
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
+          description: "Renew the certificates with `proglog certs renew`: nodes reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
           runbook: docs/runbook.md#certificates
 
       - alert: ProglogCredentialExpires
@@ -185,7 +185,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} lacks live records"
-          description: "It fetches them if the leader has them. `proglog doctor` names the log and the offsets."
+          description: "It fetches them if the leader has them. `proglog doctor` names the topic and the offsets."
           runbook: docs/reference/disaster_recovery.md#missing-records
 
       - alert: ProglogRetentionPaused
@@ -194,7 +194,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A restore or copy has paused the retention of some logs"
+          summary: "A restore or copy has paused the retention of some topics"
           description: "They grow until you run `proglog topics release`. `proglog doctor` names them."
           runbook: docs/reference/disaster_recovery.md#retention-after-a-restore
 
@@ -264,6 +264,9 @@ groups:
           description: "Its members are down, too slow or not committing. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
           runbook: docs/runbook.md#lagging-readers
 
+      # The labels of cursors and queues hold stored names, such as orders/1 and
+      # kafka/billing. The summaries render them like core/text/vocabulary.ts.
+      #
       # The two rules above cover the cursors of consumer groups, one for each
       # partition. Agents before 0.6.0 have no metrics of groups.
       - alert: ProglogConsumerLosesRecords
@@ -274,7 +277,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Cursor {{ $labels.cursor }} of log {{ $labels.log }} loses records in {{ $value | humanizeDuration }}"
+          summary: "{{ print `Cursor ` $labels.cursor | reReplaceAll `^Cursor kafka/` `Group ` }} of {{ print `topic ` $labels.log | reReplaceAll `^(.+)/([1-9][0-9]*)$` `partition $2 of $1` }} loses records in {{ $value | humanizeDuration }}"
           description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog topics set`, or put a hold on the cursor."
           runbook: docs/runbook.md#lagging-readers
 
@@ -287,7 +290,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Cursor {{ $labels.cursor }} of log {{ $labels.log }} is {{ $value | humanizeDuration }} behind"
+          summary: "{{ print `Cursor ` $labels.cursor | reReplaceAll `^Cursor kafka/` `Group ` }} of {{ print `topic ` $labels.log | reReplaceAll `^(.+)/([1-9][0-9]*)$` `partition $2 of $1` }} is {{ $value | humanizeDuration }} behind"
           description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog groups delete`, and give cursors that are read once a day a rule of their own."
           runbook: docs/runbook.md#lagging-readers
 
@@ -316,7 +319,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has a job that has waited for {{ $value | humanizeDuration }}"
+          summary: "{{ print `Queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^Queue kafka/` `Share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} has a job that has waited for {{ $value | humanizeDuration }}"
           description: "`proglog queues` names the job, its failures and its worker. Add workers, raise the limits of a throttled queue, or fix the cause of the failures."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -327,7 +330,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} failed permanently"
+          summary: "{{ $value }} jobs of {{ print `queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^queue kafka/` `share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} failed permanently"
           description: "`proglog queues failures {{ $labels.log }} --queue {{ $labels.queue }}` lists the jobs and the reasons. Run them again with `proglog queues retry {{ $labels.log }} --queue {{ $labels.queue }} --all dead`."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -339,7 +342,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is at its limit of waiting jobs"
+          summary: "{{ print `Queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^Queue kafka/` `Share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} is at its limit of waiting jobs"
           description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -360,7 +363,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} were deleted before they were done"
+          summary: "{{ $value }} jobs of {{ print `queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^queue kafka/` `share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} were deleted before they were done"
           description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog topics set`."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -373,7 +376,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has no workers and holds back retention"
+          summary: "{{ print `Queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^Queue kafka/` `Share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} has no workers and holds back retention"
           description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog groups delete {{ $labels.queue }} --kind queue --topic {{ $labels.log }}`."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -385,7 +388,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is paused and holds back retention"
+          summary: "{{ print `Queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^Queue kafka/` `Share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} is paused and holds back retention"
           description: "Retention keeps only 1 GiB of expired jobs. Resume the queue with `proglog queues resume`, or raise the age limit."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -395,7 +398,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} cannot write its dead letters"
+          summary: "{{ print `Queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^Queue kafka/` `Share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} cannot write its dead jobs"
           description: "The jobs stay open until the cause is fixed. `proglog queues` shows it."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -405,7 +408,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Subject {{ $labels.subject }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.table }}"
+          summary: "User {{ $labels.subject }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.table | reReplaceAll `^logs$` `partitions` }}"
           description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and `proglog access quotas set` changes the quota."
           runbook: docs/runbook.md#full-tables
 
@@ -415,7 +418,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit of {{ $labels.table }}"
+          summary: "{{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit of {{ $labels.table | reReplaceAll `^logs$` `partitions` }}"
           description: "`proglog cluster usage` shows who holds the entries, and `proglog doctor` how to free them."
           runbook: docs/runbook.md#full-tables
 

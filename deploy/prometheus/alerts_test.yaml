@@ -28,8 +28,8 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: critical }
             exp_annotations:
-              summary: "No agent of proglog responds"
-              description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
+              summary: "No node of proglog responds"
+              description: "All nodes are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
               runbook: docs/runbook.md#no-leader
       - alertname: ProglogAgentDown
         eval_time: 60m
@@ -37,12 +37,12 @@ tests:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
               summary: "a does not respond"
-              description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
+              description: "The node is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
               runbook: docs/runbook.md#a-node-is-down
           - exp_labels: { job: proglog, instance: b, severity: warning }
             exp_annotations:
               summary: "b does not respond"
-              description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
+              description: "The node is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
               runbook: docs/runbook.md#a-node-is-down
 
   - name: no agent was ever scraped
@@ -56,8 +56,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "No agent of proglog responds"
-              description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
+              summary: "No node of proglog responds"
+              description: "All nodes are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
               runbook: docs/runbook.md#no-leader
 
   - name: a stopped member is removed after the grace period
@@ -74,7 +74,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
-              summary: "An absent member was removed from the cluster"
+              summary: "An unreachable node was removed from the cluster"
               description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. The node rejoins if it is restarted. This alert clears a day after the removal."
               runbook: docs/runbook.md#a-node-is-down
 
@@ -98,7 +98,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Cursor mail of log default is 20m 0s behind"
+              summary: "Cursor mail of topic default is 20m 0s behind"
               description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog groups delete`, and give cursors that are read once a day a rule of their own."
               runbook: docs/runbook.md#lagging-readers
 
@@ -192,7 +192,7 @@ tests:
               cursor: kafka/billing
               severity: warning
             exp_annotations:
-              summary: "Cursor kafka/billing of log orders is 20m 0s behind"
+              summary: "Group billing of topic orders is 20m 0s behind"
               description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog groups delete`, and give cursors that are read once a day a rule of their own."
               runbook: docs/runbook.md#lagging-readers
 
@@ -270,7 +270,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Queue mail of log jobs is at its limit of waiting jobs"
+              summary: "Queue mail of topic jobs is at its limit of waiting jobs"
               description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs jobs --queue mail` lists them."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueJobsDeleted
@@ -283,7 +283,7 @@ tests:
               severity: critical,
             }
             exp_annotations:
-              summary: "3 jobs of queue mail of log jobs were deleted before they were done"
+              summary: "3 jobs of queue mail of topic jobs were deleted before they were done"
               description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog topics set`."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueHoldsRetention
@@ -296,7 +296,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Queue mail of log jobs has no workers and holds back retention"
+              summary: "Queue mail of topic jobs has no workers and holds back retention"
               description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog groups delete mail --kind queue --topic jobs`."
               runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -329,7 +329,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Queue mail of log jobs has a job that has waited for 20m 0s"
+              summary: "Queue mail of topic jobs has a job that has waited for 20m 0s"
               description: "`proglog queues` names the job, its failures and its worker. Add workers, raise the limits of a throttled queue, or fix the cause of the failures."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogDeadLetters
@@ -342,7 +342,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "2 jobs of queue mail of log jobs failed permanently"
+              summary: "2 jobs of queue mail of topic jobs failed permanently"
               description: "`proglog queues failures jobs --queue mail` lists the jobs and the reasons. Run them again with `proglog queues retry jobs --queue mail --all dead`."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogDeadLetters
@@ -401,7 +401,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
-              summary: "The leader has lost contact with 2 of its members"
+              summary: "The leader has lost contact with 2 of the other nodes"
               description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog cluster remove`."
               runbook: docs/runbook.md#a-node-is-down
 
@@ -518,7 +518,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Cursor mail of log default loses records in 30m 0s"
+              summary: "Cursor mail of topic default loses records in 30m 0s"
               description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog topics set`, or put a hold on the cursor."
               runbook: docs/runbook.md#lagging-readers
       - alertname: ProglogDiskSpaceLow
@@ -540,7 +540,7 @@ tests:
             }
             exp_annotations:
               summary: "The server certificate of a expires in 10d 0h 0m 0s"
-              description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
+              description: "Renew the certificates with `proglog certs renew`: nodes reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
               runbook: docs/runbook.md#certificates
       - alertname: ProglogCredentialExpires
         eval_time: 60m
@@ -573,7 +573,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
-              summary: "A restore or copy has paused the retention of some logs"
+              summary: "A restore or copy has paused the retention of some topics"
               description: "They grow until you run `proglog topics release`. `proglog doctor` names them."
               runbook: docs/reference/disaster_recovery.md#retention-after-a-restore
       - alertname: ProglogPossibleLoss
@@ -608,7 +608,7 @@ tests:
             }
             exp_annotations:
               summary: "a lacks live records"
-              description: "It fetches them if the leader has them. `proglog doctor` names the log and the offsets."
+              description: "It fetches them if the leader has them. `proglog doctor` names the topic and the offsets."
               runbook: docs/reference/disaster_recovery.md#missing-records
       - alertname: ProglogHighNumberOfFailedCalls
         eval_time: 20m
@@ -811,7 +811,7 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, table: logs, severity: warning }
             exp_annotations:
-              summary: "proglog uses 80% of its limit of logs"
+              summary: "proglog uses 80% of its limit of partitions"
               description: "`proglog cluster usage` shows who holds the entries, and `proglog doctor` how to free them."
               runbook: docs/runbook.md#full-tables
       - alertname: ProglogQuotaFilling
@@ -824,7 +824,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Subject ci uses 80% of its quota of logs"
+              summary: "User ci uses 80% of its quota of partitions"
               description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and `proglog access quotas set` changes the quota."
               runbook: docs/runbook.md#full-tables
       - alertname: ProglogDeadLettersUnwritten
@@ -837,7 +837,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "Queue mail of log jobs cannot write its dead letters"
+              summary: "Queue mail of topic jobs cannot write its dead jobs"
               description: "The jobs stay open until the cause is fixed. `proglog queues` shows it."
               runbook: docs/runbook.md#stuck-or-failing-jobs
 
@@ -980,3 +980,33 @@ tests:
               summary: "The event loop of a is nearly saturated"
               description: "Let producers send larger batches, move consumers to followers, or give the node a faster core of its own."
               runbook: docs/reference/operations.md#cpu
+
+  - name: summaries name the topic and the partition of a queue
+    interval: 1m
+    input_series:
+      - series: proglog_queue_at_limit{job="proglog", instance="a", log="mail", queue="workers"}
+        values: 1x60
+      - series: proglog_queue_at_limit{job="proglog", instance="a", log="orders/1", queue="kafka/packers"}
+        values: 1x60
+    alert_rule_test:
+      - eval_time: 1h
+        alertname: ProglogQueueAtLimit
+        exp_alerts:
+          - exp_labels:
+              job: proglog
+              log: mail
+              queue: workers
+              severity: warning
+            exp_annotations:
+              summary: "Queue mail is at its limit of waiting jobs"
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs mail --queue workers` lists them."
+              runbook: docs/runbook.md#stuck-or-failing-jobs
+          - exp_labels:
+              job: proglog
+              log: orders/1
+              queue: kafka/packers
+              severity: warning
+            exp_annotations:
+              summary: "Share group packers of topic orders (partition 1) is at its limit of waiting jobs"
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs orders/1 --queue kafka/packers` lists them."
+              runbook: docs/runbook.md#stuck-or-failing-jobs

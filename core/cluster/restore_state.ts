@@ -289,7 +289,7 @@ export function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 const CLUSTER_NOT_EMPTY = createRejection(
   "already_exists",
-  "Cannot restore a backup here: this cluster has logs, records or cursors",
+  "Cannot restore a backup here: this cluster has topics, records, groups or cursors",
 );
 const SUPERSEDED = createRejection(
   "conflict",
@@ -297,7 +297,7 @@ const SUPERSEDED = createRejection(
 );
 const TOO_LARGE = createRejection(
   "too_large",
-  `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes of log, cursor and producer metadata`,
+  `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes of topic, cursor and producer metadata`,
 );
 
 function restoreInProgressRejection(backup: string): Rejection {

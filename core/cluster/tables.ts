@@ -57,12 +57,12 @@ export interface EvictionBound {
 export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
   logs: "Delete unused topics with `proglog topics delete`",
   cursors:
-    "Delete unused cursors with `proglog groups delete NAME`, or their consumer groups with `proglog groups delete --owner SUBJECT`",
+    "Delete unused cursors with `proglog groups delete NAME --kind cursor`, or unused groups with `proglog groups delete --owner USER`",
   queues:
-    "Delete unused queues with `proglog groups delete NAME`. Below feature level 14, `proglog cluster feature-level raise` raises the limit",
-  groups: "Delete unused groups with `proglog groups delete --owner SUBJECT`",
+    "Delete unused queues with `proglog groups delete NAME --kind queue --topic TOPIC`. Below feature level 14, `proglog cluster feature-level raise` raises the limit",
+  groups: "Delete unused groups with `proglog groups delete --owner USER`",
   producers:
-    "Raise the quota with `proglog access quotas set`, and reuse producers: each counts once per log, for an hour after its last append",
+    "Raise the quota with `proglog access quotas set`, and reuse producers: each counts once per partition, for an hour after its last append",
   connections: "Reuse or close connections",
 };
 

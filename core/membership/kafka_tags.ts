@@ -16,7 +16,7 @@ export const KAFKA_PROTOCOLS = {
   ssl: "clients with a certificate or a login",
   sasl_ssl: "clients with a login",
   sasl_plaintext: "clients with a login, unencrypted",
-  plaintext: "anyone, unencrypted, as the subject *anonymous",
+  plaintext: "anyone, unencrypted, as the user *anonymous",
 } as const;
 
 const TAG_LISTENER_PREFIX = "kafka.";

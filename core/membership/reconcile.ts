@@ -275,7 +275,7 @@ function createLeftFinding({ name: node }: Member, graceMs: number): Finding {
 }
 
 function createFailedFinding({ name: node }: Member): Finding {
-  const text = `Node ${node} has failed and remains a member`;
+  const text = `Node ${node} is unreachable and remains in the cluster`;
   return { kind: "failed", node, text };
 }
 
@@ -373,13 +373,13 @@ function createConflictFinding(node: NodeView, incumbent: Member): Finding {
       kind: "name_conflict",
       node: node.name,
       text:
-        `Node ${node.id} at ${node.rpcAddress} has the name ${node.name}, which belongs to member ${incumbent.id} at ${incumbent.address}`,
+        `Node ${node.id} at ${node.rpcAddress} has the name ${node.name}, which belongs to node ${incumbent.id} at ${incumbent.address}`,
     }
     : {
       kind: "address_conflict",
       node: node.name,
       text:
-        `Node ${node.name} claims ${node.rpcAddress}, the address of member ${incumbent.name}`,
+        `Node ${node.name} claims ${node.rpcAddress}, the address of node ${incumbent.name}`,
     };
 }
 

@@ -4,16 +4,20 @@ import type { OffsetRange } from "./run.ts";
 
 const KIND = "records_lost";
 
-/** Returns the error for a read that starts in a lost range of a log. */
+/**
+ * Returns the error for a read that starts in a lost range of a log. `description` names
+ * the log in the message.
+ */
 export function lostRecordsError(
   log: string,
   { fromOffset, endOffset }: OffsetRange,
+  description = `topic "${log}"`,
 ): ProglogError {
   return new ProglogError(
     "corrupt",
     `Cannot read offsets ${fromOffset} to ${
       endOffset - 1
-    } of log "${log}": the records are lost; continue at offset ${endOffset}`,
+    } of ${description}: the records are lost; continue at offset ${endOffset}`,
     {
       outcome: "not_done",
       details: { kind: KIND, log, offset: fromOffset, next_offset: endOffset },

@@ -243,7 +243,7 @@ export class FeatureGate {
       const result = await proposals.execute(createPinCommand(pin));
       if (result.ok) return;
       const message =
-        `Cannot pin the feature level: the pin needs a label of the log "default". ${result.message}`;
+        `Cannot pin the feature level: the pin needs a label of topic "default". ${result.message}`;
       throw rejectedError({ ...result, message });
     });
   }

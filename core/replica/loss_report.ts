@@ -50,7 +50,7 @@ export class LossReport {
     const result = await featureGate.execute(createDismissalCommand(newest));
     if (result.ok) return;
     const message =
-      `Cannot dismiss the possible loss: that needs a label of the log "default". ${result.message}`;
+      `Cannot dismiss the possible loss: that needs a label of topic "default". ${result.message}`;
     throw rejectedError({ ...result, message });
   }
 
@@ -74,7 +74,7 @@ export class LossReport {
       if (!result.ok) throw rejectedError(result);
     }).catch((error) =>
       options.watcher.warn?.(
-        "cannot record which members were absent from a forced election",
+        "cannot record which nodes were absent from a forced election",
         error,
       )
     );

@@ -285,7 +285,7 @@ function checkBlankOption(
   const isSelector = selectors?.includes(key) &&
     (value !== undefined || key === "log");
   if (isSelector && requiresSelectors(policy)) {
-    const expected = key === "log" ? "the name of a log" : "a value";
+    const expected = key === "log" ? "the name of a topic" : "a value";
     throw invalidArgumentError(key, { actual, expected });
   }
   const isGuard = !isStrict && value !== undefined && GUARD_OPTION.test(key);

@@ -35,7 +35,7 @@ export function checkAdvertisedHost(
   const { host, path, problem, remedy } = mismatch;
   if (isAlone && isLoopback(host)) return;
   if (isAlone || isLoopback(host)) {
-    return logger.warn("other agents cannot join this one", {
+    return logger.warn("other nodes cannot join this one", {
       problem: `the certificate ${path} ${problem}`,
       remedy,
     });
@@ -68,7 +68,7 @@ export function findAdvertisedHostMismatch(
   const mismatch = findHostMismatch(host, { cert, path });
   if (mismatch === undefined) return undefined;
   const problem =
-    `does not name ${host}, where other agents connect to this one, only ${mismatch.names}`;
+    `does not name ${host}, where other nodes connect to this one, only ${mismatch.names}`;
   return { host, path, problem, remedy: mismatch.remedy };
 }
 

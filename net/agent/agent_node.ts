@@ -157,7 +157,7 @@ export class AgentNode implements Node, LeaderFinder {
       groupExpiryMs: options.groupExpiryMs,
       warn: (message, fields) => host.logger.warn(message, fields),
       onLetterError: (failure) =>
-        host.logger.warn("cannot write a dead letter", failure),
+        host.logger.warn("cannot write a dead job", failure),
     });
     this.guard = this.raftGroup.guard;
     this.#stopGroupExpiry = startGroupExpiry(this.raftGroup, host);
@@ -255,7 +255,7 @@ export class AgentNode implements Node, LeaderFinder {
   explainMissingLeader(): string | undefined {
     const { waitReason } = this.#options.cluster;
     if (waitReason !== undefined) {
-      return `this agent is in no cluster yet: ${waitReason}`;
+      return `this node is in no cluster yet: ${waitReason}`;
     }
     const status = this.#replica.status();
     const missingQuorum = describeMissingQuorum(
@@ -268,7 +268,7 @@ export class AgentNode implements Node, LeaderFinder {
     const expiry = describeExpiry(certificateExpiryMs?.(), host.clock.wallMs());
     return expiry === undefined
       ? missingQuorum
-      : `${missingQuorum}; on this agent, ${expiry}`;
+      : `${missingQuorum}; on this node, ${expiry}`;
   }
 
   #isConnected(id: string): boolean {
@@ -314,7 +314,7 @@ export class AgentNode implements Node, LeaderFinder {
     const { groups, host, gossip } = this.#options;
     const replica = groups.findReplica(log);
     if (replica === undefined) {
-      throw new ProglogError("not_found", `There is no log "${log}"`);
+      throw new ProglogError("not_found", `There is no topic "${log}"`);
     }
     return await transferLeader(replica, to, {
       host,

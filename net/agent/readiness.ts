@@ -16,6 +16,10 @@ import type { Tags } from "../../core/swim/wire/tags.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { RecordGap } from "../../core/replica/health/missing_records.ts";
 import type { Replica } from "../../core/replica/replica.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../core/cluster/logs/log_descriptions.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import { describeExpiry } from "./certificate_expiries.ts";
 import type { Host } from "./host.ts";
@@ -68,6 +72,7 @@ export type CheckedReplica =
   & {
     readonly leadership: Pick<Replica["leadership"], "leaderId">;
     readonly stats: Pick<Replica["stats"], "appendBlocked" | "gap">;
+    readonly sections: TopicCatalog;
   };
 
 /** The dependencies of `Readiness`. */
@@ -153,7 +158,10 @@ export class Readiness implements Part {
       requiredCheck("not_draining", this.#describeDrain()),
       requiredCheck("not_fenced", replica.fencedError?.message),
       advisoryCheck("disk_writable", appendBlocked || undefined),
-      advisoryCheck("records_complete", gap && describeGap(gap)),
+      advisoryCheck(
+        "records_complete",
+        gap && describeGap(replica.sections, gap),
+      ),
       advisoryCheck(
         "leader_known",
         replica.leadership.leaderId === undefined
@@ -339,10 +347,13 @@ export function isReady(checks: readonly Check[]): boolean {
   );
 }
 
-function describeGap({ log, fromOffset, endOffset }: RecordGap): string {
-  return `offsets ${fromOffset} to ${
-    endOffset - 1
-  } of log "${log}" are not on this node`;
+function describeGap(
+  catalog: TopicCatalog,
+  { log, fromOffset, endOffset }: RecordGap,
+): string {
+  return `offsets ${fromOffset} to ${endOffset - 1} of ${
+    describeLog(catalog, log)
+  } are not on this node`;
 }
 
 function requiredCheck(name: string, problem: string | undefined): Check {

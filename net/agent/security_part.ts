@@ -363,11 +363,11 @@ export class SecurityPart implements Part {
       nowMs: this.#host.clock.wallMs(),
       host: isIP(host) === 0 ? host : parseAddress(host),
     });
-    return problem && `other agents would reject it: ${problem}`;
+    return problem && `other nodes would reject it: ${problem}`;
   }
 
   /**
-   * Throws `invalid_argument` if other agents would reject a new peer certificate, but
+   * Throws `invalid_argument` if other nodes would reject a new peer certificate, but
    * accept the current one. It does not throw if the trusted CAs have changed too: a
    * step of a rotation, such as the removal of a CA, must take effect. A certificate
    * that arrives before its CA is loaded when the CA file changes.
@@ -381,7 +381,7 @@ export class SecurityPart implements Part {
     if (this.#peerProblem !== undefined) return;
     throw unusableCertificateError(
       files,
-      `other agents would reject it: ${problem}`,
+      `other nodes would reject it: ${problem}`,
     );
   }
 
@@ -390,7 +390,7 @@ export class SecurityPart implements Part {
     const { cert, ca } = this.#peerTls!;
     const problem = this.#findPeerProblem({ cert: cert!, ca });
     this.#peerProblem = problem &&
-      `other agents reject the peer certificate: ${problem}`;
+      `other nodes reject the peer certificate: ${problem}`;
   }
 
   /**

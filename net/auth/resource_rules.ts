@@ -39,7 +39,7 @@ export function explainIneffectiveRule(
   const pattern = parseResourcePattern(object);
   if (pattern === undefined) {
     return /^[\w-]+:/.test(object)
-      ? 'a log name cannot contain ":", and the known prefixes are group:, transaction:, cursor: and queue:'
+      ? 'a topic name cannot contain ":", and the known prefixes are group:, transaction:, cursor: and queue:'
       : undefined;
   }
   const { kind, log, name } = pattern;
@@ -52,7 +52,7 @@ export function explainIneffectiveRule(
   }
   return [log, name].every((part) => /^(?:[\w./-]+\*?|\*)$/.test(part))
     ? undefined
-    : `expected ${kind}:NAME or ${kind}:LOG:NAME`;
+    : `expected ${kind}:NAME or ${kind}:TOPIC:NAME`;
 }
 
 /** The rules of one policy that grant and reserve resources. */

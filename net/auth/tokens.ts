@@ -106,7 +106,7 @@ function parseEntry({ fields = [] }: CsvLine): TokenEntry | string {
     return `${formatHint}, where the hash has 64 hexadecimal digits`;
   }
   if (!isPlainName(subject)) {
-    return `${quoteName(subject)} is not a valid subject`;
+    return `${quoteName(subject)} is not a valid user name`;
   }
   const untilMs = TIMESTAMP_PATTERN.test(expiryText)
     ? Date.parse(expiryText)

@@ -157,7 +157,7 @@ export class Access {
     if (reason === "") return { holders, isTruncated };
     throw new ProglogError(
       "invalid_argument",
-      "Cannot list everyone who has access: an agent runs a version before 0.8.0; explain the access of one subject instead",
+      "Cannot list everyone who has access: a node runs a version before 0.8.0; explain the access of one user instead",
     );
   }
 

@@ -11,7 +11,7 @@ import { isDryRun, type Mode } from "./plan.ts";
  * @internal
  */
 export function logName(value: unknown, name: string): string {
-  if (value === "") warnOnce('an empty name selects the log "default"');
+  if (value === "") warnOnce('an empty name selects the topic "default"');
   return text(value, name);
 }
 

@@ -293,5 +293,5 @@ function toWireRange(
 }
 
 function noStateError(): ProglogError {
-  return new ProglogError("unavailable", "The agent sent no state");
+  return new ProglogError("unavailable", "The node sent no state");
 }

@@ -160,7 +160,7 @@ function checkAddresses(value: unknown, name: string): string[] {
   if (list.length > 0) return list;
   throw invalidArgumentError(name, {
     actual: "an empty array",
-    expected: `a list of agents, such as ["127.0.0.1:8400"]`,
+    expected: `a list of node addresses, such as ["127.0.0.1:8400"]`,
   });
 }
 

@@ -340,7 +340,7 @@ class ClusterPin {
     if (id === "" || this.#id === undefined || id === this.#id) return;
     throw new ProglogError(
       "wrong_cluster",
-      `Cannot use the agent ${address}: it belongs to cluster ${id}, but this client uses cluster ${this.#id}`,
+      `Cannot use the node ${address}: it belongs to cluster ${id}, but this client uses cluster ${this.#id}`,
       { details: { named: this.#id, ours: id } },
     );
   }

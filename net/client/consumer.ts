@@ -307,7 +307,7 @@ function checkOrder(batch: ConsumeBatch, progress: ConsumerProgress): void {
   }
   throw new ProglogError(
     "corrupt",
-    `Unexpected offset from the agent: got ${batch.baseOffset}, expected ${progress.offset}`,
+    `Unexpected offset from the node: got ${batch.baseOffset}, expected ${progress.offset}`,
   );
 }
 
@@ -341,7 +341,7 @@ function explainTimeout(
   return isLeaderless
     ? new ProglogError(
       error.code,
-      `${error.message}: no agent knows of a leader`,
+      `${error.message}: no node knows of a leader`,
       {
         details: { kind: "no_leader" },
         cause: error,
@@ -353,7 +353,7 @@ function explainTimeout(
 function laggingError({ offset }: ConsumerProgress): ProglogError {
   return new ProglogError(
     "unavailable",
-    `The agent is lagging: it does not have offset ${offset} yet`,
+    `The node is lagging: it does not have offset ${offset} yet`,
   );
 }
 
@@ -372,7 +372,7 @@ export function explainDeletedRecords(
   const noun = deletedCount === 1 ? "record" : "records";
   return new ProglogError(
     code,
-    `Cannot continue reading log "${
+    `Cannot continue reading topic "${
       log || "default"
     }": trim or retention deleted ${deletedCount} unread ${noun}; ${error.message}`,
     { details, cause: error },

@@ -74,7 +74,7 @@ function toFoundRecord(
   { record, appendTimeMs, location }: GetResponse,
 ): FoundRecord {
   if (record === undefined) {
-    throw new ProglogError("corrupt", "The agent's response has no record");
+    throw new ProglogError("corrupt", "The node's response has no record");
   }
   return {
     value: record.value,

@@ -66,6 +66,6 @@ function explainOlderAgent(cause: unknown): never {
   if (!isProglogError(cause) || !/has no record$/.test(cause.message)) {
     throw cause;
   }
-  const message = "Cannot import records: upgrade every agent to version 0.8.0";
+  const message = "Cannot import records: upgrade every node to version 0.8.0";
   throw new ProglogError("invalid_argument", message, { cause });
 }

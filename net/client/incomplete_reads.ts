@@ -70,7 +70,7 @@ export class IncompleteReads {
     } as const;
     throw new ProglogError(
       "conflict",
-      `Cannot append at offset ${expectedOffset}: the last read of log "${name}" stopped at an open transaction; read it again`,
+      `Cannot append at offset ${expectedOffset}: the last read of topic "${name}" stopped at an open transaction; read it again`,
       { details: { ...details, ...(part && { part }) }, outcome: "not_done" },
     );
   }

@@ -360,7 +360,7 @@ function checkCompactionApplied({ compact }: LogChanges, log: WireLog): void {
   if (!compact || log.settings?.compaction !== undefined) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot compact log "${log.name}": the leader runs a version before 0.4.0; the log exists with its other settings`,
+    `Cannot compact topic "${log.name}": the leader runs a version before 0.4.0; the topic exists with its other settings`,
     { details: { kind: "older_agent" } },
   );
 }

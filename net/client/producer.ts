@@ -414,7 +414,7 @@ export class Producer {
     if (this.#isFinished()) return;
     const streamEndedError = new ProglogError(
       "unavailable",
-      "The agent ended the stream",
+      "The node ended the stream",
     );
     this.#markPossiblyAppended(streamEndedError);
     throw streamEndedError;

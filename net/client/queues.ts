@@ -718,7 +718,7 @@ function ignoredValueError(
   if (!isRetried) return olderLeaderError("retry a job with new data", "0.9.0");
   return new ProglogError(
     "conflict",
-    "The job was retried with its former data: an agent before 0.9.0 became the leader during the call",
+    "The job was retried with its former data: a node before 0.9.0 became the leader during the call",
   );
 }
 

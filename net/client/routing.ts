@@ -433,7 +433,7 @@ export async function* streamResponses(
   if (!isPartitioned) return;
   throw new ProglogError(
     "unavailable",
-    `The agent ${address} has lost contact with its cluster`,
+    `The node ${address} has lost contact with its cluster`,
   );
 }
 
@@ -583,7 +583,7 @@ function toDiscoveryError(address: string, error: unknown): ProglogError {
   if (cause.code !== "deadline_exceeded") return cause;
   return new ProglogError(
     "unavailable",
-    `The agent ${address} did not respond in time`,
+    `The node ${address} did not respond in time`,
     { details: { kind: "silent" }, outcome: "not_done", cause },
   );
 }

@@ -389,7 +389,7 @@ export class Storage {
     }
     throw new ProglogError(
       "unavailable",
-      "Cannot verify the archive: the agent sent no report",
+      "Cannot verify the archive: the node sent no report",
     );
   }
 

@@ -583,7 +583,7 @@ export class Subscription
 }
 
 function streamEndedError(): ProglogError {
-  return new ProglogError("unavailable", "The agent ended the subscription");
+  return new ProglogError("unavailable", "The node ended the subscription");
 }
 
 /** Replaces the error of an agent that ignores `group`, and therefore finds no cursor name. */
@@ -592,7 +592,7 @@ function explainIgnoredGroup(error: unknown): unknown {
       error.message.startsWith('Invalid cursor name ""')
     ? new ProglogError(
       "invalid_argument",
-      "Cannot read as a consumer group: the agent's version does not support it",
+      "Cannot read as a consumer group: the node's version does not support it",
       { details: { kind: "older_agent" }, outcome: "not_done" },
     )
     : error;

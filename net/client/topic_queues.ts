@@ -1,4 +1,5 @@
 /** Creates the queues that the workers of a topic need: one in each partition. */
+import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { LEGACY_QUEUE_COUNT_MAX } from "../../core/limits.ts";
 import { forEachConcurrently } from "../../core/timing/concurrency.ts";
@@ -6,6 +7,7 @@ import type { QueueInfo, Queues } from "./queues.ts";
 import type { TopicInfo } from "./topics.ts";
 import type { QueueOptions } from "./work_session.ts";
 import { fitsTable } from "../../core/cluster/tables.ts";
+import { describeQueueName } from "../../core/cluster/logs/log_descriptions.ts";
 
 /** Maximum number of requests in flight. */
 const CONCURRENCY = 32;
@@ -39,7 +41,9 @@ export async function createTopicQueues(
   if (missing.length > 0 && !fitsTable(occupancy, countMax)) {
     throw new ProglogError(
       "too_large",
-      `Cannot create queue "${options.queue}" in all partitions of topic "${topic.name}": the cluster would have ${queueCount} queues, and the limit is ${countMax}`,
+      `Cannot create ${
+        describeQueueName(options.queue ?? QUEUE_NAME_DEFAULT)
+      } in all partitions of topic "${topic.name}": the cluster would have ${queueCount} queues, and the limit is ${countMax}`,
       { details: { kind: "topic_queues" }, outcome: "not_done" },
     );
   }

@@ -283,6 +283,6 @@ class Fetcher {
     let response: Uint8Array | undefined;
     for await (const message of responses) response = message;
     if (response !== undefined) return decodeTopicFetchResponse(response);
-    throw new ProglogError("unavailable", "The agent sent no response");
+    throw new ProglogError("unavailable", "The node sent no response");
   }
 }

@@ -470,7 +470,7 @@ export function checkAppend(
     });
   }
   warnOnce(
-    "an append without records or a condition only checks that its log exists",
+    "an append without records or a condition only checks that its topic exists",
   );
   return append;
 }
@@ -482,7 +482,7 @@ function checkTarget(part: Record<string, unknown>, prefix: string): void {
   // Programs commonly pass on an optional parameter of their own.
   if (part["log"] === undefined && part["topic"] === undefined) {
     return warnOnce(
-      `transact() uses the log "default", because "${field}" is undefined`,
+      `transact() uses the topic "default", because "${field}" is undefined`,
     );
   }
   throw invalidArgumentError(prefix + field, {

@@ -90,7 +90,7 @@ export interface UnaryCall {
 export function unresponsiveError(address: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `The agent ${address} has not answered the request: it may hang, or be unable to reach the leader`,
+    `The node ${address} has not answered the request: it may hang, or be unable to reach the leader`,
     { outcome: "unknown", details: { kind: "forwarding" } },
   );
 }

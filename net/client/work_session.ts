@@ -381,7 +381,7 @@ export class WorkSession implements JobSource {
     });
     try {
       for await (const response of responses) this.#handleResponse(response);
-      return new ProglogError("unavailable", "The agent ended the call");
+      return new ProglogError("unavailable", "The node ended the call");
     } catch (error) {
       return this.#retry.errorToReport(asProglogError(error));
     } finally {

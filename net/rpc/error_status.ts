@@ -182,7 +182,7 @@ const UNKNOWN_METHOD = /^Unknown method \/(\S+)$/;
 function unknownMethodError(path: string, cause: StatusError): ProglogError {
   return new ProglogError(
     "not_found",
-    `The agent does not have the call ${path}: it runs an older version`,
+    `The node does not have the call ${path}: it runs an older version`,
     { details: { kind: "older_agent" }, outcome: "not_done", cause },
   );
 }

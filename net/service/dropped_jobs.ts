@@ -4,6 +4,7 @@ import { isInternalCursor } from "../../core/cluster/queues/dead_letter_log.ts";
 import type { QueueState } from "../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { describeLogQueue } from "../../core/cluster/logs/log_descriptions.ts";
 import { recordReset } from "./queues/outcomes/reset_history.ts";
 import { listStoredJobsBelow } from "./queues/store/stored_offsets.ts";
 import type { RaftGroup } from "./raft_group.ts";
@@ -36,11 +37,11 @@ export async function planDroppedJobs(
   if (!isReplay || dropped.count === 0) return dropped;
   throw new ProglogError(
     "conflict",
-    `Cannot reset queue "${queue.name}" to offset ${toOffset}: it would drop ${
+    `Cannot reset ${
+      describeLogQueue(raftGroup.replica, queue)
+    } to offset ${toOffset}: it would drop ${
       dropped.isBound ? "up to " : ""
-    }${dropped.count} of its waiting jobs, whose records have left log "${
-      raftGroup.replica.logs.name(queue.logId)
-    }". Let them run or discard them first, or delete the queue`,
+    }${dropped.count} of its waiting jobs, whose records have left the topic. Let them run or discard them first, or delete the queue`,
     { details: { cursor: queue.name }, outcome: "not_done" },
   );
 }

@@ -43,7 +43,7 @@ export function planReport(
 function describeDeletedLetters(count: number): string {
   // A large letter has several records.
   const jobs = count === 1 ? "1 dead job" : `up to ${count} dead jobs`;
-  return `this deletes the letters of ${jobs}, which can then no longer be retried`;
+  return `this deletes ${jobs}, which can then no longer be retried`;
 }
 
 function describeDeletedJobs(count: number): string {

@@ -85,7 +85,7 @@ export function checkLogId(
     isVisible(guard, newName, caller);
   throw new ProglogError(
     "not_found",
-    `The log "${name}" was ${reason}${
+    `The topic "${name}" was ${reason}${
       mayRevealNewName ? ` to "${newName}"` : ""
     }`,
     { details: { kind: "unknown_log", log: name, reason } },

@@ -3,6 +3,7 @@
  * ended, so those from its new start on run again, and its plan must say so.
  */
 import type { QueueState } from "../../core/cluster/queues/queues.ts";
+import { describeLog } from "../../core/cluster/logs/log_descriptions.ts";
 import {
   decodeDeath,
   decodeOutcome,
@@ -36,7 +37,7 @@ export async function describeRevivedJobs(
   call: Call,
   reset: QueueReset,
 ): Promise<string[]> {
-  const log = `log "${raftGroup.replica.logs.name(reset.queue.logId)}"`;
+  const log = describeLog(raftGroup.replica, reset.queue.logId);
   const revived = await countRevivedJobs(raftGroup, call, reset);
   if (revived === "unknown") {
     return [

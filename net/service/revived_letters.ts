@@ -46,7 +46,7 @@ export async function beginQueue<T>(
   } catch (error) {
     // An unreadable letter must not stop the queue. The remaining ones stay unresolved.
     if (!isProglogError(error)) throw error;
-    raftGroup.warn?.("cannot resolve the letters of jobs that run again", {
+    raftGroup.warn?.("cannot resolve the dead jobs that run again", {
       log: logs.name(start.logId) ?? "",
       queue: start.name,
       reason: error.message,

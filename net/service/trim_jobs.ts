@@ -140,6 +140,6 @@ export async function describeTrimmedJobs(
     ? "1 open job that waits"
     : `${count} open jobs that wait`;
   return [
-    `this also deletes ${isBound ? "up to " : ""}${jobs} in a queue's store`,
+    `this also deletes ${isBound ? "up to " : ""}${jobs} on disk`,
   ];
 }

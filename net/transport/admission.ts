@@ -235,7 +235,7 @@ export class Admission<Connection> {
     if (subject === undefined) return undefined;
     const quota = this.#getSubjectQuota(subject);
     if (this.#bySubject.get(subject) < quota) return undefined;
-    return `reached the limit of ${quota} connections for subject ${subject}`;
+    return `reached the limit of ${quota} connections for user ${subject}`;
   }
 
   /** Maximum number of pending slots that connections in the headroom may take. */

@@ -23,7 +23,7 @@ export type Permission = Pick<Grant, "action" | "resource">;
 
 /** The forms of a resource, for help texts and error messages. */
 export const RESOURCE_FORMS =
-  "a log or topic, group:NAME, transaction:ID, cursor:LOG:NAME, queue:LOG:NAME or cluster; a name may end in *";
+  "a topic, group:NAME, transaction:ID, cursor:TOPIC:NAME, queue:TOPIC:NAME or cluster; a name may end in *";
 
 const EVERY_NAME: NamePattern = { name: "", isPrefix: true };
 

@@ -174,8 +174,8 @@ function checkGrant(
   }
   if ((kind === "cursor" || kind === "queue") !== (log !== undefined)) {
     return log
-      ? "only a cursor or queue belongs to a log"
-      : `a ${kind} needs a log`;
+      ? "only a cursor or queue belongs to a topic"
+      : `a ${kind} needs a topic`;
   }
   if (principal.kind === "everyone" && principal.name !== "") {
     return '"everyone" takes no name';

@@ -34,6 +34,7 @@ import type {
 } from "../replicated_state.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import { TABLE_LIMIT_KIND, TABLE_REMEDIES } from "../tables.ts";
+import { capitalize, describeReader } from "../logs/log_descriptions.ts";
 
 /** The holder name of a cursor that belongs to a work queue. */
 const QUEUE_HOLDER = "workers";
@@ -83,7 +84,7 @@ export class Cursors implements TableSection {
   onEpochEnded: (cursor: CursorRef) => void = () => undefined;
   /** The cursors, in creation order. */
   #cursors = new Map<string, CursorState>();
-  /** Number of cursors per log and creator, keyed by `quotaKey`. */
+  /** Number of cursors per partition and creator, keyed by `quotaKey`. */
   #countsByCreator = new Map<string, number>();
   readonly #logs: Pick<Logs, "nextOffset">;
   readonly #getRestoredEpochMax: () => number;
@@ -206,7 +207,9 @@ export class Cursors implements TableSection {
       return SUCCESS;
     }
     if (this.#logs.nextOffset(logId) === undefined) {
-      const message = `Cannot create cursor ${name}: its log was deleted`;
+      const message = `Cannot create ${
+        describeReader(name)
+      }: its topic was deleted`;
       return { ok: false, reason: "not_found", message };
     }
     const capacity = this.#getCapacity();
@@ -214,8 +217,9 @@ export class Cursors implements TableSection {
       return {
         ok: false,
         reason: "too_large",
-        message:
-          `Cannot create cursor ${name}: the limit of ${capacity} cursors has been reached`,
+        message: `Cannot create ${
+          describeReader(name)
+        }: the limit of ${capacity} cursors has been reached`,
       };
     }
     if (
@@ -225,8 +229,9 @@ export class Cursors implements TableSection {
       return {
         ok: false,
         reason: "too_large",
-        message:
-          `Cannot create cursor ${name}: the limit of ${CURSORS_PER_CREATOR_MAX} cursors per log and creator has been reached. ${TABLE_REMEDIES.cursors}`,
+        message: `Cannot create ${
+          describeReader(name)
+        }: the limit of ${CURSORS_PER_CREATOR_MAX} cursors per partition and creator has been reached. ${TABLE_REMEDIES.cursors}`,
         details: { kind: TABLE_LIMIT_KIND, table: "cursors" },
       };
     }
@@ -509,13 +514,14 @@ function readCursor(reader: ByteReader): CursorState {
 }
 
 function notFoundResult({ name }: CursorRef): CommandResult {
-  const message = `There is no cursor "${name}"`;
+  const message = `There is no ${describeReader(name)}`;
   return { ok: false, reason: "not_found", message };
 }
 
 function movedResult({ name, offset }: CursorState): CommandResult {
-  const message =
-    `Cannot shift cursor "${name}": a concurrent request moved it to offset ${offset}`;
+  const message = `Cannot shift ${
+    describeReader(name)
+  }: a concurrent request moved it to offset ${offset}`;
   return { ok: false, reason: "conflict", message };
 }
 
@@ -526,6 +532,8 @@ function fencedResult({ name, epoch, holder }: CursorState): CommandResult {
   return {
     ok: false,
     reason: "fenced",
-    message: `Cursor "${name}" is now at epoch ${epoch}. ${detail}`,
+    message: `${
+      capitalize(describeReader(name))
+    } is now at epoch ${epoch}. ${detail}`,
   };
 }

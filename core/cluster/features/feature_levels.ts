@@ -66,7 +66,7 @@ export const FEATURES = {
   longNames: {
     level: 7,
     version: "0.6.0",
-    name: "a log name of more than 200 characters",
+    name: "a topic name of more than 200 characters",
   },
   deadLetterNames: {
     level: 7,
@@ -89,7 +89,7 @@ export const FEATURES = {
   queuesWithGaps: {
     level: 9,
     version: "0.6.0",
-    name: "work queues and streams on logs with gaps",
+    name: "work queues and streams on topics with gaps",
   },
   atomicWrites: {
     level: 9,
@@ -339,7 +339,7 @@ function checkLimits(
     "unavailable",
     `${action}: ${
       joinNames(unconfirmed)
-    } ${verbForm} down, and every member must confirm that it runs ${version} or later`,
+    } ${verbForm} unreachable, and every node must confirm that it runs ${version} or later`,
     { details: { kind: "feature_unconfirmed" }, outcome: "not_done" },
   );
 }

@@ -60,7 +60,7 @@ export class GroupQuota {
       usage: { groups: this.#groups.get(owner), bytes: this.#bytes.get(owner) },
       limits: OWNER_LIMITS,
     });
-    return own && `the limit of ${own} per subject has been reached`;
+    return own && `the limit of ${own} per user has been reached`;
   }
 
   /** Reports whether the changes of several owners fit together. */

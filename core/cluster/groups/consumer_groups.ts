@@ -452,7 +452,10 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     const action = `Cannot store consumer group ${quoteName(identity.id)}`;
     const existing = this.#groups.get(identity.id);
     if (!existing && this.#groupsByCursorName.has(identity.cursorName)) {
-      return reject("conflict", `${action}: another group has its cursor name`);
+      return reject(
+        "conflict",
+        `${action}: the offsets of another group are stored under the same name`,
+      );
     }
     if (existing && isShareGroup(existing) !== isShareGroup(change)) {
       return reject("conflict", `${action}: its ID has another type of group`);

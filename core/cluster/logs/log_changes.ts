@@ -105,17 +105,20 @@ export function createRejection(
 }
 
 function logNotFoundRejection(id: LogId): Rejection {
-  return createRejection("not_found", `Log ${id} no longer exists`);
+  return createRejection(
+    "not_found",
+    `The topic with the ID ${id} no longer exists`,
+  );
 }
 
 /** Returns the rejection of a name that another log has. */
 export function nameTakenRejection(name: string): Rejection {
-  return createRejection("already_exists", `Log "${name}" already exists`);
+  return createRejection("already_exists", `Topic "${name}" already exists`);
 }
 
 function defaultLogRejection(action: string): Rejection {
   return createRejection(
     "invalid_argument",
-    `Cannot ${action} the log "${DEFAULT_LOG}": it serves requests that do not name a log`,
+    `Cannot ${action} topic "${DEFAULT_LOG}": it serves requests that do not name a topic`,
   );
 }

@@ -124,10 +124,10 @@ export function checkLabelLimits(
   },
 ): string | undefined {
   if (after.labels.size > LOG_LABELS_MAX) {
-    return `Cannot set more than ${LOG_LABELS_MAX} labels on a log`;
+    return `Cannot set more than ${LOG_LABELS_MAX} labels on a topic`;
   }
   const growth = countLabelChars(after) - countLabelChars(before);
   return growth > 0 && table.labelChars + growth > LABEL_CHARS_MAX
-    ? `Cannot label the log: the labels of all logs are limited to ${LABEL_CHARS_MAX} characters in total. Remove unused labels with \`proglog topics set NAME --label KEY=\``
+    ? `Cannot label the topic: the labels of all topics are limited to ${LABEL_CHARS_MAX} characters in total. Remove unused labels with \`proglog topics set NAME --label KEY=\``
     : undefined;
 }

@@ -139,7 +139,7 @@ export class Logs implements TableSection {
     if (this.holdings.total + count <= capacity) return undefined;
     return createRejection(
       "too_large",
-      `Cannot create more logs: that would exceed the limit of ${capacity} logs`,
+      `Cannot create more topics or partitions: that would exceed the limit of ${capacity} partitions`,
     );
   }
 
@@ -493,8 +493,7 @@ export class Logs implements TableSection {
       this.#isCreateCommandLost ||= logId >= this.#nextId;
       this.#firstUnknownIndex = Math.min(this.#firstUnknownIndex, entry.index);
       this.#nextId = Math.max(this.#nextId, logId + 1);
-      const message =
-        `Log ${logId} was deleted before the records were appended`;
+      const message = "The topic was deleted before the records were appended";
       return createRejection("not_found", message);
     }
     const next = table.nextOffset[row]!;
@@ -631,7 +630,7 @@ export class Logs implements TableSection {
     if (table.findId(name) !== undefined) return nameTakenRejection(name);
     const ownerId = findLedgerOwner(name);
     if (ownerId !== undefined && table.findRow(ownerId) === undefined) {
-      return createRejection("not_found", `Log ${ownerId} was deleted`);
+      return createRejection("not_found", "The topic was deleted");
     }
     const rejection = this.checkCapacity(ownerId === undefined ? 1 : 0);
     if (rejection !== undefined) return rejection;

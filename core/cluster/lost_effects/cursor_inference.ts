@@ -52,6 +52,7 @@ import type { CommittedEntry } from "../replicated_state.ts";
 import type { SectionSet } from "../section_set.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";
 import { ATOMIC_WRITES, CURSORS, QUEUES } from "../section_tags.ts";
+import { describeLog, describeReader } from "../logs/log_descriptions.ts";
 
 /** A cursor or queue, and the epoch with which a command addresses it. */
 interface Lease extends CursorRef {
@@ -264,10 +265,10 @@ function changeCursor(
 
 /** Returns the name of a cursor for a message. */
 export function describeCursor(
-  { logs }: SectionSet,
+  sections: SectionSet,
   { logId, name }: CursorRef,
 ): string {
-  return `the cursor "${name}" of the log "${logs.name(logId) ?? logId}"`;
+  return `${describeReader(name)} of ${describeLog(sections, logId)}`;
 }
 
 function toKey({ logId, name }: CursorRef): string {

@@ -5,11 +5,11 @@
  */
 import type { LogId, LogIndex } from "../../ids.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
-import type { Logs } from "../logs/logs.ts";
 import { getIssueTimeMs, PUBLISHER_ID } from "../producers/producer_ids.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
+import { describeLog } from "../logs/log_descriptions.ts";
 
 /** The tolerance for the issue time of an ID, which a recovery fence postdates. */
 const ISSUE_TIME_MARGIN_MS = 2 * MINUTE_MS;
@@ -65,13 +65,13 @@ export class DoubtfulRecords {
   }
 
   /** Returns the ranges that have not been deleted. */
-  list(logs: Logs): DoubtfulRange[] {
-    return describeSpans(this.#spans, logs);
+  list(sections: Sections): DoubtfulRange[] {
+    return describeSpans(this.#spans, sections);
   }
 
   /** Returns the part of `list` that precedes the expiry of an unknown transaction. */
-  listExpired(logs: Logs): DoubtfulRange[] {
-    return describeSpans(this.#expiredSpans, logs);
+  listExpired(sections: Sections): DoubtfulRange[] {
+    return describeSpans(this.#expiredSpans, sections);
   }
 
   #isIssuedDuringLoss(producerId: bigint): boolean {
@@ -83,12 +83,13 @@ export class DoubtfulRecords {
   }
 }
 
-function describeSpans(spans: Spans, logs: Logs): DoubtfulRange[] {
+function describeSpans(spans: Spans, sections: Sections): DoubtfulRange[] {
+  const { logs } = sections;
   return [...spans].flatMap(([logId, { from, end, index }]) => {
     const first = Math.max(from, logs.startOffset(logId) ?? Infinity);
-    const subject = `offsets ${first} to ${end - 1} of the log "${
-      logs.name(logId)
-    }"`;
+    const subject = `offsets ${first} to ${end - 1} of ${
+      describeLog(sections, logId)
+    }`;
     return first < end ? [{ subject, index }] : [];
   });
 }

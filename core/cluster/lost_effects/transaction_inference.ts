@@ -14,6 +14,7 @@ import {
 import { isExpiredEpoch, isSameEpoch } from "../transactions/transactions.ts";
 import type { ProducerEpoch } from "../transactions/types.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";
+import { describeLog } from "../logs/log_descriptions.ts";
 
 /** The inference during one replay of the entries that follow a lost range. */
 export class TransactionInference {
@@ -128,7 +129,7 @@ export class TransactionInference {
 
   /** Infers the `add` that opened a transaction, or added a log to it. */
   *#inferOpen(
-    { transactions, logs }: SectionSet,
+    { transactions, logs, topics }: SectionSet,
     request: ProducerEpoch & { readonly id: string; readonly logId?: LogId },
     { appendTimeMs }: CommittedEntry,
   ): Generator<Correction> {
@@ -148,7 +149,7 @@ export class TransactionInference {
     yield {
       subject: logId === undefined
         ? describe(id)
-        : `${describe(id)} in the log "${logs.name(logId)}"`,
+        : `${describe(id)} in ${describeLog({ logs, topics }, logId)}`,
       apply: ({ transactions }) =>
         transactions.reopen(id, logIds, { index, appendTimeMs }),
     };

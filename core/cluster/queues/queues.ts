@@ -43,6 +43,7 @@ import {
   StoreSection,
   type StoreState,
 } from "./store_state.ts";
+import { capitalize, describeQueueName } from "../logs/log_descriptions.ts";
 
 /** The settings of a new queue. */
 export const QUEUE_DEFAULTS: QueueSettings = {
@@ -216,8 +217,9 @@ export class Queues implements TableSection {
     const existing = this.#queues.get(queueKey(command));
     const capacity = this.#parts.getCapacity();
     if (existing === undefined && this.size >= capacity) {
-      const message =
-        `Cannot create queue ${command.name}: the limit of ${capacity} queues has been reached`;
+      const message = `Cannot create ${
+        describeQueueName(command.name)
+      }: the limit of ${capacity} queues has been reached`;
       return { ok: false, reason: "too_large", message };
     }
     const queue = existing ?? this.#create(command, entry);
@@ -694,18 +696,19 @@ function queueKey({ logId, name }: CursorRef): string {
 }
 
 function notFoundResult({ name }: CursorRef): CommandResult {
-  const message = `There is no queue "${name}"`;
+  const message = `${capitalize(describeQueueName(name))} does not exist`;
   return { ok: false, reason: "not_found", message };
 }
 
 function fencedResult({ name }: CursorRef): CommandResult {
-  const message = `Queue "${name}" was reset`;
+  const message = `${capitalize(describeQueueName(name))} was reset`;
   return { ok: false, reason: "fenced", message };
 }
 
 function tooManyWorkersResult({ name }: CursorRef): CommandResult {
-  const message =
-    `Queue "${name}" has reached the limit of ${QUEUE_WORKERS_MAX} workers. Stop some, and raise the concurrency of the others`;
+  const message = `${
+    capitalize(describeQueueName(name))
+  } has reached the limit of ${QUEUE_WORKERS_MAX} workers. Stop some, and raise the concurrency of the others`;
   const details = { kind: TABLE_LIMIT_KIND } as const;
   return { ok: false, reason: "too_large", message, details };
 }

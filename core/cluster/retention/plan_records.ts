@@ -17,6 +17,13 @@ import {
 } from "./plan.ts";
 import type { QueueState } from "../queues/queues.ts";
 import { countStoredJobs } from "../queues/store_state.ts";
+import {
+  describeLog,
+  describeLogQueue,
+  type TopicCatalog,
+} from "../logs/log_descriptions.ts";
+import { escapeInvisible } from "../../names.ts";
+import { describeCursor } from "../../text/vocabulary.ts";
 
 /**
  * Maximum number of cursors listed in a plan. Further cursors are only counted.
@@ -43,6 +50,7 @@ export interface LogWithCursors {
  * and empties the log.
  */
 export function checkTrim(
+  catalog: TopicCatalog,
   { name, startOffset, nextOffset }: Pick<
     LogState,
     "name" | "startOffset" | "nextOffset"
@@ -52,7 +60,9 @@ export function checkTrim(
   if (trimOffset <= nextOffset) return;
   throw new ProglogError(
     "offset_out_of_range",
-    `Cannot trim log "${name}" before offset ${trimOffset}: its next offset is ${nextOffset}`,
+    `Cannot trim ${
+      describeLog(catalog, name)
+    } before offset ${trimOffset}: its next offset is ${nextOffset}`,
     {
       details: {
         offset: trimOffset,
@@ -111,7 +121,7 @@ export function planDeletion(
   const { name, nextOffset, startOffset } = log;
   const queuesByName = new Map(queues.map((queue) => [queue.name, queue]));
   return {
-    change: `delete log ${name}`,
+    change: `delete topic ${name}`,
     ...summarizeDeletedRecords(log, nextOffset - startOffset),
     ...(countLetters && { letters: countLetters(nextOffset) }),
     ...summarizeAffectedCursors(
@@ -193,18 +203,20 @@ export function sumPlans(
 
 const DEFAULT_LOG_REJECTION: PlanRejection = {
   reason: "is_default",
-  explanation: "it serves requests that do not name a log",
+  explanation: "it serves requests that do not name a topic",
   remedy: "trim it to delete its records",
 };
 
 /** Returns the plan for moving a cursor to `toOffset`. */
 export function planCursorMove(
-  log: LogState,
+  catalog: TopicCatalog,
   cursor: CursorState,
-  toOffset: number,
+  { log, toOffset }: { readonly log: LogState; readonly toOffset: number },
 ): Plan {
   const plan = planCursorMoves(
-    `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
+    `move ${describeCursor(cursor.name, escapeInvisible)} of ${
+      describeLog(catalog, log.name, escapeInvisible)
+    } to ${toOffset}`,
     [describeMove(log, cursor, toOffset)],
   );
   return { ...plan, remarks: describeGaps([log]) };
@@ -222,17 +234,25 @@ export function planCursorMoves(
  * Returns the plan for deleting a cursor. Its unread records count as skipped.
  */
 export function planCursorDeletion(
-  log: LogState,
+  catalog: TopicCatalog,
   cursor: CursorState,
-  queue?: QueueState,
+  { log, queue }: {
+    readonly log: LogState;
+    readonly queue?: QueueState | undefined;
+  },
 ): Plan {
+  const reader = queue === undefined
+    ? `${describeCursor(cursor.name, escapeInvisible)} of ${
+      describeLog(catalog, log.name, escapeInvisible)
+    }`
+    : describeLogQueue(catalog, queue, escapeInvisible);
   return {
     ...NO_EFFECT,
     remarks: queue === undefined ? [] : [
       ...describeStoredJobs([queue]),
       ...log.nextOffset > log.startOffset ? [QUEUE_RESTARTS] : [],
     ],
-    change: `delete cursor ${cursor.name} of ${log.name}`,
+    change: `delete ${reader}`,
     ...summarizeAffectedCursors([describeDeletion(log, cursor, queue)]),
   };
 }
@@ -286,7 +306,7 @@ export function describeDroppedJobs(
 ): string[] {
   if (count === 0) return [];
   const amount = isBound ? `up to ${count}` : count;
-  return [`the open jobs that this drops include ${amount} in a queue's store`];
+  return [`the open jobs that this drops include ${amount} waiting on disk`];
 }
 
 function summarizeDeletedRecords(log: LogState, records: number) {

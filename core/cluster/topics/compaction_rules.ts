@@ -35,12 +35,18 @@ import type { Command } from "../replicated_state.ts";
 import { checkLabelValue } from "../logs/setting_rules.ts";
 import { LOG_SETTINGS } from "../logs/setting_table.ts";
 import { QUEUES } from "../section_tags.ts";
+import {
+  describeLog,
+  describeQueueName,
+  type TopicCatalog,
+} from "../logs/log_descriptions.ts";
 
 /** The label that makes a log a Durable Stream. */
 export const STREAM_TYPE_LABEL: string = LOG_SETTINGS.streamType.label;
 
 /** The parts of the replicated state that the rules read. */
 export interface CompactionRuleState {
+  readonly topics: TopicCatalog["topics"];
   readonly logs: Pick<Logs, "get" | "name" | "findId">;
   readonly queues: Pick<Queues, "listByLog" | "values">;
   readonly features: { readonly level: number };
@@ -120,7 +126,7 @@ export function checkLogCommand(
   }
   return excludesQueuesAndStreams(state, log) &&
       receivesDeadLetters(state, command.name)
-    ? `Cannot rename the compacted log "${log.name}" to "${command.name}": ${DEAD_LETTER_REASON}`
+    ? `Cannot rename the compacted topic "${log.name}" to "${command.name}": ${DEAD_LETTER_REASON}`
     : undefined;
 }
 
@@ -137,17 +143,22 @@ export function checkDeadLetterTarget(
     ? undefined
     : findDeadLetterLog(state.logs, name);
   return target !== undefined && excludesQueuesAndStreams(state, target)
-    ? `Cannot use a work queue on log "${name}": its dead letters would go to log "${target.name}", which is or was compacted`
+    ? `Cannot use a queue on ${
+      describeLog(state, name!)
+    }: its dead jobs would go to topic "${target.name}", which is or was compacted`
     : undefined;
 }
 
 /** Returns the message for a feature that cannot be used on a log with gaps. */
-export function formatGapsConflict(feature: string, logName: string): string {
-  return `Cannot use ${feature} on log "${logName}": the log is or was compacted, and ${feature} needs every record`;
+export function formatGapsConflict(
+  feature: string,
+  description: string,
+): string {
+  return `Cannot use ${feature} on ${description}: it is or was compacted, and ${feature} needs every record`;
 }
 
 const DEAD_LETTER_REASON =
-  "a work queue writes its dead letters to the log of that name";
+  "a queue writes its dead jobs to the topic of that name";
 
 /** Reports whether a log of this name is, or would be, the dead-letter log of a queue. */
 function receivesDeadLetters(
@@ -182,7 +193,7 @@ function checkQueueCommand(
   const id = findQueueLogId(command);
   const log = id === undefined ? undefined : state.logs.get(id);
   return log !== undefined && excludesQueuesAndStreams(state, log)
-    ? formatGapsConflict("a work queue", log.name)
+    ? formatGapsConflict("a queue", describeLog(state, log.name))
     : undefined;
 }
 
@@ -208,21 +219,25 @@ function checkChange(
   if (problem !== undefined) return problem;
   if (!mayHaveGaps(after)) {
     return mayHaveGaps(before)
-      ? `Cannot remove the label "${COMPACTION_LABELS.mode}" of log "${name}": its offsets may have gaps; set it to "off" to stop compaction`
+      ? `Cannot remove the label "${COMPACTION_LABELS.mode}" of ${
+        describeLog(state, name)
+      }: its offsets may have gaps; set it to "off" to stop compaction`
       : undefined;
   }
   if (!excludesQueuesAndStreams(state, after)) return undefined;
   const isStream = after.labels.has(STREAM_TYPE_LABEL);
   if (excludesQueuesAndStreams(state, before)) {
-    return isStream ? formatGapsConflict("a Durable Stream", name) : undefined;
+    return isStream
+      ? formatGapsConflict("a Durable Stream", describeLog(state, name))
+      : undefined;
   }
-  const action = `Cannot compact log "${name}"`;
+  const action = `Cannot compact ${describeLog(state, name)}`;
   if (isStream) return `${action}: it is a Durable Stream`;
   if (receivesDeadLetters(state, name)) {
     return `${action}: ${DEAD_LETTER_REASON}`;
   }
   const queue = log.findQueue();
-  return queue && `${action}: it has the work queue "${queue}"`;
+  return queue && `${action}: ${describeQueueName(queue)} reads from it`;
 }
 
 /**
@@ -240,7 +255,7 @@ function checkLabelValues(
     const problem = checkLabelValue(setting, value);
     if (problem !== undefined) return problem;
     if (value && !mayHaveGaps(after)) {
-      return `Cannot set the tombstone age or the compaction lag of log "${name}": it is not compacted`;
+      return `Cannot set the tombstone age or the compaction lag of topic "${name}": it is not compacted`;
     }
   }
   return undefined;

@@ -89,7 +89,7 @@ export function checkTopicCommand(
   if (id !== DEFAULT_LOG_ID) return undefined;
   return reject(
     "invalid_argument",
-    `Cannot delete topic "${found.topic.name}": it serves requests that do not name a log`,
+    `Cannot delete topic "${found.topic.name}": it serves requests that do not name a topic`,
   );
 }
 
@@ -109,9 +109,7 @@ export function checkPartitionCommand(
   const remedy = command.kind === "rename"
     ? `copy the topic with "proglog copy --topic ${name} --to NEW_NAME" instead`
     : `trim it to delete its records, or delete all partitions with "proglog topics delete ${name}"`;
-  return `Cannot ${action} log "${
-    partitionLogName(name, partition)
-  }": it is one of the ${logIds.length} partitions of topic "${name}"; ${remedy}`;
+  return `Cannot ${action} only partition ${partition} of topic "${name}", which has ${logIds.length} partitions; ${remedy}`;
 }
 
 function describeSeparation(command: LogCommand): string | undefined {
@@ -175,7 +173,7 @@ function checkAdoption(
   for (const [partition, id] of logIds.entries()) {
     const name = partitionLogName(topic.name, partition);
     if (state.logs.name(id) !== name) {
-      return reject("not_found", `${action}: there is no log "${name}"`);
+      return reject("not_found", `${action}: there is no topic "${name}"`);
     }
     if (
       logIds.length === 1 || topic.logIds[partition] === id && partition > 0
@@ -188,7 +186,7 @@ function checkAdoption(
     if (obstacle === undefined) continue;
     return reject(
       "invalid_argument",
-      `${action} with log "${name}": ${obstacle}`,
+      `${action} with topic "${name}": ${obstacle}`,
     );
   }
   return checkConfigCapacity(state, action, countConfigChars(configs));
@@ -196,7 +194,7 @@ function checkAdoption(
 
 function findGrowthObstacle(first: LogSettings): string | undefined {
   if (first.labels.has(STREAM_TYPE_LABEL)) return "it is a Durable Stream";
-  return hasExpiry(first) ? "its log is set to expire" : undefined;
+  return hasExpiry(first) ? "it is set to expire" : undefined;
 }
 
 /** Checks the creation of the partitions from `previousCount` on. */
@@ -211,14 +209,15 @@ function checkNewLogs(
   },
 ): Rejection | undefined {
   if (!isLogName(partitionLogName(name, partitionCount - 1))) {
-    const reason = `a log's name would exceed ${LOG_NAME_BYTES_MAX} characters`;
+    const reason =
+      `the name of a partition would exceed ${LOG_NAME_BYTES_MAX} characters`;
     return reject("invalid_argument", `${action}: ${reason}`);
   }
   const count = partitionCount - previousCount;
   for (let index = previousCount; index < partitionCount; index++) {
     const logName = partitionLogName(name, index);
     if (state.logs.findId(logName) === undefined) continue;
-    const reason = `partition ${index} needs the name of log "${logName}"`;
+    const reason = `partition ${index} needs the name of topic "${logName}"`;
     return reject("already_exists", `${action}: ${reason}`);
   }
   const creation = { kind: "create", name, createdBy: "", change } as const;
@@ -273,7 +272,7 @@ function checkLabelCount(
   { labels }: LogSettings,
 ): Rejection | undefined {
   if (labels.size <= LOG_LABELS_MAX) return undefined;
-  const reason = `a log would have more than ${LOG_LABELS_MAX} labels`;
+  const reason = `a partition would have more than ${LOG_LABELS_MAX} labels`;
   return reject("too_large", `${action}: ${reason}`);
 }
 
@@ -285,7 +284,7 @@ function checkLabelCapacity(
   if (growth <= 0 || logs.labelChars + growth <= LABEL_CHARS_MAX) return;
   return reject(
     "too_large",
-    `${action}: the labels of all logs are limited to ${LABEL_CHARS_MAX} characters in total`,
+    `${action}: the labels of all topics are limited to ${LABEL_CHARS_MAX} characters in total`,
   );
 }
 

@@ -50,7 +50,7 @@ export async function proposeFence(
   if (result.ok) return;
   throw new ProglogError(
     result.reason,
-    `Cannot fence the transactional IDs: that needs a label of the log "default". ${result.message}`,
+    `Cannot fence the transactional IDs: that needs a label of topic "default". ${result.message}`,
   );
 }
 

@@ -6,6 +6,7 @@ import { ProglogError } from "../../errors.ts";
 import { parseIsoTime } from "../../text/iso_time.ts";
 import { quoteName } from "../../names.ts";
 import type { RecordHeader } from "./record.ts";
+import { parseCursorName } from "../../text/vocabulary.ts";
 
 /**
  * The header with the earliest time at which a job may run: milliseconds since
@@ -115,7 +116,9 @@ export function withNotBefore(
 export function delayIgnoredError(topic: string, queue: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot delay a job in "${topic}": queue "${queue}" belongs to a share group that ignores delays. Set proglog.delays.enable=true with \`proglog groups set\``,
+    `Cannot delay a job in topic "${topic}": share group ${
+      quoteName(parseCursorName(queue) ?? queue)
+    } ignores delays. Set proglog.delays.enable=true with \`proglog groups set\``,
     { details: { queue }, outcome: "not_done" },
   );
 }

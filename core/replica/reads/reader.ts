@@ -41,6 +41,7 @@ import type { NewestManifest } from "../pack_store/newest_manifest.ts";
 import type { PackStorage } from "../pack_store/pack_storage.ts";
 import type { SnapshotInstaller } from "../stored/snapshot_installer.ts";
 import { readVisible } from "./visible_read.ts";
+import { describeLog } from "../../cluster/logs/log_descriptions.ts";
 
 /** The dependencies of `ReplicaReader`. */
 export interface ReaderParts {
@@ -369,6 +370,7 @@ export class ReplicaReader {
   /** Returns the error for a packed record that cannot be read. */
   #packError(extent: Extent, from: number, cause: ProglogError): ProglogError {
     const { storage, newestManifest } = this.#parts;
+    const partition = describeLog(this.#parts.sections, extent.logId);
     const log = this.#logName(extent.logId);
     const isDamaged = cause.code === "corrupt" &&
       !newestManifest.mayOmit(extent.pack) && !storage.mayBeDead(extent.pack);
@@ -376,7 +378,7 @@ export class ReplicaReader {
       isDamaged ? "corrupt" : "unavailable",
       `Cannot read offsets ${from} to ${
         extent.endOffset - 1
-      } of log "${log}". ${cause.message}`,
+      } of ${partition}. ${cause.message}`,
       {
         outcome: "not_done",
         details: { ...cause.details, log, offset: from },
@@ -396,7 +398,7 @@ export class ReplicaReader {
     return lostRecordsError(this.#logName(logId), {
       fromOffset: from,
       endOffset: nextOffset,
-    });
+    }, describeLog(this.#parts.sections, logId));
   }
 
   /**
@@ -435,9 +437,9 @@ export class ReplicaReader {
     }
     return new ProglogError(
       "corrupt",
-      `Cannot read offset ${recordOffset} of log "${
-        this.#logName(logId)
-      }": no entry holds it`,
+      `Cannot read offset ${recordOffset} of ${
+        describeLog(this.#parts.sections, logId)
+      }: no entry holds it`,
     );
   }
 
@@ -445,7 +447,9 @@ export class ReplicaReader {
     const log = this.#logName(logId);
     return new ProglogError(
       "unavailable",
-      `Cannot read offset ${recordOffset} of log "${log}": this node does not have the record now; another node may have it`,
+      `Cannot read offset ${recordOffset} of ${
+        describeLog(this.#parts.sections, logId)
+      }: this node does not have the record now; another node may have it`,
       { outcome: "not_done", details: { log, offset: recordOffset } },
     );
   }
@@ -454,7 +458,9 @@ export class ReplicaReader {
     const log = this.#logName(logId);
     return new ProglogError(
       "unavailable",
-      `Cannot read offset ${recordOffset} of log "${log}": damaged entries keep this node from knowing which transactions were committed; use another node, or repair or trim the entries`,
+      `Cannot read offset ${recordOffset} of ${
+        describeLog(this.#parts.sections, logId)
+      }: damaged entries keep this node from knowing which transactions were committed; use another node, or repair or trim the entries`,
       { outcome: "not_done", details: { log, offset: recordOffset } },
     );
   }

@@ -153,7 +153,7 @@ export class Retention {
       // Only the leader knows the end of the log. On other nodes the proposal
       // fails anyway.
       if (leadership.role === "leader" && log !== undefined) {
-        checkTrim(log, before);
+        checkTrim(sections, log, before);
         if (this.#streamBases.appliesTo(logId)) {
           await this.#streamBases.save(proposals, logId, before);
         }

@@ -8,6 +8,10 @@ import type { Logs } from "../../cluster/logs/logs.ts";
 import { ProglogError } from "../../errors.ts";
 import type { LogId, LogPoint } from "../../ids.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../cluster/logs/log_descriptions.ts";
 
 /** The offset after the last record of each log in a segment. */
 export type EndOffsets = ReadonlyMap<LogId, number>;
@@ -18,6 +22,7 @@ export type EndOffsets = ReadonlyMap<LogId, number>;
 export class EndOffsetTracker {
   /** The logs as of the last applied entry. */
   readonly #logs: Logs;
+  readonly #catalog: TopicCatalog;
   /**
    * The end offsets, from segment indexes, of the logs that may end in damaged
    * entries.
@@ -31,8 +36,9 @@ export class EndOffsetTracker {
    */
   readonly #logsWithKnownEnd = new Set<LogId>();
 
-  constructor(logs: Logs) {
-    this.#logs = logs;
+  constructor(catalog: TopicCatalog & { readonly logs: Logs }) {
+    this.#catalog = catalog;
+    this.#logs = catalog.logs;
   }
 
   /**
@@ -45,11 +51,11 @@ export class EndOffsetTracker {
     ) {
       return undefined;
     }
-    const name = this.#logs.get(logId)?.name ?? logId;
+    const partition = describeLog(this.#catalog, logId);
     const damage = describeDamage(this.#unindexedRange);
     return new ProglogError(
       "unavailable",
-      `Cannot append to the log "${name}": its last records may be in damaged entries, so its next offset is unknown; wait for another node to repair them, run "proglog repair log", or trim them (${damage})`,
+      `Cannot append to ${partition}: its last records may be in damaged entries, so its next offset is unknown; wait for another node to repair them, run "proglog repair log", or trim them (${damage})`,
       { outcome: "not_done" },
     );
   }

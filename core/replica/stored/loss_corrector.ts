@@ -30,6 +30,7 @@ import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { toPendingEntry } from "./entries.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import { Replay, type ReplayObserver, scanEntries } from "./replay.ts";
+import { describeLog } from "../../cluster/logs/log_descriptions.ts";
 
 /**
  * Maximum number of replays after the base. One subject can need a producer ID, an
@@ -217,7 +218,7 @@ export class LossCorrector implements ReplayObserver {
       const { id } = sections.atomicWrites.listParts(logId)[0]!;
       if (id >= lastPublishedIndex || this.#evidence.isPublished(id)) continue;
       yield {
-        subject: `a transaction on the log "${sections.logs.name(logId)}"`,
+        subject: `a transaction on ${describeLog(sections, logId)}`,
         index: logIndex(id),
         apply: ({ atomicWrites }) =>
           atomicWrites.dropPartsBefore(logId, lastPublishedIndex),
@@ -278,12 +279,12 @@ export class LossCorrector implements ReplayObserver {
   /** Throws if an expired transaction would be visible, and warns of other doubtful records. */
   #checkRecords(doubtful: DoubtfulRecords): void {
     if (!this.#needsFence) return;
-    const { logs } = this.#parts.sections;
-    const expired = doubtful.listExpired(logs);
+    const { sections } = this.#parts;
+    const expired = doubtful.listExpired(sections);
     if (expired.length > 0) throw uncorrectableError(expired);
     this.#warn(
       "records may be uncommitted, because the commands of their producers may be lost",
-      doubtful.list(logs).map(({ subject }) => subject),
+      doubtful.list(sections).map(({ subject }) => subject),
     );
   }
 
@@ -338,7 +339,7 @@ function uncorrectableError(
     "unavailable",
     `Cannot drop the damaged entries: that would change later outcomes of ${
       formatSubjects(subjects)
-    }; repair them from a copy, or trim all logs past entry ${lastIndex}`,
+    }; repair them from a copy, or trim all topics past entry ${lastIndex}`,
     { outcome: "not_done" },
   );
 }

@@ -85,7 +85,7 @@ export class PendingEntries {
     this.#configurations = [...state.configurations];
     this.#configurationIndex = getLastConfigurationIndex(state.configurations);
     this.producers = new Producers(sections.producers);
-    this.ends = new EndOffsetTracker(sections.logs);
+    this.ends = new EndOffsetTracker(sections);
   }
 
   /** The index and term of the last applied entry. */

@@ -328,7 +328,7 @@ function checkTerm(path: string, term: Term): void {
   if (term <= COUNTER_MAX) return;
   throw new ProglogError(
     "corrupt",
-    `Cannot use the term ${term} of ${path}: the maximum is ${COUNTER_MAX}; start this node with an empty data directory to rejoin as a new member`,
+    `Cannot use the term ${term} of ${path}: the maximum is ${COUNTER_MAX}; start this node with an empty data directory to rejoin as a new node`,
     { details: { file: path, term } },
   );
 }

@@ -104,7 +104,7 @@ function getFailureAdvice(failure: string): string | undefined {
     return `${seed} has no address in the IP version of this agent: set --bind-addr to match it`;
   }
   if (/closed|ECONNRESET|no key opens|encrypted/.test(reason)) {
-    return `${seed} rejected this agent: use the gossip port (8401 by default, not 8400), and the same gossip.key on all machines. After a key rotation, run \`proglog invite node\` again on the machine that has ca-key.pem`;
+    return `${seed} rejected this node: use the gossip port (8401 by default, not 8400), and the same gossip.key on all machines. After a key rotation, run \`proglog invite node\` again on the machine that has ca-key.pem`;
   }
   return undefined;
 }

@@ -102,7 +102,7 @@ function planForcedElection(
     change: `force an election without ${absent}`,
     remarks: [
       describeBlockedElection(members),
-      `at risk: every record and change after entry ${members.lastIndex}, in any log; only ${absent} can tell how many there are`,
+      `at risk: every record and change after entry ${members.lastIndex}, in any topic; only ${absent} can tell how many there are`,
       "new records reuse their offsets, and a node that returns with them saves them for `proglog repair discarded`",
       // This node cannot tell whether access is in use: its first change may be at risk too.
       REVOCATION_REMARK,

@@ -72,7 +72,7 @@ export function createCallMetrics(
     },
     {
       name: "proglog_server_connections",
-      help: "Connections from clients, and from agents that forward calls.",
+      help: "Connections from clients, and from nodes that forward calls.",
       type: "gauge",
       read: () => [{ value: getServer()?.connectionCount ?? 0 }],
     },
@@ -130,12 +130,12 @@ export function createLimitMetrics(
   return [{
     name: "proglog_limit_refused_calls_total",
     help:
-      "Calls rejected by a per-subject limit; * covers subjects without a limit of their own.",
+      "Calls rejected by a per-user limit; * covers users without a limit of their own.",
     type: "counter",
     read: readPerSubject(({ rejectedCount }) => rejectedCount),
   }, {
     name: "proglog_limit_wait_seconds_total",
-    help: "Time that calls and streams were throttled by a per-subject limit.",
+    help: "Time that calls and streams were throttled by a per-user limit.",
     type: "counter",
     read: readPerSubject(({ waitedMs }) => waitedMs / 1_000),
   }];

@@ -73,13 +73,13 @@ const CURSOR_METRICS: readonly LagMetric<CursorLag>[] = [
   {
     name: "proglog_consumer_lag_records",
     help:
-      "Records between a cursor and the end of its log, without jobs in a store.",
+      "Records between a cursor and the end of its partition, without jobs that wait on disk.",
     type: "gauge",
     read: ({ records }) => records,
   },
   {
     name: "proglog_consumer_lag_bytes",
-    help: "Approximate bytes between a cursor and the end of its log.",
+    help: "Approximate bytes between a cursor and the end of its partition.",
     type: "gauge",
     read: ({ bytes }) => bytes,
   },

@@ -101,7 +101,7 @@ export class EventCounts {
       {
         name: "proglog_server_absent_members_removed_total",
         help:
-          "Members that this leader removed because they were absent too long.",
+          "Nodes that this leader removed because they were absent too long.",
         type: "counter",
         read: () => [{ value: this.#removedMembers }],
       },

@@ -32,7 +32,7 @@ const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
 })[] = [
   {
     name: "proglog_log_records_total",
-    help: "Records appended to the log since it was created.",
+    help: "Records appended to the partition since it was created.",
     type: "counter",
     read: ({ nextOffset }) => nextOffset,
   },
@@ -59,13 +59,13 @@ export function createLogMetrics(
   return [
     {
       name: "proglog_logs",
-      help: "Number of logs.",
+      help: "Number of partitions of all topics.",
       type: "gauge",
       read: () => [{ value: getLogs()?.size ?? 0 }],
     },
     {
       name: "proglog_logs_omitted",
-      help: "Logs without series of their own.",
+      help: "Partitions without series of their own.",
       type: "gauge",
       prepare,
       read: () => [{ value: get().omittedCount }],
@@ -82,7 +82,7 @@ export function createLogMetrics(
     {
       name: "proglog_log_size_bytes",
       help:
-        'Approximate size of the records of a log. ":ledgers" is that of all idempotency keys, job IDs, results and schedules.',
+        'Approximate size of the records of a partition. ":ledgers" is that of all idempotency keys, job IDs, results and schedules.',
       type: "gauge",
       prepare,
       read: () => collectSizeSamples(get()),

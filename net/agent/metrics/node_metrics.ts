@@ -82,7 +82,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     {
       name: "proglog_retention_paused_logs",
       help:
-        "Logs whose retention a restore or copy has paused until an operator releases them.",
+        "Partitions whose retention a restore or copy has paused until an operator releases them.",
       type: "gauge",
       prepare: pausedLogs.prepare,
       read: pausedLogs.get,

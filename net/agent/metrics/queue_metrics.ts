@@ -106,7 +106,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
 })[] = [
   {
     name: "proglog_queue_open_jobs",
-    help: "Jobs of a work queue that are neither done nor dead.",
+    help: "Jobs of a queue that are neither done nor dead.",
     type: "gauge",
     read: ({ open }) => open,
   },
@@ -124,13 +124,13 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
   {
     name: "proglog_queue_dead_jobs_total",
-    help: "Jobs that became dead letters since the queue was created or reset.",
+    help: "Dead jobs since the queue was created or reset.",
     type: "counter",
     read: ({ dead }) => dead,
   },
   {
     name: "proglog_queue_unwritten_letters",
-    help: "Dead jobs whose dead letters cannot be written.",
+    help: "Dead jobs that cannot be written to the topic of dead jobs.",
     type: "gauge",
     read: ({ unwrittenLetters }) => unwrittenLetters?.count ?? 0,
   },
@@ -142,7 +142,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
   {
     name: "proglog_queue_delayed_jobs",
-    help: "Jobs that are not due yet, as far as the leader has read the log.",
+    help: "Jobs that are not due yet, as far as the leader has read the topic.",
     type: "gauge",
     read: ({ delayed }) => delayed,
   },
@@ -181,7 +181,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   {
     name: "proglog_queue_retention_held_seconds",
     help:
-      "How long the first open job has been kept beyond the age limit of its log.",
+      "How long the first open job has been kept beyond the age limit of its topic.",
     type: "gauge",
     read: ({ times }) => toSeconds(times?.retentionHeldMs),
   },

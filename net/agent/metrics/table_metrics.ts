@@ -25,7 +25,7 @@ export function createTableMetrics(
   return [
     {
       name: "proglog_table_entries",
-      help: "Entries of a table that all subjects share.",
+      help: "Entries of a table that all users share.",
       type: "gauge",
       prepare,
       read: () => readTables("used"),
@@ -39,21 +39,21 @@ export function createTableMetrics(
     },
     {
       name: "proglog_table_subject_entries",
-      help: "Entries that a subject holds in a shared table.",
+      help: "Entries that a user holds in a shared table.",
       type: "gauge",
       prepare,
       read: () => readHolders("used"),
     },
     {
       name: "proglog_table_subject_quota_entries",
-      help: "Quota of a subject in a shared table, if it has one.",
+      help: "Quota of a user in a shared table, if it has one.",
       type: "gauge",
       prepare,
       read: () => readHolders("quota"),
     },
     {
       name: "proglog_table_omitted_subjects",
-      help: "Subjects that hold entries of a shared table but have no series.",
+      help: "Users that hold entries of a shared table but have no series.",
       type: "gauge",
       prepare,
       read: () => readTables("omittedHolders"),

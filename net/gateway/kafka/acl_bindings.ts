@@ -272,7 +272,7 @@ function toSelector(pattern: Grant["resource"]): Grant["resource"] | string {
   return `${quoteName(name)} matches no Kafka topic; ` +
     (name.includes(WILDCARD)
       ? 'for a prefix, use the pattern type PREFIXED without "*"'
-      : "for other logs, use `proglog access`");
+      : "for other topics, use `proglog access`");
 }
 
 function matchesCode(wanted: number, code: number): boolean {

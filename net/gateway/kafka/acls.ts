@@ -193,7 +193,7 @@ class AclRequests {
           warn(
             call,
             "a change of ACLs is unconfirmed",
-            `These members may still use the old rules: ${
+            `These nodes may still use the old rules: ${
               unconfirmed.join(", ")
             }`,
           );

@@ -167,7 +167,9 @@ export class SaslExchange {
       throw authenticationError(
         `Cannot log in as ${
           quoteName(caller.subject ?? "")
-        }: the connection's ${source} has the subject ${quoteName(subject)}`,
+        }: the connection's ${source} belongs to the user ${
+          quoteName(subject)
+        }`,
       );
     }
     if (requiresLogin) this.#caller = caller;

@@ -30,7 +30,7 @@ const ERRORS = {
   ],
   membership: [
     "POLICY_VIOLATION",
-    "Cannot change the members with a Kafka request: start an agent, or use `proglog cluster remove`",
+    "Cannot add or remove nodes with a Kafka request: start an agent, or use `proglog cluster remove`",
   ],
   reassignment: [
     "POLICY_VIOLATION",

@@ -341,5 +341,5 @@ function truncatedError(): HttpError {
 }
 
 function notAnAnswerError(name: string): HttpError {
-  return new HttpError(409, `The log "${name}" exists and is not an answer`);
+  return new HttpError(409, `The topic "${name}" exists and is not an answer`);
 }

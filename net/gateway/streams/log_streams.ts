@@ -380,7 +380,7 @@ function contendedError(name: string): ProglogError {
 function deletedError(name: string): ProglogError {
   return new ProglogError(
     "not_found",
-    `The log "${name}" was deleted during the request`,
+    `The topic "${name}" was deleted during the request`,
   );
 }
 

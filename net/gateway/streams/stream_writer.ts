@@ -96,7 +96,7 @@ export class StreamWriter {
       if (request.isRetry) {
         throw outcomeUnknownError(
           request,
-          "the log has since been trimmed or replaced, or has grown too much",
+          "the topic has since been trimmed or replaced, or has grown too much",
         );
       }
       const since = { logId: response.logId, offset: response.nextOffset };
@@ -184,7 +184,7 @@ function toResult(
     case "not_a_stream":
       throw new ProglogError(
         "invalid_argument",
-        `The log "${name}" is not a stream yet: PUT makes it one, with a Content-Type`,
+        `The topic "${name}" is not a stream yet: PUT makes it one, with a Content-Type`,
       );
     default:
       throw outcomeUnknownError(

@@ -52,7 +52,7 @@ export async function createStream(
   if (head.headers.some(([name]) => name.startsWith("stream-fork"))) {
     throw new HttpError(
       501,
-      "This server does not support forks, because logs cannot share records. Read the stream and append its messages to a new one",
+      "proglog does not support forks, because topics cannot share records. Read the stream and append its messages to a new one",
     );
   }
   const settings = parseSettings(head);

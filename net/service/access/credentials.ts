@@ -80,7 +80,7 @@ export function findRejection(
   credential: Credential | undefined,
 ): string | undefined {
   if ((subject === ANONYMOUS) !== (credential?.kind === "anonymous")) {
-    return `The subject "${ANONYMOUS}" is reserved for plaintext Kafka clients`;
+    return `The user name "${ANONYMOUS}" is reserved for plaintext Kafka clients`;
   }
   if (credential?.kind === "node") return undefined;
   const { state = "enabled", isRecreated = false } = access.findUser(subject) ??

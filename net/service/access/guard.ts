@@ -166,7 +166,7 @@ export function parseLogName(name: string): string {
   if (isLogName(name)) return name;
   throw new ProglogError(
     "invalid_argument",
-    `Invalid log name ${
+    `Invalid topic name ${
       quoteName(name)
     }: expected up to ${LOG_NAME_BYTES_MAX} letters, digits and ._-/`,
   );

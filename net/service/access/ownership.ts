@@ -12,6 +12,10 @@ import {
 import { ANONYMOUS } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
+import {
+  describeQueueName,
+  describeReader,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import { ANY_LOG, checkCredential, type Guard } from "./guard.ts";
 import {
   type AccessRules,
@@ -236,7 +240,7 @@ function explainDenial(
 ): string {
   const { kind, name, log = ANY_LOG, topic = log, createdBy } = resource;
   if (kind === "partition") {
-    return `create partition "${name}": the policy gives that log name to a subject without access to the topic. Choose another topic name, or grant create on "${topic}/*"`;
+    return `create partition "${name}": the policy gives that name to a user without access to the topic. Choose another topic name, or grant create on "${topic}/*"`;
   }
   const [verb, action] = createdBy === undefined
     ? ["create", "create"]
@@ -245,7 +249,12 @@ function explainDenial(
     : ["change", "admin"];
   const [description, object] = kind === "group"
     ? [`consumer group ${quoteName(name)}`, quoteName(`group:${name}`)]
-    : [`${kind} "${name}" of log "${log}"`, `"${kind}:${topic}:${name}"`];
+    : [
+      `${
+        kind === "queue" ? describeQueueName(name) : describeReader(name)
+      } of topic "${topic}"`,
+      `"${kind}:${topic}:${name}"`,
+    ];
   if (needsGrant(rules, subject, resource) && !rules.isReserved(resource)) {
     return `${verb} ${description}: only a grant gives access to it`;
   }

@@ -73,7 +73,7 @@ export function explain(
   if (decision.source === "ownership") {
     const reasons = {
       creator: `${subject} created it`,
-      reader: "every reader of the log may work on its queues",
+      reader: "every reader of the topic may work on its queues",
       unowned: "nobody owns it, and its name is not reserved",
     };
     return {

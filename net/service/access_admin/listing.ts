@@ -32,7 +32,7 @@ export function listPage(
   if (request.subject && request.role) {
     throw new ProglogError(
       "invalid_argument",
-      "Cannot list access: select a subject or a role, not both",
+      "Cannot list access: select a user or a role, not both",
     );
   }
   const state = {

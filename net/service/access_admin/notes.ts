@@ -306,7 +306,7 @@ class Impact {
   *#scanOwnerLosses(): Search<string> {
     const everyone = yield* listSubjects(this.#before, EVERYONE);
     if (this.#raftGroup.replica.cursors.size > 0) {
-      yield "a reader of a log also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs";
+      yield "a reader of a topic also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs";
     }
     for (const [kind, actions] of OWNER_ACTIONS) {
       for (const resource of scanOwned(this.#raftGroup, kind)) {
@@ -427,7 +427,7 @@ function* scanSelected(
 }
 
 function formatSubject(subject: string): string {
-  return subject === ANY_SUBJECT ? "any subject" : subject;
+  return subject === ANY_SUBJECT ? "any user" : subject;
 }
 
 function formatActions(

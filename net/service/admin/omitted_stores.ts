@@ -10,6 +10,7 @@ import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { storeName } from "../../../core/cluster/logs/ledger_names.ts";
 import { hasStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { describeLogQueue } from "../../../core/cluster/logs/log_descriptions.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 
@@ -30,7 +31,7 @@ export class OmittedStores {
 
   /** Records the stores that have jobs. Call it before a client's state is captured. */
   expect(
-    { queues, logs }: GroupReplica,
+    { queues, logs, topics }: GroupReplica,
     { peer: { address } }: Call,
     clientLevel: number,
   ): void {
@@ -40,7 +41,10 @@ export class OmittedStores {
       .filter(({ store }) => hasStoredJobs(store))
       .flatMap(({ logId: ownerId, name, epoch }) => {
         const id = logs.findId(storeName(ownerId, epoch));
-        const description = `queue "${name}" of log "${logs.name(ownerId)}"`;
+        const description = describeLogQueue({ logs, topics }, {
+          logId: ownerId,
+          name,
+        });
         return id === undefined ? [] : [{ id, ownerId, description }];
       });
     if (stores.length > 0) this.#expected.set(address, stores);

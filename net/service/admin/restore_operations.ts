@@ -130,7 +130,7 @@ async function endRestore(
     if (!result.ok && replica.transactions.isInUse) {
       throw new ProglogError(
         result.reason,
-        `Cannot fence the transactional IDs: remove labels from the log "default" or allow feature level ${FEATURES.recoveryGuards.level}, and repeat the restore. ${result.message}`,
+        `Cannot fence the transactional IDs: remove labels from topic "default" or allow feature level ${FEATURES.recoveryGuards.level}, and repeat the restore. ${result.message}`,
       );
     }
   }
@@ -162,7 +162,7 @@ async function restoreRecords(
   if (name === undefined || log === undefined) {
     throw new ProglogError(
       "not_found",
-      `The backup has no log ${records.logId}`,
+      `The backup has no partition with the ID ${records.logId}`,
     );
   }
   authorizeRestoredRecords(raftGroup.guard, call.peer, name);

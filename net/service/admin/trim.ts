@@ -7,7 +7,12 @@ import {
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
-import { DEFAULT_LOG, isLogName } from "../../../core/names.ts";
+import {
+  DEFAULT_LOG,
+  escapeInvisible,
+  isLogName,
+} from "../../../core/names.ts";
+import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import {
   Admin,
   type TrimRequest,
@@ -88,11 +93,13 @@ async function trimOnLeader(
   if (state === undefined) {
     throw new ProglogError(
       "not_found",
-      "The log was deleted during the request",
+      "The topic was deleted during the request",
     );
   }
-  checkTrim(state, startOffset);
-  const change = `delete the records of ${name} before ${startOffset}`;
+  checkTrim(raftGroup.replica, state, startOffset);
+  const change = `delete the records of ${
+    describeLog(raftGroup.replica, name, escapeInvisible)
+  } before ${startOffset}`;
   const effect = planTrim(withCursors(raftGroup, state), {
     change,
     startOffset,

@@ -9,6 +9,10 @@ import {
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
+import {
+  capitalize,
+  describeReader,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { ledgerMissingError } from "../ledger/types.ts";
 
@@ -132,7 +136,7 @@ function keyTableFullError(): ProglogError {
 function keyReusedError(): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    "Invalid transaction: its idempotency key was used by a transaction with other logs, commits or jobs",
+    "Invalid transaction: its idempotency key was used by a transaction with other topics, commits or jobs",
     { details: { decision: "rejected" }, outcome: "not_done" },
   );
 }
@@ -148,7 +152,7 @@ function describeCondition(
   const cursor = commit?.cursor ?? "";
   const actual = "nextOffset" in failure && { next_offset: failure.nextOffset };
   const ofLog = (code: ErrorFields["code"], reason: string): ErrorFields => {
-    const message = `Log ${quoteName(log)} ${reason}`;
+    const message = `Topic ${quoteName(log)} ${reason}`;
     return withPart(
       { code, message, details: { log, ...actual } },
       "appends",
@@ -156,7 +160,7 @@ function describeCondition(
     );
   };
   const ofCursor = (code: ErrorFields["code"], reason: string): ErrorFields => {
-    const message = `Cursor ${quoteName(cursor)} ${reason}`;
+    const message = `${capitalize(describeReader(cursor))} ${reason}`;
     return withPart(
       { code, message, details: { cursor, ...actual } },
       "commits",

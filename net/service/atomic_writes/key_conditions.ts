@@ -139,6 +139,7 @@ export class KeyConditions {
     const uncompactedId = logIds.find((id) => !isCompactedLog(raftGroup, id));
     if (uncompactedId !== undefined) {
       throw notCompactedError(
+        raftGroup.replica,
         raftGroup.replica.logs.name(uncompactedId) ?? name,
       );
     }

@@ -1,6 +1,7 @@
 /** Authorizes the replacements of a transaction, and finds the jobs that it has added. */
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
+import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { authorizeCursor } from "../cursors/cursor_access.ts";
 import {
@@ -43,9 +44,9 @@ export function authorizeReplacements(
     if (hasQueue || isDeleted) continue;
     throw new ProglogError(
       "conflict",
-      `Cannot replace job ${quoteName(job.id)}: log "${
-        replica.logs.name(job.logId)
-      }" has no queue that could cancel it. Create one with \`proglog queues set\``,
+      `Cannot replace job ${quoteName(job.id)}: ${
+        describeLog(replica, job.logId)
+      } has no queue that could cancel it. Create one with \`proglog queues set\``,
     );
   }
 }

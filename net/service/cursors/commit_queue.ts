@@ -18,6 +18,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import type { GroupReplica } from "../replica.ts";
 import { CURSORS } from "../../../core/cluster/section_tags.ts";
+import { describeReader } from "../../../core/cluster/logs/log_descriptions.ts";
 
 /** Maximum time that a commit waits for its batch. */
 const COMMIT_INTERVAL_MS = 100;
@@ -134,13 +135,21 @@ export function commitError(
       return new ProglogError(
         "fenced",
         epoch === 0
-          ? `Cannot commit cursor "${name}" without its lease: another reader has it`
-          : `Cannot commit cursor "${name}" with lease epoch ${epoch}: a newer lease was granted, or the cursor was reset`,
+          ? `Cannot commit ${
+            describeReader(name)
+          } without its lease: another reader has it`
+          : `Cannot commit ${
+            describeReader(name)
+          } with lease epoch ${epoch}: a newer lease was granted, or the cursor was reset`,
         { details: { cursor: name, epoch } },
       );
     case "not_found":
-      return new ProglogError("not_found", `There is no cursor "${name}"`, {
-        details: { cursor: name },
-      });
+      return new ProglogError(
+        "not_found",
+        `There is no ${describeReader(name)}`,
+        {
+          details: { cursor: name },
+        },
+      );
   }
 }

@@ -66,6 +66,12 @@ import {
 } from "./open_cursor.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
+import {
+  describeLog,
+  describeLogQueue,
+  describeReader,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 
 /** The position, lease and lag of a cursor. */
 export type CursorInfo = Plain<Cursor>;
@@ -165,7 +171,7 @@ export function admitCommit(
   checkNotQueue(raftGroup, cursor);
   authorizeCursor(raftGroup, call.peer, { cursor, access: "use" });
   checkNoGroupMembers(raftGroup, cursor);
-  checkCommitOffset(openedLog, offset);
+  checkCommitOffset(raftGroup.replica, openedLog, offset);
   return cursor;
 }
 
@@ -182,7 +188,11 @@ export async function resetCursor(
   admitMove(raftGroup, call, cursor);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
-  const plan = planMove(cursor, toDestination(openedLog, position, offset));
+  const plan = planMove(
+    raftGroup.replica,
+    cursor,
+    toDestination(openedLog, position, offset),
+  );
   const ref = cursorRef(openedLog, request.name);
   const reset = () =>
     changeCursor(raftGroup, { kind: "reset", ...ref, offset });
@@ -243,7 +253,7 @@ export async function shiftCursor(
   checkNotQueue(raftGroup, cursor);
   const from = cursor.offset;
   const destination = resolveShift(openedLog, { from, by: request.by });
-  const plan = planMove(cursor, destination);
+  const plan = planMove(raftGroup.replica, cursor, destination);
   const scope = { replica: raftGroup.replica, call };
   if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
   else {
@@ -286,10 +296,14 @@ function admitMove(
   checkNoPendingOffset(raftGroup, cursor);
 }
 
-function planMove(cursor: CursorState, destination: Destination): Plan {
+function planMove(
+  catalog: TopicCatalog,
+  cursor: CursorState,
+  destination: Destination,
+): Plan {
   const { opened, toOffset } = destination;
-  const plan = planCursorMove(opened.state, cursor, toOffset);
-  return { ...plan, remarks: describeClamps([destination]) };
+  const plan = planCursorMove(catalog, cursor, { log: opened.state, toOffset });
+  return { ...plan, remarks: describeClamps(catalog, [destination]) };
 }
 
 /** Deletes a cursor, and returns its last state. */
@@ -304,11 +318,10 @@ export async function deleteCursor(
   checkNoGroupMembers(raftGroup, cursor);
   const info = describeCursor(raftGroup, openedLog, request.name);
   if (isCold(info)) return info;
-  const plan = planCursorDeletion(
-    openedLog.state,
-    cursor,
-    raftGroup.replica.queues.get(cursor),
-  );
+  const plan = planCursorDeletion(raftGroup.replica, cursor, {
+    log: openedLog.state,
+    queue: raftGroup.replica.queues.get(cursor),
+  });
   const ref = cursorRef(openedLog, request.name);
   if (!request.dryRun) {
     await changeCursor(raftGroup, { kind: "delete", ...ref });
@@ -401,20 +414,25 @@ export function checkNotQueue({ replica }: RaftGroup, cursor: CursorRef): void {
   if (replica.queues.get(cursor) === undefined) return;
   throw new ProglogError(
     "conflict",
-    `Cursor "${cursor.name}" is a work queue: only workers move it`,
+    `Cannot use ${
+      describeLogQueue(replica, cursor)
+    } as a cursor: only workers move it`,
     { details: { cursor: cursor.name } },
   );
 }
 
 /** Throws `offset_out_of_range` for an offset that no reader can have reached. */
 export function checkCommitOffset(
+  catalog: TopicCatalog,
   { log, name }: Pick<OpenedLog, "log" | "name">,
   offset: number,
 ): void {
   if (offset <= log.endOffset) return;
   throw new ProglogError(
     "offset_out_of_range",
-    `Cannot commit up to offset ${offset}: log "${name}" ends at ${log.endOffset}`,
+    `Cannot commit up to offset ${offset}: ${
+      describeLog(catalog, name)
+    } ends at ${log.endOffset}`,
     {
       details: {
         offset,
@@ -434,7 +452,9 @@ function requireCursor(
   if (cursor !== undefined) return cursor;
   throw new ProglogError(
     "not_found",
-    `There is no cursor "${name}" on log "${openedLog.name}"`,
+    `There is no ${describeReader(name)} on ${
+      describeLog(raftGroup.replica, openedLog.name)
+    }`,
     { details: { log: openedLog.name, cursor: name } },
   );
 }

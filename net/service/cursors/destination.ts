@@ -1,6 +1,11 @@
 /** The offset to which a reset or a shift moves a cursor, and the report of its clamping. */
 import { Start } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { OpenedLog, RequestedPosition } from "./open_cursor.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
+import { escapeInvisible } from "../../../core/names.ts";
 
 /** The number of clamped offsets that a plan lists. Further ones are counted. */
 const LISTED_CLAMPS_MAX = 5;
@@ -37,21 +42,29 @@ export function resolveShift(
 }
 
 /** Returns the remarks of a plan about the offsets that were clamped. */
-export function describeClamps(destinations: readonly Destination[]): string[] {
+export function describeClamps(
+  catalog: TopicCatalog,
+  destinations: readonly Destination[],
+): string[] {
   const clamped = destinations.filter(({ requestedOffset, toOffset }) =>
     requestedOffset !== toOffset
   );
-  const remarks = clamped.slice(0, LISTED_CLAMPS_MAX).map(describeClamp);
+  const remarks = clamped.slice(0, LISTED_CLAMPS_MAX).map((destination) =>
+    describeClamp(catalog, destination)
+  );
   if (remarks.length === clamped.length) return remarks;
   return [...remarks, `${clamped.length} offsets are clamped in total`];
 }
 
 function describeClamp(
+  catalog: TopicCatalog,
   { opened: { name, log }, requestedOffset, toOffset }: Destination,
 ): string {
   const end = toOffset < log.endOffset
     ? "an open transaction withholds the rest"
     : "the end";
   const reason = requestedOffset < toOffset ? "the start" : end;
-  return `offset ${requestedOffset} is clamped to ${toOffset}: ${reason} of log ${name}`;
+  return `offset ${requestedOffset} is clamped to ${toOffset}: ${reason} of ${
+    describeLog(catalog, name, escapeInvisible)
+  }`;
 }

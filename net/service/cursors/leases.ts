@@ -21,6 +21,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { CommitQueue } from "./commit_queue.ts";
 import { CURSORS } from "../../../core/cluster/section_tags.ts";
+import { describeReader } from "../../../core/cluster/logs/log_descriptions.ts";
 
 /** A client that requests the lease on a cursor. */
 export interface Reader {
@@ -140,7 +141,7 @@ export class Leases {
     this.#endAll(
       new ProglogError(
         "not_leader",
-        "This agent is no longer the leader: subscribe again",
+        "This node is no longer the leader: subscribe again",
       ),
     );
   }
@@ -412,13 +413,13 @@ function toKey({ logId, name }: CursorRef): string {
 
 /** Returns the error for a cursor that does not exist. */
 export function noSuchCursorError({ name }: CursorRef): ProglogError {
-  return new ProglogError("not_found", `There is no cursor "${name}"`, {
+  return new ProglogError("not_found", `There is no ${describeReader(name)}`, {
     details: { cursor: name },
   });
 }
 
 function leaseEndedError(name: string, reason: string): ProglogError {
-  const message = `The lease on cursor "${name}" has ended: ${reason}`;
+  const message = `The lease on ${describeReader(name)} has ended: ${reason}`;
   return new ProglogError("fenced", message, { details: { cursor: name } });
 }
 

@@ -63,7 +63,7 @@ export function openLog(
   const name = authorizeRead(raftGroup, requestedName, call);
   const log = findLog(raftGroup, { name, action: "consume" }, call.peer);
   const state = raftGroup.replica.logs.get(getLogId(log));
-  if (state === undefined) throw new ProglogError("not_found", "No such log");
+  if (state === undefined) throw new ProglogError("not_found", "No such topic");
   return { name, log, state };
 }
 

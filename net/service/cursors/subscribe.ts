@@ -8,6 +8,7 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
+import { describeReader } from "../../../core/cluster/logs/log_descriptions.ts";
 import {
   Consumers,
   type SubscribeRequest,
@@ -96,7 +97,7 @@ export async function subscribe(
   if (open === undefined) {
     throw new ProglogError(
       "invalid_argument",
-      "Cannot subscribe: the first message must name a log and a cursor",
+      "Cannot subscribe: the first message must name a topic and a cursor",
     );
   }
   const name = authorizeRead(node, open.log, call);
@@ -257,12 +258,14 @@ class Subscription {
     if (epoch === 0) {
       throw new ProglogError(
         "invalid_argument",
-        `Cannot commit cursor "${cursor.name}" before its lease is granted`,
+        `Cannot commit ${
+          describeReader(cursor.name)
+        } before its lease is granted`,
       );
     }
     this.#authorize();
     checkNoGroupMembers(raftGroup, cursor);
-    checkCommitOffset(log, nextOffset);
+    checkCommitOffset(raftGroup.replica, log, nextOffset);
     const { commits } = raftGroup.consumers;
     const written = commits.add({ ...cursor, epoch, offset: nextOffset });
     if (durable) commits.flush();

@@ -155,6 +155,6 @@ function lacksLevelError(): ProglogError {
   const { level, version } = FEATURES.importsByOffset;
   return new ProglogError(
     "conflict",
-    `Cannot add offsets to a group that is in use: that needs feature level ${level}. Upgrade all agents to ${version}, or set the offsets with \`proglog groups reset\``,
+    `Cannot add offsets to a group that is in use: that needs feature level ${level}. Upgrade all nodes to ${version}, or set the offsets with \`proglog groups reset\``,
   );
 }

@@ -64,6 +64,7 @@ import {
 } from "../kafka/consumer_groups/group_store.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { requireTopic } from "../logs/live_topics.ts";
 
 type Request = Plain<api.ResetGroupRequest>;
@@ -280,10 +281,11 @@ function findLogName({ replica }: RaftGroup, { topic, logId }: Target): string {
 
 /** Returns a group's offset in a log, if any. Throws `conflict` if it may not commit one. */
 function findResumeOffset(
-  { replica: { consumerGroups, cursors }, coordinator }: RaftGroup,
+  { replica, coordinator }: RaftGroup,
   identity: GroupIdentity,
-  { name: log, state: { id: logId } }: OpenedLog,
+  { state: { id: logId } }: OpenedLog,
 ): number | undefined {
+  const { consumerGroups, cursors } = replica;
   const offset = consumerGroups.getResumeOffset(identity, logId)?.offset;
   if (offset !== undefined) return offset < 0 ? undefined : offset;
   const { id, cursorName: name } = identity;
@@ -291,9 +293,9 @@ function findResumeOffset(
   if (coordinator.isShareGroup(id)) throw shareGroupError(id);
   throw new ProglogError(
     "conflict",
-    `Cannot reset consumer group ${
-      quoteName(id)
-    }: cursor "${name}" of log "${log}" belongs to another reader or to a work queue`,
+    `Cannot reset consumer group ${quoteName(id)}: its position in ${
+      describeLog(replica, logId)
+    } belongs to another reader or to a queue`,
   );
 }
 
@@ -324,14 +326,14 @@ function planReset(
   );
   const ownedBy = owner === ""
     ? ""
-    : `, and ${owner} becomes its owner; for consumers with another subject, run \`proglog access grant SUBJECT consume:group:NAME\``;
+    : `, and ${owner} becomes its owner; for consumers that run as another user, run \`proglog access grant USER consume:group:NAME\``;
   const plan = {
     ...planCursorMoves(`reset consumer group ${quoteName(id)}`, cursors),
     remarks: [
       ...findOwner(raftGroup, id) === undefined
         ? [`the reset creates the group${ownedBy}`]
         : [],
-      ...describeClamps(moves),
+      ...describeClamps(raftGroup.replica, moves),
       ...describeGaps(moves.map(({ opened }) => opened.state)),
     ],
     rejection: currentMembers(raftGroup, id).length > 0

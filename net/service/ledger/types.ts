@@ -75,7 +75,7 @@ export function withValue(entry: LedgerEntry, value: Uint8Array): LedgerEntry {
 export function ledgerMissingError(): ProglogError {
   return new ProglogError(
     "unavailable",
-    "Cannot store a key, job ID or result now: its log has just been deleted or replaced",
+    "Cannot store a key, job ID or result now: its topic has just been deleted or replaced",
     { outcome: "not_done" },
   );
 }

@@ -47,7 +47,7 @@ export class LiveReaders {
     this.#limits = limits;
     this.#slicer = slicer;
     this.#subjectError = tooManyReadersError(
-      `per subject is ${limits.perSubject}`,
+      `per user is ${limits.perSubject}`,
     );
     this.#nodeError = tooManyReadersError(`per node is ${limits.perNode}`);
   }

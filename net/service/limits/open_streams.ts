@@ -39,7 +39,7 @@ export class OpenStreams {
     this.#slotsMax = budget.scaleCount(STREAMS_MAX);
     this.#subjectSlotsMax = budget.scaleCount(STREAMS_PER_SUBJECT_MAX);
     this.#subjectError = tooManyStreamsError(
-      `the limit per subject is ${this.#subjectSlotsMax}`,
+      `the limit per user is ${this.#subjectSlotsMax}`,
     );
     this.#nodeError = tooManyStreamsError(
       `the limit per node is ${this.#slotsMax}`,

@@ -22,6 +22,10 @@ import {
   QUEUES,
   TOPICS,
 } from "../../../core/cluster/section_tags.ts";
+import {
+  describeLogQueue,
+  describeReader,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 
 /** A request for new entries of one table. */
 export interface Claim {
@@ -31,11 +35,14 @@ export interface Claim {
   readonly count: number;
   /** The identity of the entries. Concurrent claims with one key count once. */
   readonly key: string;
-  /** The operation as it appears in an error, such as `create log "orders"`. */
+  /** The operation as it appears in an error, such as `create topic "orders"`. */
   readonly action: string;
 }
 
-type State = Pick<Sections, "logs" | "cursors" | "queues" | "consumerGroups">;
+type State = Pick<
+  Sections,
+  "logs" | "topics" | "cursors" | "queues" | "consumerGroups"
+>;
 
 /**
  * Returns the claims of a command. A command for consumer groups has none, because
@@ -50,7 +57,7 @@ export function findClaims(state: State, command: Command): Claim[] {
     case CURSORS: {
       const decoded = decodeCursorCommand(command.bytes);
       if (decoded.kind !== "put" || state.cursors.get(decoded)) return [];
-      const action = `create cursor ${quoteName(decoded.name)}`;
+      const action = `create ${describeReader(decoded.name)}`;
       const subject = decoded.createdBy ?? "";
       const key = toKey(decoded);
       return [{ table: "cursors", subject, count: 1, key, action }];
@@ -87,7 +94,7 @@ function findLogClaims({ logs }: State, command: Command): Claim[] {
   if (decoded?.kind !== "create") return [];
   const { name, createdBy: subject } = decoded;
   if (logs.findId(name) !== undefined || isLedgerName(name)) return [];
-  const action = `create log ${quoteName(name)}`;
+  const action = `create topic ${quoteName(name)}`;
   return [{ table: "logs", subject, count: 1, key: `${name} 1`, action }];
 }
 
@@ -116,7 +123,7 @@ function findQueueClaims(state: State, { bytes }: Command): Claim[] {
     subject: (cursor ?? decoded).createdBy,
     count: 1,
     key: toKey(decoded),
-    action: `create queue ${quoteName(decoded.name)}`,
+    action: `create ${describeLogQueue(state, decoded)}`,
   };
   return cursor ? [claim] : [claim, { ...claim, table: "cursors" }];
 }

@@ -74,7 +74,7 @@ export class AutoCreator {
 function awaitingDeletionError(name: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Cannot create the log "${name}" yet: an expired log of that name is about to be deleted`,
+    `Cannot create topic "${name}" yet: an expired topic of that name is about to be deleted`,
     { outcome: "not_done" },
   );
 }

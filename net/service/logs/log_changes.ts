@@ -127,7 +127,7 @@ export async function createLog(
     createdBy: call.peer.subject ?? "",
     change: toLogChange(request.settings),
   });
-  const id = new ByteReader(result, "the ID of a log").varint() as LogId;
+  const id = new ByteReader(result, "the ID of a topic").varint() as LogId;
   return describeById(raftGroup, id);
 }
 
@@ -301,7 +301,10 @@ function requireLog(
 function describeById(raftGroup: RaftGroup, id: LogId): LogInfo {
   const log = raftGroup.replica.logs.get(id);
   if (log !== undefined) return describeLog(raftGroup.replica, log);
-  throw new ProglogError("not_found", "The log was deleted during the request");
+  throw new ProglogError(
+    "not_found",
+    "The topic was deleted during the request",
+  );
 }
 
 /** Executes a command that may raise the feature level, and reports that to the caller. */

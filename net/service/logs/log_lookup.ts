@@ -83,7 +83,7 @@ export function confirmAccess(
 export function possiblyHiddenLogError(name: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
+    `Cannot tell whether topic "${name}" exists: damaged entries on this node may hide it`,
     { outcome: "not_done" },
   );
 }
@@ -92,7 +92,7 @@ export function possiblyHiddenLogError(name: string): ProglogError {
 export function wrongLogIdError(name: string, id: number): ProglogError {
   return new ProglogError(
     "not_found",
-    `There is no log "${name}" with the id ${id}: it was deleted or renamed`,
+    `There is no topic "${name}" with the ID ${id}: it was deleted or renamed`,
     { details: { kind: "unknown_log", log: name }, outcome: "not_done" },
   );
 }
@@ -126,7 +126,7 @@ export function noSuchLogError(
       isVisible(guard, similar, caller)
       ? `: did you mean "${similar}"?`
       : "";
-  return new ProglogError("not_found", `There is no log "${name}"${hint}`, {
+  return new ProglogError("not_found", `There is no topic "${name}"${hint}`, {
     details: { kind: "unknown_log", log: name },
   });
 }

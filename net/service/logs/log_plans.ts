@@ -44,6 +44,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { createLetterCounter } from "../../../core/cluster/queues/resolved_letters.ts";
+import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
+import { escapeInvisible } from "../../../core/names.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
@@ -144,8 +146,8 @@ export function partitionsWithCursors(
 const EXPIRY_IN_PAST: PlanRejection = {
   reason: "expiry_in_past",
   explanation:
-    "the log would already have expired, and all its records would be deleted",
-  remedy: "specify a time in the future, or delete the log",
+    "the topic would already have expired, and all its records would be deleted",
+  remedy: "specify a time in the future, or delete the topic",
 };
 
 /**
@@ -198,7 +200,7 @@ async function planReleaseOfAll(
     ...hasCompaction ? ["compaction can now delete old tombstones"] : [],
     ...describeGaps(trimmed),
   ];
-  return { change: "release all logs", ...sumPlans(plans), remarks };
+  return { change: "release all topics", ...sumPlans(plans), remarks };
 }
 
 /** Returns the plan of resuming the retention of a log. */
@@ -208,7 +210,9 @@ async function planRelease(
   view: LogWithCursors,
 ): Promise<Plan> {
   const { log } = view;
-  const change = `release log ${log.name}`;
+  const change = `release ${
+    describeLog(raftGroup.replica, log.name, escapeInvisible)
+  }`;
   if (log.id !== DEFAULT_LOG_ID && isExpired(log, raftGroup.clock.wallMs())) {
     return {
       ...planDeletion(view),
@@ -265,7 +269,9 @@ async function planLogChange(
     readonly findCursors: () => LogWithCursors;
   },
 ): Promise<Plan> {
-  const change = `change the settings of log ${log.name}`;
+  const change = `change the settings of ${
+    describeLog(raftGroup.replica, log.name, escapeInvisible)
+  }`;
   const alteredLog = { ...log, ...applyLogChange(log, requestedChange) };
   const nowMs = raftGroup.clock.wallMs();
   if (isExpired(alteredLog, nowMs) && !isExpired(log, nowMs)) {

@@ -27,6 +27,12 @@ import type { LetterErrorListener } from "./dead_letters/dead_letter_writer.ts";
 import type { JobMemory } from "./dispatch/job_memory.ts";
 import { findOldestJob } from "./stats/queue_stats.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
+import {
+  capitalize,
+  describeLogQueue,
+  describeQueueName,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
 
 /** The time after an election within which live workers reconnect, and how often to check. */
@@ -92,7 +98,7 @@ export class LeaderQueues {
   leaderChanged(): void {
     const { replica, clock } = this.#options;
     if (!replica.isLeader) {
-      const message = "This agent is no longer the leader: connect again";
+      const message = "This node is no longer the leader: connect again";
       this.#fenceAll(new ProglogError("not_leader", message));
       return void this.#endFencedInTurns();
     }
@@ -153,7 +159,7 @@ export class LeaderQueues {
     const key = toKey(state);
     const existing = this.#queues.get(key);
     if (existing?.state === state && !existing.isEnded) return existing;
-    existing?.end(resetError(state));
+    existing?.end(resetError(replica, state));
     const logName = (): string => replica.logs.get(state.logId)?.name ?? "";
     const log = findLog(logName());
     if (log === undefined) throw logDeletedError(state);
@@ -267,16 +273,23 @@ export class LeaderQueues {
    * and keep their jobs.
    */
   restart(ref: CursorRef): void {
-    const message = `Queue "${ref.name}" has changed: connect again`;
+    const message = `${
+      capitalize(describeLogQueue(this.#options.replica, ref))
+    } has changed: connect again`;
     this.get(ref)?.end(new ProglogError("unavailable", message));
   }
 
   /** Must be called after a cursor was reset or deleted. */
   cursorChanged(ref: CursorRef): void {
-    const { queues, cursors } = this.#options.replica;
+    const { replica } = this.#options;
+    const { queues, cursors } = replica;
     const queue = this.get(ref);
     if (queue === undefined || queue.state === queues.get(ref)) return;
-    queue.end(cursors.get(ref) ? resetError(ref) : queueDeletedError(ref));
+    queue.end(
+      cursors.get(ref)
+        ? resetError(replica, ref)
+        : queueDeletedError(replica, ref),
+    );
   }
 
   /** Must be called after a log was renamed or deleted. */
@@ -359,24 +372,30 @@ export class LeaderQueues {
 }
 
 /** Returns the error for the workers of a queue that was deleted. */
-export function queueDeletedError({ name }: CursorRef): ProglogError {
-  return new ProglogError("fenced", `Queue "${name}" was deleted`);
+export function queueDeletedError(
+  catalog: TopicCatalog,
+  ref: CursorRef,
+): ProglogError {
+  return new ProglogError(
+    "fenced",
+    `${capitalize(describeLogQueue(catalog, ref))} was deleted`,
+  );
 }
 
 function toKey({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
-function resetError({ name }: CursorRef): ProglogError {
+function resetError(catalog: TopicCatalog, ref: CursorRef): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Queue "${name}" was reset: connect again`,
+    `${capitalize(describeLogQueue(catalog, ref))} was reset: connect again`,
   );
 }
 
 function logDeletedError({ name }: CursorRef): ProglogError {
   return new ProglogError(
     "not_found",
-    `The log of queue "${name}" was deleted`,
+    `The topic of ${describeQueueName(name)} was deleted`,
   );
 }

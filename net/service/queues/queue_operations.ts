@@ -13,6 +13,10 @@ import {
   sortInSteps,
   type Steps,
 } from "../../../core/timing/steps.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
@@ -200,9 +204,9 @@ async function putQueue(
   const options = requireOptions(request);
   const log = openLog(raftGroup, options.log, call);
   checkImportSize(request);
-  const outcomes = parseProgress(request, log);
+  const outcomes = parseProgress(raftGroup.replica, request, log);
   const existing = raftGroup.replica.queues.get(cursorRef(log, options.queue));
-  const stored = parseStoredJobs(request, log);
+  const stored = parseStoredJobs(raftGroup.replica, request, log);
   if (stored.length > 0) {
     raftGroup.guard.authorize(call.peer, log.name, "produce");
   }
@@ -240,6 +244,7 @@ function checkImportSize(
 
 /** Validates the jobs for a queue's store. Throws `invalid_argument`. */
 function parseStoredJobs(
+  catalog: TopicCatalog,
   { stored = [] }: Plain<PutQueueRequest>,
   { log, name }: OpenedLog,
 ): ImportedJob[] {
@@ -253,7 +258,7 @@ function parseStoredJobs(
         "invalid_argument",
         `Cannot import job ${job.offset}: ${
           isValid
-            ? `log "${name}" ends at ${log.endOffset}`
+            ? `${describeLog(catalog, name)} ends at ${log.endOffset}`
             : "its record is invalid or too large"
         }`,
       );
@@ -272,6 +277,7 @@ function parseStoredJobs(
  * job beyond the end of the log.
  */
 function parseProgress(
+  catalog: TopicCatalog,
   { finished, failed }: Plain<PutQueueRequest>,
   { log, name }: OpenedLog,
 ): Outcome[] {
@@ -295,7 +301,9 @@ function parseProgress(
     if (lastOffset < log.endOffset) continue;
     throw new ProglogError(
       "offset_out_of_range",
-      `Cannot import job ${lastOffset}: log "${name}" ends at ${log.endOffset}`,
+      `Cannot import job ${lastOffset}: ${
+        describeLog(catalog, name)
+      } ends at ${log.endOffset}`,
     );
   }
   return outcomes;

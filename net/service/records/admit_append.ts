@@ -37,7 +37,7 @@ export interface Append {
  * record breaks the rules for keys.
  */
 export function admitAppend(
-  replica: LogTable & Pick<GroupReplica, "transactions">,
+  replica: LogTable & Pick<GroupReplica, "transactions" | "topics">,
   { logId, records, isSparseCopy, areKeysChecked, producerId }: Append,
 ): ProglogError | undefined {
   const { logs } = replica;
@@ -45,7 +45,7 @@ export function admitAppend(
   if (settings === undefined || isLogExpired(replica, logId)) {
     return new ProglogError(
       "not_found",
-      "Cannot append: the log was deleted or has expired",
+      "Cannot append: the topic was deleted or has expired",
       { details: { kind: "unknown_log" }, outcome: "not_done" },
     );
   }
@@ -61,7 +61,7 @@ export function admitAppend(
   }
   if (areKeysChecked) return undefined;
   if (isSparseCopy || !isCompacted(settings)) return undefined;
-  return checkRecordKeys(logs.name(logId)!, records);
+  return checkRecordKeys(replica, logs.name(logId)!, records);
 }
 
 /** Reports whether a log accepts only records that have a key. */

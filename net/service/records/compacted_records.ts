@@ -3,6 +3,10 @@ import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isCompactable } from "../../../core/log/record/key_rules.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import type { GroupReplica } from "../replica.ts";
 
 /**
@@ -11,18 +15,20 @@ import type { GroupReplica } from "../replica.ts";
  * request fail before it is combined with others or split; `admitAppend` decides.
  */
 export function checkCompactedRecords(
-  { replica: { logs } }: { readonly replica: Pick<GroupReplica, "logs"> },
+  { replica }: { readonly replica: Pick<GroupReplica, "logs" | "topics"> },
   log: string,
   records: Uint8Array,
 ): ProglogError | undefined {
+  const { logs } = replica;
   const id = logs.findId(log);
   const settings = id === undefined ? undefined : logs.settings(id);
   if (settings === undefined || !isCompacted(settings)) return undefined;
-  return checkRecordKeys(log, records);
+  return checkRecordKeys(replica, log, records);
 }
 
 /** Like `checkCompactedRecords`, for a log that is known to be compacted. */
 export function checkRecordKeys(
+  catalog: TopicCatalog,
   log: string,
   records: Uint8Array,
 ): ProglogError | undefined {
@@ -34,7 +40,9 @@ export function checkRecordKeys(
     const kind = hasKey ? "tombstone_value" : "missing_key";
     return new ProglogError(
       "invalid_argument",
-      `Cannot append to the compacted log "${log}": record ${number} of the request ${problem}`,
+      `Cannot append to ${
+        describeLog(catalog, log)
+      }, which is compacted: record ${number} of the request ${problem}`,
       { details: { kind, log }, outcome: "not_done" },
     );
   }

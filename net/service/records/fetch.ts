@@ -326,8 +326,8 @@ function describeRange(log: ServedLog, from: Offset): string {
       : `the records from there to offset ${endOffset - 1} were aborted`;
   }
   return endOffset === lowestOffset
-    ? `the log is empty and its next offset is ${endOffset}`
-    : `the log has ${lowestOffset} to ${endOffset - 1}`;
+    ? `the partition is empty and its next offset is ${endOffset}`
+    : `the partition has ${lowestOffset} to ${endOffset - 1}`;
 }
 
 function outOfRangeError(log: ServedLog, from: Offset): ProglogError {

@@ -13,6 +13,10 @@ import {
 } from "../../../core/log/record/batch_offsets.ts";
 import { selectByKey } from "../../../core/log/record/key_filter.ts";
 import { skipRecords } from "../../../core/log/record/record_walk.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
@@ -290,7 +294,11 @@ class AppendWaiter {
     this.#call = call;
     call.signal.addEventListener("abort", this.#interrupt, { once: true });
     this.#unsubscribe = readableLog.raftGroup.forwarder.onLeaderless(() => {
-      if (this.#isWaiting) this.fail(leaderlessError(readableLog.name));
+      if (this.#isWaiting) {
+        this.fail(
+          leaderlessError(readableLog.raftGroup.replica, readableLog.name),
+        );
+      }
     });
   }
 
@@ -319,10 +327,15 @@ class AppendWaiter {
 }
 
 /** Returns the error that ends a waiting reader on a node that may be falling behind. */
-export function leaderlessError(log: string): ProglogError {
+export function leaderlessError(
+  catalog: TopicCatalog,
+  log: string,
+): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Cannot follow log "${log}" here: no leader is known, or this node cannot keep up with it; try another agent`,
+    `Cannot follow ${
+      describeLog(catalog, log)
+    } here: no leader is known, or this node cannot keep up with it; try another node`,
     { details: { log } },
   );
 }

@@ -228,7 +228,7 @@ class TailReader implements TailWaiter {
     if (log.mayHaveGaps && isCompactedLog(raftGroup, getLogId(log))) {
       throw new ProglogError(
         "invalid_argument",
-        "Cannot follow a compacted log as a Durable Stream, which needs every record",
+        "Cannot follow a compacted topic as a Durable Stream, which needs every record",
         { details: { kind: "gaps_not_accepted" } },
       );
     }

@@ -8,6 +8,10 @@ import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecord } from "../../../core/log/record/record_walk.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import { waitForPublication } from "./publication.ts";
 import { readBarrier } from "../barriers.ts";
 import { getLogId } from "../logs/live_logs.ts";
@@ -74,7 +78,9 @@ export async function getRecord(
   }
   // The caller may have lost its permission at a barrier.
   node.guard.authorize(call.peer, name, "consume");
-  if (!isCompactedLog(raftGroup, getLogId(log))) throw notCompactedError(name);
+  if (!isCompactedLog(raftGroup, getLogId(log))) {
+    throw notCompactedError(raftGroup.replica, name);
+  }
   const lookup = {
     log,
     key,
@@ -93,10 +99,12 @@ export async function getRecord(
     endOffset: countWithheld(log) > 0 ? log.endOffset : 0,
   };
   return await reportWithheld(withheld, async () => {
-    if (topic.logIds.length === 1) return await getFromLog(name, lookup);
+    if (topic.logIds.length === 1) {
+      return await getFromLog(raftGroup.replica, name, lookup);
+    }
     return partition === 0
       ? await getFromTopic(raftGroup, topic, lookup)
-      : { ...await getFromLog(name, lookup), partition };
+      : { ...await getFromLog(raftGroup.replica, name, lookup), partition };
   });
 }
 
@@ -133,15 +141,22 @@ async function getFromTopic(
   if (partition === undefined) throw missingFromTopicError(raftGroup, topic);
   const log = raftGroup.replica.logById(topic.logIds[partition]!);
   const name = partitionLogName(topic.name, partition);
-  return { ...await getFromLog(name, { ...lookup, log }), partition };
+  return {
+    ...await getFromLog(raftGroup.replica, name, { ...lookup, log }),
+    partition,
+  };
 }
 
-async function getFromLog(name: string, lookup: Lookup): Promise<GetResponse> {
+async function getFromLog(
+  catalog: TopicCatalog,
+  name: string,
+  lookup: Lookup,
+): Promise<GetResponse> {
   const batch = await findWithReservation(lookup);
-  if (batch === undefined) throw unknownKeyError(name, undefined);
+  if (batch === undefined) throw unknownKeyError(catalog, name, undefined);
   const { baseOffset: offset, appendTimeMs } = batch;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
-  if (record.tombstone) throw unknownKeyError(name, offset);
+  if (record.tombstone) throw unknownKeyError(catalog, name, offset);
   return { record, offset, appendTimeMs };
 }
 
@@ -184,7 +199,12 @@ function missingFromTopicError(
   { name, logIds }: Topic,
 ): ProglogError {
   const skipped = logIds.findIndex((id) => !isCompactedLog(raftGroup, id));
-  if (skipped >= 0) return notCompactedError(partitionLogName(name, skipped));
+  if (skipped >= 0) {
+    return notCompactedError(
+      raftGroup.replica,
+      partitionLogName(name, skipped),
+    );
+  }
   return new ProglogError(
     "not_found",
     `There is no record with this key in topic "${name}"`,
@@ -193,16 +213,20 @@ function missingFromTopicError(
 }
 
 /** Returns the error for a lookup in a log that is not compacted. */
-export function notCompactedError(log: string): ProglogError {
+export function notCompactedError(
+  catalog: TopicCatalog,
+  log: string,
+): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot look up a key in log "${log}": it is not compacted`,
+    `Cannot look up a key in ${describeLog(catalog, log)}: it is not compacted`,
     { details: { kind: "not_compacted", log } },
   );
 }
 
 /** Returns the error for a key without a value. It omits the key, which may be secret. */
 function unknownKeyError(
+  catalog: TopicCatalog,
   log: string,
   tombstoneOffset: number | undefined,
 ): ProglogError {
@@ -210,12 +234,14 @@ function unknownKeyError(
   return tombstoneOffset === undefined
     ? new ProglogError(
       "not_found",
-      `There is no record with this key in log "${log}"`,
+      `There is no record with this key in ${describeLog(catalog, log)}`,
       { details },
     )
     : new ProglogError(
       "not_found",
-      `The key was deleted from log "${log}" by the tombstone at offset ${tombstoneOffset}`,
+      `The key was deleted from ${
+        describeLog(catalog, log)
+      } by the tombstone at offset ${tombstoneOffset}`,
       { details: { ...details, offset: tombstoneOffset } },
     );
 }

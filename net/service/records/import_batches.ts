@@ -83,7 +83,7 @@ export async function importBatches(
 /** Throws `conflict` unless the retention of a log is paused. */
 function checkPause(logs: Pick<Logs, "settings">, logId: LogId): void {
   if (isRetentionPaused(logs, logId)) return;
-  const message = "Cannot import: the retention of the log is not paused";
+  const message = "Cannot import: the retention of the topic is not paused";
   throw new ProglogError("conflict", message);
 }
 
@@ -97,7 +97,7 @@ async function* decodeRuns(
   const { batches, nextOffset: end } = kafkaImport!;
   const settings = replica.topics.findByLog(getLogId(target))?.topic.settings;
   if (settings === undefined) {
-    throw new ProglogError("not_found", "The log was deleted");
+    throw new ProglogError("not_found", "The topic was deleted");
   }
   const isCompacted = requiresKeys(replica, getLogId(target));
   const pending: RunProposal[] = [];

@@ -214,7 +214,9 @@ export class LogTail {
         await log.whenReadable(this.#end, this.#interruption.signal);
       }
       this.#end = offset(Math.max(this.#end, log.stableOffset));
-      return this.#isLeaderless ? leaderlessError(name) : undefined;
+      return this.#isLeaderless
+        ? leaderlessError(raftGroup.replica, name)
+        : undefined;
     } catch (error) {
       return error;
     } finally {

@@ -46,7 +46,7 @@ export async function waitForPublication(
   if (findUnpublished() === undefined) return;
   throw new ProglogError(
     "unavailable",
-    "A transaction is committed, but its records are not in their logs yet: the leader may be unreachable, throttled or out of disk space",
+    "A transaction is committed, but its records are not in their topics yet: the leader may be unreachable, throttled or out of disk space",
     { details: { kind: "unpublished" }, outcome: "unknown" },
   );
 }

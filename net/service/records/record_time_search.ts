@@ -157,7 +157,7 @@ class RecordTimeSearch {
     if (!isReplaced && replica.logs.get(this.#logId) !== undefined) return;
     throw new ProglogError(
       "not_found",
-      "Cannot search the log by time: it was deleted",
+      "Cannot search the topic by time: it was deleted",
       { details: { kind: "unknown_log", reason: "deleted" } },
     );
   }
@@ -270,7 +270,7 @@ class RecordTimeSearch {
     }
     throw new ProglogError(
       "unavailable",
-      `Cannot search the log by time: this node does not have offset ${from} now`,
+      `Cannot search the topic by time: this node does not have offset ${from} now`,
     );
   }
 }

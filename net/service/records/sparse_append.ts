@@ -65,7 +65,7 @@ export async function appendSparse(
       `Cannot append ${runs.length} runs of consecutive offsets at once: the limit is ${APPEND_RUNS_MAX}`,
     );
   }
-  if (!log.mayHaveGaps) throw invalidDeltasError("the log is not compacted");
+  if (!log.mayHaveGaps) throw invalidDeltasError("the topic is not compacted");
   await featureGate.require(FEATURES.packs);
   const proposals = toRunProposals(records, { from, runs });
   const results = await Promise.allSettled(proposeInOrder(log, proposals));

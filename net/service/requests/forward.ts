@@ -207,9 +207,7 @@ export class Forwarder {
     const reason = this.leaders.explainMissingLeader?.();
     const error = new ProglogError(
       "not_leader",
-      `Cannot find a leader of log "${log}"${
-        reason === undefined ? " yet" : `: ${reason}`
-      }`,
+      `Cannot find a leader${reason === undefined ? " yet" : `: ${reason}`}`,
       {
         details: { log, ...(reason !== undefined && { kind: "no_quorum" }) },
         outcome: "not_done",

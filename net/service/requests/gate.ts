@@ -249,7 +249,7 @@ function decodeSubject(text: string): string {
   } catch (cause) {
     throw new ProglogError(
       "unauthenticated",
-      `Cannot read the subject in ${ON_BEHALF_OF}`,
+      `Cannot read the user in ${ON_BEHALF_OF}`,
       { cause },
     );
   }

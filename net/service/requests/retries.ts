@@ -97,7 +97,7 @@ export class RetryState {
     throw this.#finalError(
       new ProglogError(
         "not_leader",
-        `The agent cannot forward the request to the leader: ${cause.message}`,
+        `The node cannot forward the request to the leader: ${cause.message}`,
         { outcome: "not_done", details: { kind: "forwarding" }, cause },
       ),
     );

@@ -15,6 +15,15 @@ const MISSED_AFTER_MS = MINUTE_MS;
 const MISSED_MAX = 100;
 /** The largest backward step of the clock that a schedule waits out. */
 const CLOCK_STEP_MAX_MS = MINUTE_MS;
+/** The fields of a cron expression, in order. The first is optional. */
+const FIELD_NAMES = [
+  "second",
+  "minute",
+  "hour",
+  "day of month",
+  "month",
+  "day of week",
+];
 
 /** The times at which a schedule occurs, in milliseconds since the epoch. */
 export interface Occurrences {
@@ -57,9 +66,44 @@ function parseCron(expression: string, timezone: string): Cron {
       mode: "5-or-6-parts",
     });
   } catch (cause) {
-    const reason = (cause as Error).message.replace(/^CronPattern: /, "");
+    const reason = explainInvalidCron(expression, (cause as Error).message);
     throw invalidCronError(expression, reason, cause);
   }
+}
+
+/** Returns why croner has rejected an expression, without the terms of its implementation. */
+function explainInvalidCron(expression: string, message: string): string {
+  const fields = expression.trim().split(/\s+/).filter((field) => field !== "");
+  if (fields[0]?.toLowerCase() === "@every") {
+    return "@every is not supported; give the schedule an interval instead";
+  }
+  if (fields[0]?.startsWith("@")) {
+    return "expected @hourly, @daily, @weekly, @monthly or @yearly";
+  }
+  if (expression.includes(":")) return "it contains a colon";
+  if (
+    fields.length < FIELD_NAMES.length - 1 || fields.length > FIELD_NAMES.length
+  ) {
+    return `expected 5 fields (minute, hour, day of month, month, day of week), or 6 with the second first, got ${fields.length}`;
+  }
+  return message
+    .replace(/^CronPattern: (Syntax error, )?/, "")
+    .replace(
+      /^configuration entry (\d) \((.*)\) contains illegal characters/,
+      (_, index, field) =>
+        `the ${FIELD_NAMES[Number(index)]} ${
+          quoteName(field)
+        } contains invalid characters`,
+    )
+    .replace(/^Invalid value for /, "invalid value for ")
+    .replace(
+      /^From value is larger than to value/,
+      "a range ends before it starts",
+    )
+    .replace(/\billegal\b/, "invalid")
+    .replace(/\bstepping\b/, "step")
+    .replace(/\bdayOfWeek\b/, "day of week")
+    .replace(/\.$/, "");
 }
 
 /** Returns the error for a cron expression that cannot be used. */

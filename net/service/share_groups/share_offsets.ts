@@ -108,7 +108,11 @@ export async function alterOffsets(
     const ref = { logId, name: toCursorName(groupId) };
     if (startOffset < 0) return await deleteCursors(raftGroup, [ref]);
     const log = replica.logById(logId);
-    checkCommitOffset({ log, name: replica.logs.name(logId)! }, startOffset);
+    checkCommitOffset(
+      replica,
+      { log, name: replica.logs.name(logId)! },
+      startOffset,
+    );
     const offset = Math.max(startOffset, log.lowestOffset);
     const queue = replica.queues.get(ref);
     if (queue !== undefined) {

@@ -25,6 +25,11 @@ import {
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
+import {
+  capitalize,
+  describeLog,
+  describeLogQueue,
+} from "../../../core/cluster/logs/log_descriptions.ts";
 import { createAccessPredicate } from "../access/ownership.ts";
 import { resolveResources } from "../cursors/cursor_access.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";
@@ -91,7 +96,9 @@ export async function openShareQueue(
   }
   const state = replica.queues.get(ref);
   if (state !== undefined) return consumers.queues.open(state);
-  const message = `Queue "${ref.name}" was reset during the request`;
+  const message = `${
+    capitalize(describeLogQueue(replica, ref))
+  } was reset during the request`;
   throw new ProglogError("unavailable", message);
 }
 
@@ -126,9 +133,12 @@ async function createQueue(
   const { replica } = raftGroup;
   if (replica.queues.get(queue) !== undefined) return;
   const log = replica.logs.get(queue.logId);
-  if (log === undefined) throw new ProglogError("not_found", "No such log");
+  if (log === undefined) throw new ProglogError("not_found", "No such topic");
   if (excludesQueuesAndStreams(replica, log)) {
-    const message = formatGapsConflict("a share group", log.name);
+    const message = formatGapsConflict(
+      "a share group",
+      describeLog(replica, log.name),
+    );
     throw new ProglogError("invalid_argument", message);
   }
   checkCursorNotLeased(raftGroup, queue);
@@ -137,8 +147,9 @@ async function createQueue(
   const model = replica.queues.get(row);
   const needsLimits = !model && !replica.namedSettings.get(row);
   if (needsLimits && replica.namedSettings.size >= SETTINGS_ROWS_MAX) {
-    const message =
-      `Cannot create queue "${row.name}": ${SETTINGS_ROWS_MAX} queues and groups already have settings`;
+    const message = `Cannot create ${
+      describeLogQueue(replica, queue)
+    }: ${SETTINGS_ROWS_MAX} queues and groups already have settings`;
     throw new ProglogError("too_large", message);
   }
   const { options, settings } = toQueueSettings(group, GROUP_KEYS);

@@ -194,7 +194,7 @@ export class StreamAppender {
         resolve(responses[at]!)
       );
     }
-    throw overloadedError(name, "other producers keep appending to its log");
+    throw overloadedError(name, "other producers keep appending to its topic");
   }
 
   /** Checks a batch against the state that this node has applied. */

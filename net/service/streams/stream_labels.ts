@@ -29,7 +29,7 @@ const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /** Throws `invalid_argument` if a log is compacted, and so cannot be a stream. */
 export function checkNotCompacted({ name, settings }: LogInfo): void {
   if (!settings?.compaction?.enabled) return;
-  const message = formatGapsConflict("a Durable Stream", name);
+  const message = formatGapsConflict("a Durable Stream", `topic "${name}"`);
   throw new ProglogError("invalid_argument", message, { outcome: "not_done" });
 }
 

@@ -328,7 +328,7 @@ export class TopicFetch {
           if (change === "records" || hasTopicChanged()) wake();
         }),
         forwarder.onLeaderless(() => {
-          reject(leaderlessError(topic.name));
+          reject(leaderlessError(replica, topic.name));
           wake();
         }),
         accessWatcher.watch(peer, {

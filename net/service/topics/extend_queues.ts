@@ -10,6 +10,7 @@ import { QUEUES } from "../../../core/cluster/section_tags.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { describeLogQueue } from "../../../core/cluster/logs/log_descriptions.ts";
 import { findLiveTopic } from "../logs/live_topics.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
@@ -81,7 +82,9 @@ async function extendQueue(
       subject: createdBy,
       count: logIds.length,
       key: `${logIds[0]} ${name}`,
-      action: `extend queue "${name}" to the new partitions`,
+      action: `extend ${
+        describeLogQueue(replica, model)
+      } to the new partitions`,
     }]);
     await Promise.all(logIds.map((logId) => {
       const bytes = encodeQueueCommand({

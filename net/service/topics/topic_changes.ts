@@ -170,7 +170,7 @@ export async function adoptTopic(
     if (id < (logIds.at(-1) ?? 0)) {
       throw new ProglogError(
         "invalid_argument",
-        `Cannot form topic "${name}": log "${logName}" is older than the partition before it`,
+        `Cannot form topic "${name}": topic "${logName}" is older than the partition before it`,
       );
     }
     logIds.push(id);

@@ -205,7 +205,7 @@ Deno.test("level 3 needs every voter and learner to be up and to support it", as
   await assert.rejects(require(), {
     code: "unavailable",
     outcome: "not_done",
-    message: /: c, d are down, and every member must confirm/,
+    message: /: c, d are unreachable, and every node must confirm/,
   });
   await group.expect(1);
   await group.open("c", 3);
@@ -335,7 +335,7 @@ Deno.test("a default log at its label limit blocks pinning but not queues", asyn
   await group.settled(a.replica.execute({ section: LOGS, bytes }));
   await assert.rejects(group.settled(a.replica.featureGate.pin()), {
     code: "too_large",
-    message: /^Cannot pin the feature level: .*label of the log "default"/,
+    message: /^Cannot pin the feature level: .*label of topic "default"/,
   });
   assert.ok((await group.settled(openQueue(a))).ok);
   await group.expect(2);

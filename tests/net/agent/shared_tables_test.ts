@@ -299,7 +299,7 @@ Deno.test("a dead letter that cannot be written is reported until the headroom i
         const { out, err } = await run(command);
         assert.match(
           out + err,
-          /1 dead letter cannot be written: Cannot create log/,
+          /1 dead letter cannot be written: Cannot create topic/,
         );
         assert.doesNotMatch(out, /no failed jobs/);
       }
@@ -308,7 +308,7 @@ Deno.test("a dead letter that cannot be written is reported until the headroom i
         /^proglog_queue_unwritten_letters\{.*\} 1$/m,
       );
       assert.equal(
-        lines.filter((line) => line.includes("cannot write a dead letter"))
+        lines.filter((line) => line.includes("cannot write a dead job"))
           .length,
         1,
       );

@@ -81,7 +81,7 @@ Deno.test("Authorizer.ineffectiveRules explains each mistyped rule", async () =>
     ["transaction:a, consume", /the actions on a transaction are produce,/],
     ["transaction:, produce", /expected transaction:NAME/],
     ["group:, consume", /expected group:NAME/],
-    ["cursor:a:b:c, consume", /expected cursor:NAME or cursor:LOG:NAME/],
+    ["cursor:a:b:c, consume", /expected cursor:NAME or cursor:TOPIC:NAME/],
     ["queue::b, consume", /expected queue:NAME/],
   ] as const;
   for (const [fields, reason] of cases) {

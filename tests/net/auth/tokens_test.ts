@@ -158,7 +158,7 @@ Deno.test("readTokens() names the field that is invalid", () =>
     const [hash, time] = ["a".repeat(64), "2030-01-15T00:00:00Z"];
     const rows = [
       [`1.2E+63, alice, ${time}`, /the hash has 64 hexadecimal digits$/],
-      [`${hash}, , ${time}`, /"" is not a valid subject$/],
+      [`${hash}, , ${time}`, /"" is not a valid user name$/],
       [
         `${hash}, alice, 1/15/2030 0:00`,
         /a time such as 2030-01-31T08:30:00Z$/,

@@ -223,7 +223,7 @@ for (
       "server",
       "peer",
       0,
-      /other agents reject it/,
+      /other nodes reject it/,
     ],
   ] as const
 ) {

@@ -132,7 +132,7 @@ const ROWS: readonly Row[] = [
   [
     "no address",
     () => createClient({ addrs: [] }),
-    /^Invalid addrs: expected a list of agents.*, got an empty array$/,
+    /^Invalid addrs: expected a list of node addresses.*, got an empty array$/,
   ],
   [
     "a string as a timeout",

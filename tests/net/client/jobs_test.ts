@@ -62,7 +62,7 @@ Deno.test("job() and jobs() report each state with its details", () =>
     assert.equal((await client.queues.job(letter)).offset, 1);
     await assert.rejects(client.queues.job({ ...MAIL, offset: 6 }), {
       code: "not_found",
-      message: 'Cannot find job 6: the next offset of log "jobs" is 6',
+      message: 'Cannot find job 6: the next offset of topic "jobs" is 6',
     });
   }));
 

@@ -148,7 +148,7 @@ Deno.test("trim() with a date deletes the records appended before it", async () 
     const before = new Date(records[2]?.appendTimeMs ?? 0);
     const request = { log: "default", before };
     const { plan } = await client.trim({ ...request, mode: "dry_run" });
-    assert.equal(plan.change, "delete the records of default before 2");
+    assert.equal(plan.change, "delete the records of topic default before 2");
     assert.equal((await readValues(client, "default")).length, 3);
     await client.trim(request);
     assert.deepEqual(await readValues(client, "default"), ["new"]);
@@ -164,7 +164,7 @@ Deno.test("trim() rejects an offset beyond the end of the log, and a future date
       for (const mode of ["do", "dry_run"] as const) {
         await assert.rejects(trim(before, mode), {
           code: "offset_out_of_range",
-          message: `Cannot trim log "default" before offset ${before}: ` +
+          message: `Cannot trim topic "default" before offset ${before}: ` +
             "its next offset is 3",
         });
       }
@@ -226,7 +226,7 @@ Deno.test("alter() rejects an expiry time in the past, which would delete the lo
     await assert.rejects(client.logs.alter("session", { labels }), {
       code: "invalid_argument",
       message:
-        /: the log would already have expired, and all its records would be deleted/,
+        /: the topic would already have expired, and all its records would be deleted/,
     });
     const { plan } = await client.logs.alter("session", { labels }, "dry_run");
     assert.equal(plan.records, 2);

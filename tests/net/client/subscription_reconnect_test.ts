@@ -236,7 +236,7 @@ Deno.test("a subscription for a consumer group reports an agent that is too old"
   });
   await assert.rejects(
     subscription.batches().next(),
-    /Cannot read as a consumer group: the agent's version/,
+    /Cannot read as a consumer group: the node's version/,
   );
   await client.close();
 });

@@ -79,7 +79,7 @@ Deno.test("transact() warns about an undefined condition and an append without e
       ),
       [
         'transact() ignores "expectNextOffset", which is undefined',
-        "an append without records or a condition only checks that its log exists",
+        "an append without records or a condition only checks that its topic exists",
       ],
     );
   }, ["-10"]));
@@ -148,7 +148,7 @@ Deno.test("transact() warns about an undefined log and an unrelated field withou
       await captureWarnings(() => client.transact({ appends })),
       [
         'transact() ignores the unknown option "note"',
-        'transact() uses the log "default", because "log" is undefined',
+        'transact() uses the topic "default", because "log" is undefined',
       ],
     );
     assert.deepEqual(await read(client, "default"), ["x"]);

@@ -203,10 +203,10 @@ Deno.test("a queue's cursor rejects commits and subscribers, but can be reset", 
     const cursor = { log: LOG, cursor: "mail" };
     await assert.rejects(
       cursors.commit({ ...cursor, nextOffset: 1 }),
-      /is a work queue: only workers move it/,
+      /as a cursor: only workers move it/,
     );
     const subscription = client().subscribe(cursor)[Symbol.asyncIterator]();
-    await assert.rejects(subscription.next(), /is a work queue/);
+    await assert.rejects(subscription.next(), /as a cursor: only workers/);
     await cursors.reset({ ...cursor, offset: 1 });
     assert.deepEqual(await runUntil(client(), { count: 1 }), ["b 1"]);
   });

@@ -68,7 +68,7 @@ Deno.test("get() returns the newest record, and tells a tombstone from an empty 
     await client.trim({ log, before: 2 });
     await assert.rejects(client.get("a", { log }), isUnknownKey);
     await client.logs.rename(log, "renamed");
-    await assert.rejects(client.get("empty", { log }), /no log/);
+    await assert.rejects(client.get("empty", { log }), /no topic/);
     assert.equal((await client.get("empty", { log: "renamed" })).offset, 2);
   });
 });
@@ -141,7 +141,7 @@ Deno.test("a compacted log rejects records without a key, queues and streams", a
     await http("/v1/stream/chat", { method: "PUT" });
     const compact = (name) =>
       client.logs.alter(name, { compact: true }, "dry_run");
-    await assert.rejects(compact("default"), /has the work queue "q"/);
+    await assert.rejects(compact("default"), /queue "q" reads from it/);
     await assert.rejects(compact("chat"), /is a Durable Stream/);
   });
 });

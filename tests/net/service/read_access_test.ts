@@ -47,9 +47,9 @@ Deno.test("checkLogId() reveals the new name of a log only to a caller that may 
       address: "test",
     });
   assert.throws(check("root"), {
-    message: 'The log "a" was renamed to "secret"',
+    message: 'The topic "a" was renamed to "secret"',
   });
-  assert.throws(check("guest"), { message: 'The log "a" was renamed' });
+  assert.throws(check("guest"), { message: 'The topic "a" was renamed' });
 });
 
 Deno.test("confirmLogId() lets a lagging node catch up before it rejects an ID", async () => {
@@ -62,7 +62,7 @@ Deno.test("confirmLogId() lets a lagging node catch up before it rejects an ID",
   const call = createTestCall();
   await confirmLogId(group, { name: "a", id: 7 }, call);
   await assert.rejects(confirmLogId(group, { name: "a", id: 5 }, call), {
-    message: 'The log "a" was deleted',
+    message: 'The topic "a" was deleted',
   });
 });
 

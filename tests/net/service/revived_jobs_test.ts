@@ -20,10 +20,12 @@ Deno.test("cursors.reset() counts the canceled and replaced jobs that run again"
     await queue.add("newer", { id: "b", replace: true });
     const other = client.queue("jobs", { queue: "audit" });
     await other.cancel("done");
-    const both = ['this runs 2 canceled or replaced jobs of log "jobs" again'];
+    const both = [
+      'this runs 2 canceled or replaced jobs of topic "jobs" again',
+    ];
     assert.deepEqual(await reset({ start: "earliest" }), both);
     assert.deepEqual(await reset({ start: "offset", offset: 2 }), [
-      'this runs 1 canceled or replaced job of log "jobs" again',
+      'this runs 1 canceled or replaced job of topic "jobs" again',
     ]);
 
     // A job stays canceled through a reset that skips it, but not through one that runs it.

@@ -94,7 +94,7 @@ Deno.test("admit() limits one subject to a quarter of the client slots", () => {
   }
   assert.match(
     admission.admit(2_000, "client", "nobody") ?? "",
-    /reached the limit of 2000 connections for subject nobody/,
+    /reached the limit of 2000 connections for user nobody/,
   );
   assert.equal(admission.admit(2_001, "client", "root"), undefined);
   admission.leave(7);

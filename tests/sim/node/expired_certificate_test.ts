@@ -25,6 +25,6 @@ Deno.test("a node without a quorum names its expired certificate", async () => {
   for (const security of securities) security.expiryMs = 0;
   await assert.rejects(
     produce(),
-    /unreachable: .*; on this agent, a certificate or its CA expired at 1970-/,
+    /unreachable: .*; on this node, a certificate or its CA expired at 1970-/,
   );
 });

@@ -108,7 +108,7 @@ for (const shared of ["address", "name"] as const) {
     assert.equal(await write(world, "a"), "unavailable");
     assert.match(
       getNode(world, "a").replica?.stats.appendBlocked ?? "",
-      /the older cluster .* expects its member/,
+      /the older cluster .* expects its node/,
     );
     const leader = ["b", "c"].find((name) =>
       getNode(world, name).replica?.isLeader

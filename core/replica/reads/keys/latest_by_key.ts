@@ -83,7 +83,7 @@ export async function findLatestByKey(
   }
   throw new ProglogError(
     "overloaded",
-    "Cannot look up the key: the log changes faster than this node can search it",
+    "Cannot look up the key: the topic changes faster than this node can search it",
   );
 }
 
@@ -316,7 +316,7 @@ function lostKeyError({ fromOffset, endOffset }: Extent): ProglogError {
     "corrupt",
     `Cannot look up the key: its newest record may be among the lost offsets ${fromOffset} to ${
       endOffset - 1
-    }; append the key again, or trim the log before offset ${endOffset}`,
+    }; append the key again, or trim its partition before offset ${endOffset}`,
     { outcome: "not_done", details: { kind: "key_lost" } },
   );
 }

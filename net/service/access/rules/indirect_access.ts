@@ -7,7 +7,11 @@ import {
 import { getEntryKey, joinKey } from "../../../../core/cluster/access/codec.ts";
 import { matchesPattern } from "../../../../core/cluster/access/grant_index.ts";
 import type { Grant } from "../../../../core/cluster/access/types.ts";
-import { quoteName } from "../../../../core/names.ts";
+import { escapeInvisible, quoteName } from "../../../../core/names.ts";
+import {
+  describeLog,
+  type TopicCatalog,
+} from "../../../../core/cluster/logs/log_descriptions.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../../types.ts";
 import type { AccessRules } from "./access_rules.ts";
@@ -71,21 +75,24 @@ export function mayBackUp(rules: AccessRules, subject: string): boolean {
 /**
  * Throws `permission_denied` unless an administrator may copy records out of a log, or out
  * of all logs for `ANY_LOG`. A grant on the cluster alone gives no access to records.
+ * A caller that passes one log also passes the catalog, from which the error names it.
  */
 export function authorizeExport(
   guard: Guard,
   caller: Caller,
   log: string,
+  catalog?: TopicCatalog,
 ): void {
   const { rules } = guard;
   const { subject = "" } = caller;
   if (rules === undefined) return;
-  const summary = `${subject} not permitted to back up ${
-    log === ANY_LOG ? "all logs" : log
-  }`;
   const denial = findExportDenial(rules, subject, log);
+  if (denial === undefined && hasExportGrant(rules, subject, log)) return;
+  const object = log === ANY_LOG || catalog === undefined
+    ? "all topics"
+    : describeLog(catalog, log, escapeInvisible);
+  const summary = `${subject} not permitted to back up ${object}`;
   if (denial !== undefined) throw denialError(summary, denial);
-  if (hasExportGrant(rules, subject, log)) return;
   throw missingGrantError(guard, summary, {
     subject,
     resource: ALL_LOGS,

@@ -212,7 +212,7 @@ export function toFailure(
         "conflict",
         `Cannot commit for consumer group ${
           quoteName(groupId)
-        }: its cursor belongs to another reader or to a work queue`,
+        }: its position belongs to another reader or to a queue`,
       );
     case "limit_reached":
       return new ProglogError(

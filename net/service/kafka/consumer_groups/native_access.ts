@@ -64,7 +64,7 @@ export function checkNotGroupCursor(
 ): void {
   const stored = findOwningGroup(raftGroup, cursor);
   if (stored === undefined || isShareGroup(stored)) return;
-  throw conflictError(cursor, stored, "it cannot be a work queue");
+  throw conflictError(cursor, stored, "it cannot be a queue");
 }
 
 /**
@@ -108,7 +108,7 @@ export function authorizeAdoption(
       "permission_denied",
       `Cannot create share group ${
         quoteName(id)
-      }: another subject has created the ${kind} "${cursorName}", and needs the permission consume on the group to share it`,
+      }: another user has created a ${kind} with its name, and needs the permission consume on the group to share it`,
     );
   }
 }
@@ -134,9 +134,7 @@ function conflictError(
 ): ProglogError {
   return new ProglogError(
     "conflict",
-    `Cursor "${name}" belongs to the Kafka consumer group ${
-      quoteName(id)
-    }: ${advice}`,
+    `The position belongs to consumer group ${quoteName(id)}: ${advice}`,
     { details: { cursor: name } },
   );
 }

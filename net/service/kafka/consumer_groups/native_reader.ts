@@ -24,7 +24,7 @@ export async function ensureGroupOffset(
   const action = `Cannot read as consumer group ${quoteName(groupId)}`;
   const found = topics.findByLog(cursor.logId);
   if (found === undefined) {
-    throw new ProglogError("not_found", `${action}: the log was deleted`);
+    throw new ProglogError("not_found", `${action}: the topic was deleted`);
   }
   const [failure] = await commitOffsets(raftGroup, call, {
     groupId,

@@ -24,7 +24,7 @@ export type Rejection =
 /** The error code and the default explanation of each rejection. */
 const REJECTIONS: Readonly<Record<Rejection, readonly [ErrorCode, string]>> = {
   fenced: ["fenced", "another producer has initialized it"],
-  expired: ["fenced", "the server has aborted its transaction"],
+  expired: ["fenced", "the cluster has aborted its transaction"],
   history_lost: [
     "fenced",
     "the cluster may have lost acknowledged writes since the producer started; restart the producer",
@@ -34,7 +34,7 @@ const REJECTIONS: Readonly<Record<Rejection, readonly [ErrorCode, string]>> = {
   invalid_state: ["conflict", "it has no open transaction"],
   not_owner: [
     "permission_denied",
-    'it belongs to another subject or the policy reserves it, and others need the permission admin on "*" or a grant on "transaction:ID"',
+    'it belongs to another user or the policy reserves it, and others need the permission admin on "*" or a grant on "transaction:ID"',
   ],
   invalid_id: [
     "invalid_argument",
@@ -58,9 +58,9 @@ const REJECTIONS: Readonly<Record<Rejection, readonly [ErrorCode, string]>> = {
   throttled: ["overloaded", "too many aborted ranges are waiting to be packed"],
   cursor_taken: [
     "conflict",
-    "the cursor of the consumer group belongs to another reader or to a work queue",
+    "the position of the consumer group belongs to another reader or to a queue",
   ],
-  group_taken: ["conflict", "the consumer group belongs to another subject"],
+  group_taken: ["conflict", "the consumer group belongs to another user"],
   limit_reached: [
     "too_large",
     "the limit on the size of all consumer groups or on the cursors of a partition has been reached",

@@ -37,7 +37,7 @@ export function checkNewId(
   const quota = getQuota(subject);
   if (held >= quota || !fitsTable({ total, held }, limit)) {
     const reason = held >= quota
-      ? `the subject's IDs have reached their quota of ${quota} bytes`
+      ? `the user's IDs have reached their quota of ${quota} bytes`
       : `the cluster's IDs have reached their limit of ${limit} bytes`;
     const explanation = `${reason}. ${TRANSACTIONAL_ID_TABLE.remedy}`;
     return transactionError("limit_reached", { id, explanation });

@@ -156,7 +156,7 @@ export class RecoveryFence {
         : createFenceCompletion(fence),
     );
     if (result.ok) return;
-    const remedy = 'remove a label from the log "default"';
+    const remedy = 'remove a label from topic "default"';
     if (this.#blockedTerm !== term) {
       this.#raftGroup.warn?.(
         `cannot admit transactional producers: ${remedy}`,

@@ -119,7 +119,7 @@ export class DeadLetterLog {
   constructor(raftGroup: RaftGroup, state: LogState, context: ReadContext) {
     const log = raftGroup.log(state.name);
     if (log === undefined) {
-      throw new ProglogError("not_found", `Log "${state.name}" was deleted`);
+      throw new ProglogError("not_found", `Topic "${state.name}" was deleted`);
     }
     this.id = state.id;
     this.name = state.name;

@@ -118,7 +118,7 @@ export class JobBatch {
     if (log === undefined) {
       throw new ProglogError(
         "not_found",
-        `Cannot requeue the dead letters of log "${logName}": it no longer exists. Create it, or rename the dead-letter log to NAME.dead for the log NAME that should receive them`,
+        `Cannot retry the dead jobs of topic "${logName}": it no longer exists. Create it, or rename the topic of dead jobs to NAME.dead for the topic NAME that should receive them`,
       );
     }
     this.logName = logName;
@@ -250,7 +250,7 @@ export class JobBatch {
       return await ledgers.write({ appends }, entries.flat());
     });
     if (kind === "applied") return;
-    throw new ProglogError("not_found", `Log "${this.logName}" was deleted`);
+    throw new ProglogError("not_found", `Topic "${this.logName}" was deleted`);
   }
 
   /** Returns the new entry of an ID, or none if the ID does not belong to the dead job. */

@@ -60,6 +60,7 @@ import { getLogId } from "../../logs/live_logs.ts";
 import { admitAppend } from "../../records/admit_append.ts";
 import { readRecord, type ScannedRecord } from "../../record_scan.ts";
 import { LOGS, QUEUES } from "../../../../core/cluster/section_tags.ts";
+import { describeQueueName } from "../../../../core/cluster/logs/log_descriptions.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */
 const PRODUCER_ID_PREFIX = 0xdead_0000_0000_0000n;
@@ -357,7 +358,9 @@ export class DeadLetterWriter {
     }
     throw new ProglogError(
       "not_found",
-      `Cannot write a dead letter of queue "${ref.name}": its log was deleted`,
+      `Cannot write a dead job of ${
+        describeQueueName(ref.name)
+      }: its topic was deleted`,
     );
   }
 

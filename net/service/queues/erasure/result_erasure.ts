@@ -125,7 +125,7 @@ export class ResultErasure {
     const restCount = names.length - NAMED_LOGS_MAX;
     const listed = names.slice(0, NAMED_LOGS_MAX).join(", ") +
       (restCount > 0 ? ` and ${restCount} more` : "");
-    return [`dead letters keep their data and errors until you trim ${listed}`];
+    return [`dead jobs keep their data and errors until you trim ${listed}`];
   }
 
   /** Erases one page of the ledger, unless it is a dry run, and returns the fields of the response. */

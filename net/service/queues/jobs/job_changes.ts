@@ -213,7 +213,7 @@ export class JobChange {
       this.#skip(
         offset,
         this.#options.request.isLetter
-          ? "the queue has no unresolved dead letter at this offset"
+          ? "the queue has no unresolved dead job at this offset"
           : this.#inspector.explainNotOpen(offset),
       );
     }
@@ -333,7 +333,7 @@ export class JobChange {
     const death = await readDeath(this.#raftGroup, job, signal);
     return death?.letter === undefined || queue.deadOffsets.has(offset)
       ? undefined
-      : "it has no unresolved dead letter, which was discarded or deleted, or has stayed under the former name of its topic";
+      : "it is not in the topic of dead jobs: it was discarded or deleted, or has stayed under the former name of its topic";
   }
 
   /** Changes the dead jobs of a share group, and removes their offsets from `missing`. */

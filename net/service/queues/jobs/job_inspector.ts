@@ -20,6 +20,11 @@ import {
 import { ProglogError } from "../../../../core/errors.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
+import {
+  capitalize,
+  describeLog,
+  describeLogQueue,
+} from "../../../../core/cluster/logs/log_descriptions.ts";
 import { readWhenWarm } from "../../cold_reads.ts";
 import { leaderAccessContext } from "../../leader_reads.ts";
 import type { LedgerEntry } from "../../ledger/types.ts";
@@ -116,7 +121,12 @@ export class JobInspector {
     if (queue === undefined || isInternalCursor(queue)) {
       throw new ProglogError(
         "not_found",
-        `There is no queue "${name.queue}" on log "${this.openedLog.name}"`,
+        `There is no ${
+          describeLogQueue(
+            raftGroup.replica,
+            cursorRef(this.openedLog, name.queue),
+          )
+        }`,
         { details: { log: this.openedLog.name, queue: name.queue } },
       );
     }
@@ -165,8 +175,9 @@ export class JobInspector {
   currentQueue(): QueueState {
     const { queue } = this;
     if (this.#raftGroup.replica.queues.get(queue) === queue) return queue;
-    const message =
-      `Queue "${queue.name}" was reset or deleted during the request`;
+    const message = `${
+      capitalize(describeLogQueue(this.#raftGroup.replica, queue))
+    } was reset or deleted during the request`;
     throw new ProglogError("conflict", message);
   }
 
@@ -601,7 +612,9 @@ export class JobInspector {
     }
     throw new ProglogError(
       "not_found",
-      `Queue "${this.queue.name}" has no dead letter at offset ${offset}`,
+      `${
+        capitalize(describeLogQueue(this.#raftGroup.replica, this.queue))
+      } has no dead job at offset ${offset}`,
       { details: { offset } },
     );
   }
@@ -614,18 +627,22 @@ export class JobInspector {
     if (offset >= stableOffset) {
       return offset < this.openedLog.log.endOffset
         ? `an open transaction withholds the records from offset ${stableOffset} on`
-        : `the next offset of log "${name}" is ${this.openedLog.log.endOffset}`;
+        : `the next offset of ${
+          describeLog(this.#raftGroup.replica, name)
+        } is ${this.openedLog.log.endOffset}`;
     }
     if (this.queue.deadOffsets.has(offset)) {
       const error = this.#raftGroup.consumers.queues.get(this.queue)
         ?.letterError;
       return error === undefined
         ? "it is dead"
-        : `it is dead, and its letter cannot be written: ${error}`;
+        : `it is dead, and cannot be written to the topic of dead jobs: ${error}`;
     }
     return offset < lowestOffset
-      ? `its record was deleted, and log "${name}" starts at offset ${lowestOffset}`
-      : "it is finished and has no unresolved dead letter";
+      ? `its record was deleted, and ${
+        describeLog(this.#raftGroup.replica, name)
+      } starts at offset ${lowestOffset}`
+      : "it is finished, and is not an unresolved dead job";
   }
 
   /**

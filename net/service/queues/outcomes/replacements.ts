@@ -16,6 +16,7 @@ import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
+import { describeLogQueue } from "../../../../core/cluster/logs/log_descriptions.ts";
 import {
   ENTRY_KINDS,
   ledgerMissingError,
@@ -171,7 +172,7 @@ async function markReplaced(
 }
 
 async function cancelInQueue(
-  { consumers }: RaftGroup,
+  { consumers, replica }: RaftGroup,
   { state, offsets }: {
     readonly state: QueueState;
     readonly offsets: ReadonlySet<number>;
@@ -185,7 +186,9 @@ async function cancelInQueue(
     if (!isProglogError(cause)) throw cause;
     throw new ProglogError(
       "unavailable",
-      `Cannot cancel a replaced job in queue "${state.name}" now: ${cause.message}`,
+      `Cannot cancel a replaced job in ${
+        describeLogQueue(replica, state)
+      } now: ${cause.message}`,
       { cause },
     );
   }

@@ -36,6 +36,12 @@ import type { LeaderQueue } from "../leader_queue.ts";
 import { EarlierReplacements } from "./earlier_replacements.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
+import {
+  capitalize,
+  describeLog,
+  describeLogQueue,
+  describeReader,
+} from "../../../../core/cluster/logs/log_descriptions.ts";
 
 /** The names of a queue's settings in requests. */
 const SETTING_NAMES = {
@@ -57,7 +63,9 @@ export function findQueue(
   if (state !== undefined) return state;
   throw new ProglogError(
     "not_found",
-    `There is no queue "${name}" on log "${openedLog.name}"`,
+    `There is no ${
+      describeLogQueue(raftGroup.replica, cursorRef(openedLog, name))
+    }`,
     { details: { log: openedLog.name, queue: name } },
   );
 }
@@ -89,7 +97,10 @@ export async function openQueue(
 ): Promise<LeaderQueue | Cold> {
   const { replica, consumers } = raftGroup;
   if (excludesQueuesAndStreams(replica, openedLog.state)) {
-    const message = formatGapsConflict("a work queue", openedLog.name);
+    const message = formatGapsConflict(
+      "a queue",
+      describeLog(raftGroup.replica, openedLog.name),
+    );
     throw new ProglogError("invalid_argument", message);
   }
   const ref = cursorRef(openedLog, options.queue);
@@ -148,7 +159,9 @@ export async function openQueue(
   if (state.epoch === epoch) return await activate(state);
   throw new ProglogError(
     "unavailable",
-    `Queue "${ref.name}" was reset during the request`,
+    `${
+      capitalize(describeLogQueue(raftGroup.replica, ref))
+    } was reset during the request`,
   );
 }
 
@@ -170,7 +183,9 @@ function authorizeOpening(
     }
     throw new ProglogError(
       "permission_denied",
-      `The options would change queue "${cursor.name}", whose ${
+      `The options would change ${
+        describeLogQueue(raftGroup.replica, cursor)
+      }, whose ${
         differences.join(", and ")
       }. Omit or correct them. ${cause.message}`,
       { details: cause.details, cause },
@@ -237,7 +252,7 @@ export function checkCursorNotLeased(
   if (holder !== "") {
     throw new ProglogError(
       "conflict",
-      `Cannot make cursor "${name}" a queue: ${holder} reads from it`,
+      `Cannot make ${describeReader(name)} a queue: ${holder} reads from it`,
       { details: { cursor: name, holder } },
     );
   }

@@ -5,6 +5,10 @@ import {
   type PauseCommand,
 } from "../../../../core/cluster/queues/queue_pauses.ts";
 import { ProglogError } from "../../../../core/errors.ts";
+import {
+  describeLogQueue,
+  describeQueueName,
+} from "../../../../core/cluster/logs/log_descriptions.ts";
 import type {
   PauseQueueRequest,
   PauseQueueResponse,
@@ -53,8 +57,9 @@ function resolveCommand(
   { kind, log, topic, queue }: Request,
 ): PauseCommand {
   if (log && topic) {
-    const message =
-      `Cannot ${kind} queue "${queue}": name a log or a topic, not both`;
+    const message = `Cannot ${kind} ${
+      describeQueueName(queue)
+    }: set the field "log" or "topic", not both`;
     throw new ProglogError("invalid_argument", message);
   }
   if (topic) requireTopic(raftGroup, topic);
@@ -65,7 +70,7 @@ function resolveCommand(
   if (exists && !isInternalCursor(command)) return command;
   throw new ProglogError(
     "not_found",
-    `There is no queue "${queue}" on ${scope} "${openedLog.name}"`,
+    `There is no ${describeLogQueue(raftGroup.replica, command)}`,
     { details: { log: openedLog.name, queue } },
   );
 }

@@ -17,6 +17,9 @@ import type { Topic } from "../../../../core/cluster/topics/topics.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
+import { describeQueueName } from "../../../../core/cluster/logs/log_descriptions.ts";
+import { quoteName } from "../../../../core/names.ts";
+import { describeQueue } from "../../../../core/text/vocabulary.ts";
 import type { PutQueueRequest } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../../rpc/types.ts";
 import { parseLogName } from "../../access/guard.ts";
@@ -85,7 +88,8 @@ function checkRequest(request: Request): void {
   parseSettings(options);
   const { finished, failed, stored = [] } = request;
   if (finished.length + failed.length + stored.length > 0) {
-    const message = "Cannot import jobs with is_topic: name their log instead";
+    const message =
+      "Cannot import jobs with is_topic: name their partition instead";
     throw new ProglogError("invalid_argument", message);
   }
   const resultTtlMs = request.limits?.resultTtlMs ?? 0;
@@ -111,8 +115,12 @@ function checkRoom(
   );
   const count = missing?.length ?? 1;
   if (count === 0) return;
-  const action = `create queue "${name}"` +
-    (count > 1 ? ` in ${count} partitions` : "");
+  const action =
+    `create ${
+      topic === undefined
+        ? describeQueueName(name)
+        : describeQueue({ topic: topic.name, partition: 0 }, name, quoteName)
+    }` + (count > 1 ? ` in ${count} partitions` : "");
   // With the key of the first queue, a concurrent request for it counts only once.
   const key = `${missing?.[0]} ${name}`;
   replica.tables.check([{ table: "queues", subject, count, key, action }]);

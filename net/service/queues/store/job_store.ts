@@ -19,6 +19,7 @@ import {
   type DecodedRecord,
   decodeRecord,
 } from "../../../../core/log/record/record_walk.ts";
+import { describeLogQueue } from "../../../../core/cluster/logs/log_descriptions.ts";
 import { UnpublishedEntries } from "../../ledger/unpublished_entries.ts";
 import { type ReadContext, readWhenWarm } from "../../cold_reads.ts";
 import {
@@ -205,7 +206,9 @@ export class JobStore {
   #unreadableError(offset: number): ProglogError {
     return new ProglogError(
       "unavailable",
-      `Cannot read job ${offset} from the store of queue "${this.queue.name}" now`,
+      `Cannot read job ${offset} of ${
+        describeLogQueue(this.#replica, this.queue)
+      } from disk now`,
       { outcome: "not_done" },
     );
   }

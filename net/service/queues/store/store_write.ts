@@ -28,6 +28,7 @@ import {
   TOMBSTONE_FLAG,
 } from "../../../../core/log/record/record.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
+import { describeQueueName } from "../../../../core/cluster/logs/log_descriptions.ts";
 import type { Ledgers, WriteSpace } from "../../ledger/ledgers.ts";
 import type { NewEntry } from "../../ledger/types.ts";
 import { executeCommand, type GroupReplica } from "../../replica.ts";
@@ -241,7 +242,9 @@ export class StoreWrite {
     if (kind === "applied") return;
     throw new ProglogError(
       "unavailable",
-      `Cannot change the store of queue "${change.name}": the queue or one of its jobs has changed`,
+      `Cannot change the waiting jobs of ${
+        describeQueueName(change.name)
+      }: the queue or one of its jobs has changed`,
       { outcome: "not_done" },
     );
   }
@@ -281,7 +284,7 @@ export class StoreWrite {
     }
     const { id } = this.store;
     if (id !== undefined) return id;
-    const message = `The log of queue "${queue.name}" was deleted`;
+    const message = `The topic of ${describeQueueName(queue.name)} was deleted`;
     throw new ProglogError("not_found", message);
   }
 }

@@ -11,6 +11,10 @@ import {
 } from "../../../../core/errors.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
+import {
+  capitalize,
+  describeQueueName,
+} from "../../../../core/cluster/logs/log_descriptions.ts";
 import type { JobStore } from "./job_store.ts";
 import { type ChainCache, KeyChains } from "./key_chains.ts";
 import { StoreWrite, type StoreWriteHost } from "./store_write.ts";
@@ -148,6 +152,6 @@ export class StoreWriter {
 export function queueChangedError(name: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Queue "${name}" has changed: connect again`,
+    `${capitalize(describeQueueName(name))} has changed: connect again`,
   );
 }

@@ -18,6 +18,7 @@ import {
 } from "../../../../core/cluster/queues/store_state.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
+import { describeQueueName } from "../../../../core/cluster/logs/log_descriptions.ts";
 import { type PlacedJob, TIMER_PAGE, toPageKey } from "./store_format.ts";
 import type { StoreWrite } from "./store_write.ts";
 
@@ -191,7 +192,9 @@ export class Timers {
     if (timers === undefined) {
       throw new ProglogError(
         "corrupt",
-        `The store of queue "${store.queue.name}" lacks page ${page} of run ${id}`,
+        `The index of the waiting jobs of ${
+          describeQueueName(store.queue.name)
+        } lacks page ${page} of run ${id}`,
       );
     }
     this.#cache.set(key, timers);

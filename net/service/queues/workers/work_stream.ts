@@ -59,7 +59,7 @@ export async function serveWorkStream(
     const log = openLog(raftGroup, name, call);
     const ref = cursorRef(log, options.queue);
     if (open.isResuming && raftGroup.replica.cursors.get(ref) === undefined) {
-      throw queueDeletedError(ref);
+      throw queueDeletedError(raftGroup.replica, ref);
     }
     return openQueue(raftGroup, log, { options, call });
   });
@@ -114,7 +114,7 @@ export function createAccessCheck(
       if (!isProglogError(error, "not_found")) throw error;
       const exists =
         raftGroup.replica.logs.get(queue.state.logId) !== undefined;
-      const message = `There is no log "${name}" any more: it was ${
+      const message = `There is no topic "${name}" any more: it was ${
         exists ? "renamed" : "deleted"
       }`;
       throw new ProglogError("not_found", message, { details: error.details });

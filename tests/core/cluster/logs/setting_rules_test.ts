@@ -93,7 +93,7 @@ Deno.test("validateLabels() only warns about an invalid time to live, which repl
   assert.deepEqual(validateLabels(labels), {
     errors: [],
     warnings: [
-      'the label "stream.ttl" has an invalid value, so it does not make the log expire; use a number of seconds',
+      'the label "stream.ttl" has an invalid value, so it does not make the topic expire; use a number of seconds',
     ],
   });
   const state = {

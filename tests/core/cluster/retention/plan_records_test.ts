@@ -46,6 +46,12 @@ function cursor(name: string, offset: number): CursorState {
   };
 }
 
+/** A catalog without entries, in which every name is that of a topic. */
+const NO_TOPICS = {
+  logs: { name: () => undefined, findId: () => undefined },
+  topics: { findByLog: () => undefined },
+};
+
 const VIEW = {
   log: LOG,
   cursors: [
@@ -88,12 +94,13 @@ const ROWS: readonly [name: string, plan: () => Plan, expected: string][] = [
   ],
   [
     "moving a cursor back repeats records",
-    () => planCursorMove(LOG, cursor("busy", 40), 15),
+    () =>
+      planCursorMove(NO_TOPICS, cursor("busy", 40), { log: LOG, toOffset: 15 }),
     "0 records 0 bytes, busy 40>15 -0 +25",
   ],
   [
     "deleting a cursor skips its unread records",
-    () => planCursorDeletion(LOG, cursor("ahead", 90)),
+    () => planCursorDeletion(NO_TOPICS, cursor("ahead", 90), { log: LOG }),
     "0 records 0 bytes, ahead 90>110 -20 +0",
   ],
 ];

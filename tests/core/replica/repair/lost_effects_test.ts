@@ -402,7 +402,7 @@ Deno.test("LossCorrector keeps the damage while a failed write would succeed, an
   await history.restart("kill", [lostIndex]);
   await assert.rejects(history.trimThrough(lostIndex), {
     message: new RegExp(
-      `a transaction on the log "a"; .* past entry ${failedIndex}$`,
+      `a transaction on topic "a"; .* past entry ${failedIndex}$`,
     ),
   });
   await history.trimThrough(failedIndex);
@@ -466,7 +466,7 @@ Deno.test("LossCorrector keeps the damage while an expired transaction would be 
   await history.restart("kill", lost);
   await assert.rejects(history.trimThrough(lost[1]), {
     message: new RegExp(
-      `offsets 0 to 0 of the log "a"; .* past entry ${recordIndex}$`,
+      `offsets 0 to 0 of topic "a"; .* past entry ${recordIndex}$`,
     ),
   });
   await history.trimThrough(recordIndex);
@@ -484,7 +484,7 @@ Deno.test("LossCorrector names the records of a producer that no command mention
   await history.trimThrough(lost[1]);
   assert.match(
     history.broker.node.warnings.join(),
-    /may be uncommitted.*offsets 0 to 0 of the log "a"/,
+    /may be uncommitted.*offsets 0 to 0 of topic "a"/,
   );
   await history.world.stopAll();
 });
@@ -514,8 +514,7 @@ for (const isLast of [true, false]) {
     assert.equal(history.replica.sections.isSuspended, true);
     await history.trimThrough(lostIndex + 1);
     assert.equal(history.replica.sections.isSuspended, false);
-    const warning =
-      /may be processed again.*the cursor "c" of the log "b" at offset/;
+    const warning = /may be processed again.*cursor "c" of topic "b" at offset/;
     assert.equal(warning.test(history.broker.node.warnings.join()), isLast);
     await history.world.stopAll();
   });

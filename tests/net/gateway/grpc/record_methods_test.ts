@@ -71,7 +71,7 @@ Deno.test("Consume past the end is OUT_OF_RANGE and names the bounds (reference:
   assert.equal(status.code, 11);
   assert.match(
     status.message,
-    /^offset out of range: 7 \(the log has 0 to 0\)/,
+    /^offset out of range: 7 \(the partition has 0 to 0\)/,
   );
   const error = fromStatusError(status);
   assert.equal(error.code, "offset_out_of_range");

@@ -207,7 +207,7 @@ testBroker(
     await producer.assertFenced();
     await commit(broker, {});
     assert.equal(warnings.length, 2);
-    assert.match(warnings[0][0], /remove a label from the log "default"/);
+    assert.match(warnings[0][0], /remove a label from topic "default"/);
     assert.deepEqual(warnings[1][1], { cause: "forced election", ids: 1 });
   },
 );

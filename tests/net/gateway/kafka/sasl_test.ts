@@ -228,7 +228,7 @@ testSteps("a Kafka client logs in with a password", {}, {
     },
   ])),
   "the user must match a client certificate": ({ root }) =>
-    assert.rejects(logIn(root), /certificate has the subject "root"/),
+    assert.rejects(logIn(root), /certificate belongs to the user "root"/),
   async "PLAIN accepts the password of either mechanism"({ root, client }) {
     await setPassword(root, "user", { password: "other", sizes: [256] });
     await setPassword(root, "user", { sizes: [512] });

@@ -361,7 +361,7 @@ for (const live of ["sse", "long-poll"]) {
       open({ subject: "c", live }),
     ];
     await settle();
-    assert.match(secondA.text, /the limit per subject is 1/);
+    assert.match(secondA.text, /the limit per user is 1/);
     assert.match(c.text, /the limit per node is 2/);
     for (const { status, headers } of [secondA, c]) {
       assert.deepEqual([status, headers.get("retry-after")], [429, "1"]);

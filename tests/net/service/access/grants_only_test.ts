@@ -137,7 +137,7 @@ Deno.test("the dry run of grants-only names who would lose what", async () => {
   );
   const { notes } = await change(cluster, [put(GRANTS_ONLY)], { dryRun: true });
   assert.deepEqual(notes.toSorted(), [
-    "a reader of a log also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs",
+    "a reader of a topic also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs",
     "alice loses consume,admin:queue:orders:own",
     "alice loses consume:queue:orders:foreign",
     "alice loses delete:group:own",

@@ -73,7 +73,7 @@ testAtBothLevels(
     const appends = ["jobs", "other"].map((log) => ({ log, records: "x" }));
     await assert.rejects(
       enqueue(client, {}, { appends }),
-      /used by a transaction with other logs/,
+      /used by a transaction with other topics/,
     );
     await client.logs.rename("jobs", "renamed");
     assert.deepEqual(await enqueue(client, { log: "renamed" }), DUPLICATE);

@@ -420,7 +420,7 @@ Deno.test("noSuchLogError() does not suggest an expired log", async () => {
   await createExpired(cluster, "chat");
   const [, , json] = rpc(Logs.method.describe, { name: "chat" }).forms;
   const { body } = await cluster.settled(json.send(cluster.leader, "bob"));
-  assert.equal(JSON.parse(body).message, 'There is no log "chat"');
+  assert.equal(JSON.parse(body).message, 'There is no topic "chat"');
   await cluster.stop();
 });
 

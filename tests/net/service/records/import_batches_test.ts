@@ -403,7 +403,7 @@ Deno.test("an agent that ignores the batches is not taken to have imported them"
     nextOffset: 1,
     batches: [],
   };
-  await assert.rejects(importBatches(send, range), /upgrade every agent/);
+  await assert.rejects(importBatches(send, range), /upgrade every node/);
 });
 
 for (const [featureLevelPin, expected] of [[14, 0], [15, 9]]) {

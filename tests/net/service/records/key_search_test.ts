@@ -57,10 +57,13 @@ Deno.test("getRecord() returns the newest record of a key in any partition of a 
   await put("users/2", "third");
   assert.deepEqual(await get("users"), ["third", 2]);
   assert.deepEqual(await get("users/3"), ["first", 3]);
-  await assert.rejects(get("users/1"), /no record with this key in log/);
+  await assert.rejects(
+    get("users/1"),
+    /no record with this key in partition 1 of topic "users"/,
+  );
   await put("users/1");
   await assert.rejects(get("users"), {
-    message: /deleted from log "users\/1"/,
+    message: /deleted from partition 1 of topic "users"/,
     details: { kind: "unknown_key", log: "users/1", offset: 0 },
   });
   await cluster.stop();

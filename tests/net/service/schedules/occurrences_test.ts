@@ -130,3 +130,22 @@ Deno.test("followClock() rewinds to a clock that has gone back, and returns with
   assert.equal(followClock(rewound, 2 * DAY_MS), rewound);
   assert.equal(followClock(rewound, NOON_MS + HOUR_MS).handledMs, NOON_MS);
 });
+
+Deno.test("parseOccurrences() explains an invalid expression in its own terms", () => {
+  const cases = [
+    ["* * *", /: expected 5 fields \(minute, .*, got 3$/],
+    [
+      "* * * * * * *",
+      /: expected 5 fields .* or 6 with the second first, got 7$/,
+    ],
+    ["@every 5m", /: @every is not supported; give the schedule an interval/],
+    ["@reboot", /: expected @hourly, @daily, /],
+    ["61 * * * *", /: invalid value for minute: 61$/],
+    ["* x * * *", /: the hour "x" contains invalid characters$/],
+    ["5-1 * * * *", /: a range ends before it starts: '5-1'$/],
+    ["*/0 * * * *", /: invalid step: 0$/],
+  ] as const;
+  for (const [cron, message] of cases) {
+    assert.throws(() => parse(cron), { code: "invalid_argument", message });
+  }
+});

@@ -266,7 +266,7 @@ Deno.test("a share group adopts the queue of another subject only with a grant",
       ...{ groupId, memberId: "c", memberEpoch: 0, clientId: "" },
       topicNames: ["orders"],
     }));
-  await assert.rejects(join(), /another subject has created the queue/);
+  await assert.rejects(join(), /another user has created a queue/);
   await setGrants(
     cluster,
     `${reader} consume:group:g`,

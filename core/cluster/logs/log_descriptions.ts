@@ -1,0 +1,104 @@
+/**
+ * Describes logs and their readers in messages, in the terms of core/text/vocabulary.ts.
+ * The name of a log does not determine its topic, because a topic may itself be named
+ * "sessions/42", so these functions look it up. Call them only to report a failure or a plan.
+ */
+import type { LogId } from "../../ids.ts";
+import { quoteName } from "../../names.ts";
+import {
+  describeCursor,
+  describePartition,
+  describeQueue,
+  type NameFormat,
+  parseCursorName,
+  type Partition,
+  QUEUE_NAME_DEFAULT,
+} from "../../text/vocabulary.ts";
+import { findLedgerOwner, ledgerName } from "./ledger_names.ts";
+
+/** The parts of the replicated state that relate logs to topics. */
+export interface TopicCatalog {
+  readonly logs: {
+    name(id: LogId): string | undefined;
+    findId(name: string): LogId | undefined;
+  };
+  readonly topics: {
+    findByLog(id: LogId): {
+      readonly topic: {
+        readonly name: string;
+        readonly logIds: readonly LogId[];
+      };
+      readonly partition: number;
+    } | undefined;
+  };
+}
+
+/**
+ * Describes a log, given its ID or name: `topic "mail"` or `partition 1 of topic "orders"`.
+ * A hidden log is described through its owner. An unknown name is taken for a topic's.
+ */
+export function describeLog(
+  catalog: TopicCatalog,
+  log: LogId | string,
+  format: NameFormat = quoteName,
+): string {
+  const name = typeof log === "string" ? log : catalog.logs.name(log);
+  if (name === undefined) return "a deleted topic";
+  const ownerId = findLedgerOwner(name);
+  if (ownerId !== undefined) {
+    const content = name === ledgerName(ownerId)
+      ? "the job IDs, results and schedules"
+      : "the waiting jobs";
+    return `${content} of ${describeLog(catalog, ownerId, format)}`;
+  }
+  const id = typeof log === "string" ? catalog.logs.findId(log) : log;
+  const partition = id === undefined ? undefined : findPartition(catalog, id);
+  return describePartition(partition ?? { topic: name, partition: 0 }, format);
+}
+
+/** Describes the queue of a log: `queue "mail"` or `queue "audit" of topic "mail"`. */
+export function describeLogQueue(
+  catalog: TopicCatalog,
+  { logId, name }: { readonly logId: LogId; readonly name: string },
+  format: NameFormat = quoteName,
+): string {
+  const partition = findPartition(catalog, logId);
+  return partition === undefined
+    ? describeQueueName(name, format)
+    : describeQueue(partition, name, format);
+}
+
+/**
+ * Describes a queue in a message that names its topic elsewhere, or cannot name it:
+ * `the queue`, `queue "audit"` or `share group "packers"`.
+ */
+export function describeQueueName(
+  name: string,
+  format: NameFormat = quoteName,
+): string {
+  if (name === QUEUE_NAME_DEFAULT) return "the queue";
+  const group = parseCursorName(name);
+  return group === undefined
+    ? `queue ${format(name)}`
+    : `share group ${format(group)}`;
+}
+
+/** Describes the reader that a cursor stands for: `group "billing"` or `cursor "mailer"`. */
+export function describeReader(cursorName: string): string {
+  return describeCursor(cursorName, quoteName);
+}
+
+/** Returns a description with a capital first letter, for the start of a sentence. */
+export function capitalize(description: string): string {
+  return description.charAt(0).toUpperCase() + description.slice(1);
+}
+
+function findPartition(
+  { topics }: TopicCatalog,
+  id: LogId,
+): Partition | undefined {
+  const found = topics.findByLog(id);
+  if (found === undefined) return undefined;
+  const { topic: { name, logIds }, partition } = found;
+  return { topic: name, partition, partitionCount: logIds.length };
+}

@@ -185,7 +185,7 @@ Deno.test("the quota of logs covers topics and automatic creation, and a deletio
     limits: [{ subject: "*", resource: "logs", max: 4 }],
     autoCreate: true,
   }, async ({ filler: { client }, other }) => {
-    const overQuota = { code: "too_large", message: /quota of 4 logs/ };
+    const overQuota = { code: "too_large", message: /quota of 4 partitions/ };
     await assert.rejects(
       client.topics.create("t", { partitionCount: 5 }, "dry_run"),
       overQuota,
@@ -413,7 +413,7 @@ Deno.test("produce --follow fails at the limit of logs instead of skipping lines
       const file = `${CERTIFICATES}/lines`;
       Deno.writeTextFileSync(file, "a\n");
       const { code, err } = await run(`produce --log new --follow ${file}`);
-      assert.match(err, /limit of 1 logs/);
+      assert.match(err, /limit of 1 partitions/);
       assert.doesNotMatch(err, /skip/);
       assert.equal(code, 1);
     },

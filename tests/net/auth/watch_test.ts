@@ -223,7 +223,7 @@ for (
       "server",
       "peer",
       0,
-      /other nodes reject it/,
+      /other agents reject it/,
     ],
   ] as const
 ) {

@@ -38,7 +38,7 @@ for (
       client.logs.alter(log, { retentionMs: 1_000 }, "dry_run"),
     ]));
     for (const plan of plans) {
-      assert.match(JSON.stringify(plan), /letters of up to 2 dead jobs/);
+      assert.match(JSON.stringify(plan), /this deletes up to 2 dead jobs/);
     }
   });
 }

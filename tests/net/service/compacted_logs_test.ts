@@ -133,7 +133,7 @@ Deno.test("a compacted log rejects records without a key, queues and streams", a
       assert.equal(status, 400);
       assert.match(body, /Durable Stream .* compacted/);
     }
-    await assert.rejects(client.queues.put({ log, queue: "q" }), /work queue/);
+    await assert.rejects(client.queues.put({ log, queue: "q" }), /use a queue/);
     await client.logs.alter(log, { compact: false });
     await client.queues.put({ log, queue: "q" });
     assert.equal((await http(`/v1/stream/${log}`)).status, 200);

@@ -97,7 +97,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     name: "back_up_a_denied_log",
     edits: [{
       file: "net/service/admin/backup_operations.ts",
-      find: "authorizeExport(node.guard, call.peer, name);",
+      find: "authorizeExport(node.guard, call.peer, name, raftGroup.replica);",
       replace: "",
     }],
     killers: [{

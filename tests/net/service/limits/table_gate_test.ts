@@ -64,7 +64,10 @@ Deno.test("run() releases the entries of a failed change, and bounds the interna
     /deposed/,
   );
   gate.check(claim(105), "internal");
-  assert.throws(() => gate.check(claim(106), "internal"), /limit of 100 logs/);
+  assert.throws(
+    () => gate.check(claim(106), "internal"),
+    /limit of 100 partitions/,
+  );
 });
 
 Deno.test("TableGate rejects only the new entries of clients while memory is exhausted", () => {

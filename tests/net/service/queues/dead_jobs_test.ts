@@ -303,11 +303,11 @@ Deno.test("a plan counts the unresolved letters that it deletes", () =>
     await client.queues.discardJobs({ ...QUEUE, ids: ["b"] });
     const log = "jobs.dead";
     const trim = (before) => client.trim({ log, before, mode: "dry_run" });
-    assert.match(JSON.stringify(await trim(2)), /letters of 1 dead job,/);
-    assert.doesNotMatch(JSON.stringify(await trim(0)), /letters of/);
+    assert.match(JSON.stringify(await trim(2)), /this deletes 1 dead job,/);
+    assert.doesNotMatch(JSON.stringify(await trim(0)), /dead job/);
     assert.match(
       JSON.stringify(await client.topics.delete(log, "dry_run")),
-      /letters of up to 2 dead jobs/,
+      /this deletes up to 2 dead jobs/,
     );
   }));
 

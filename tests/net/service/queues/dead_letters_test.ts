@@ -124,16 +124,16 @@ Deno.test("the dead-letter log of a queue is never compacted", () =>
     await logs.create("a");
     await produce(client, ["job"], "a");
     await new TestWorker(client, { log: "a", queue: "mail" }).kill();
-    await assert.rejects(logs.alter("a.dead", compact), /dead letters/);
+    await assert.rejects(logs.alter("a.dead", compact), /dead jobs/);
     await logs.delete("a.dead");
-    await assert.rejects(logs.create("a.dead", compact), /dead letters/);
+    await assert.rejects(logs.create("a.dead", compact), /dead jobs/);
     await logs.create("b.dead", compact);
-    await assert.rejects(logs.rename("b.dead", "a.dead"), /dead letters/);
-    await assert.rejects(logs.rename("a", "b"), /dead letters/);
+    await assert.rejects(logs.rename("b.dead", "a.dead"), /dead jobs/);
+    await assert.rejects(logs.rename("a", "b"), /dead jobs/);
     await logs.create("b");
     await assert.rejects(
       client.work({ log: "b", queue: "mail" }).run(() => {}),
-      /dead letters/,
+      /dead jobs/,
     );
   }));
 

@@ -76,7 +76,7 @@ Deno.test("PutQueue creates nothing for an invalid request or a full table", asy
       [{ finished: [{ count: 1n }] }, /Cannot import/],
       [{ isTopic: false, limits: {} }, /without is_topic/],
       [{ options: { log: "wide/1" } }, /wide\/1/],
-      [{ options: { log: "wide" } }, /"workers" in 3 partitions/],
+      [{ options: { log: "wide" } }, /queue "wide" in 3 partitions/],
     ]
   ) await assert.rejects(open(client, request), message);
   assert.deepEqual(await list(client), []);

@@ -97,7 +97,10 @@ Deno.test("getRecord() does not report a key as missing if a partition cannot be
   const settings = { compaction: { enabled: false } };
   await run(cluster, rpc(Logs.method.alter, { name: "users/1", settings }));
   await put("users/1", "first");
-  await assert.rejects(get("users"), /"users\/1": it is not compacted/);
+  await assert.rejects(
+    get("users"),
+    /partition 1 of topic "users": it is not compacted/,
+  );
   await put("users/2", "second");
   assert.deepEqual(await get("users"), ["second", 2]);
   await cluster.stop();

@@ -305,7 +305,7 @@ Deno.test("ConsumerGroups limits the bytes of each owner, and frees them", async
   for (let n = 1; n < count; n++) await leader.save(`g${n}`, large);
   await assert.rejects(leader.save("last", large), {
     code: "too_large",
-    message: /per subject/,
+    message: /per user/,
   });
   await leader.save("other", large, "alice");
   await leader.save("g1", { ...large, members: [] });

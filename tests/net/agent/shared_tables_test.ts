@@ -97,7 +97,8 @@ for (const table of TABLE_NAMES) {
       // The producer table evicts entries instead of rejecting them.
       if (table !== "producers") {
         const excess = assert.rejects(ADD[table](filler, count));
-        const reason = new RegExp(`of ${count} (client )?${table}`);
+        const entries = table === "logs" ? "partitions" : table;
+        const reason = new RegExp(`of ${count} (client )?${entries}`);
         await until(
           "the agent logs the limit",
           () => lines.some((line) => reason.test(line)),

@@ -18,7 +18,7 @@ function createOpener() {
 }
 
 /** Returns the expected error of a stream that exceeds a limit. */
-function limitError(scope: "subject" | "node", limit: number) {
+function limitError(scope: "user" | "node", limit: number) {
   return {
     code: "overloaded",
     outcome: "not_done",
@@ -27,7 +27,7 @@ function limitError(scope: "subject" | "node", limit: number) {
   };
 }
 
-const SUBJECT_LIMIT = limitError("subject", STREAMS_PER_SUBJECT_MAX);
+const SUBJECT_LIMIT = limitError("user", STREAMS_PER_SUBJECT_MAX);
 
 Deno.test("run() enforces the limits per subject and per node, and frees the slot of an ended stream", async () => {
   const open = createOpener();

@@ -177,7 +177,7 @@ const COMMANDS: Readonly<Record<string, Group | Loader>> = {
   "storage verify": async () =>
     (await import("./commands/storage/verify.ts")).verifyCommand(),
   "log": {
-    summary: "check, print, repair or upgrade the files of a stopped agent",
+    summary: "check, print, repair or upgrade the files of a stopped node",
     examples: ["proglog repair verify ~/.local/state/proglog"],
   },
 };

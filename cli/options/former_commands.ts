@@ -67,6 +67,21 @@ export const FORMER_COMMANDS: readonly FormerCommand[] = [
   }),
 ];
 
+/** A command with the commands above it, up to the program. */
+interface NestedCommand {
+  readonly parent: NestedCommand | null;
+  name(): string;
+}
+
+/** Reports whether a command belongs to a replaced one, which keeps its released output. */
+export function isReplaced(command: NestedCommand): boolean {
+  const { parent } = command;
+  if (parent?.parent) return isReplaced(parent);
+  return FORMER_COMMANDS.some(({ path, kind }) =>
+    kind === "replaced" && path === command.name()
+  );
+}
+
 function aliases(rows: Record<string, string>): FormerCommand[] {
   return Object.entries(rows)
     .map(([path, successor]) => ({ path, successor, kind: "alias" }));

@@ -22,8 +22,8 @@ export function limitOptions() {
   return new Command().optionsGroup("Storage:")
     .addOption(
       listOption(
-        "--limit <subject:resource=n>",
-        "per-subject limit on requests, bytes, produce-bytes or consume-bytes per second, or on connections, logs, cursors, queues, groups or producers, such as *:requests=1000 (every subject) or alice:logs=500",
+        "--limit <user:resource=n>",
+        "per-user limit on requests, bytes, produce-bytes or consume-bytes per second, or on connections, logs (partitions), cursors, queues, groups or producers, such as *:requests=1000 (every user) or alice:logs=500",
         parseLimitRule,
       ).hideHelp(),
     )
@@ -78,7 +78,7 @@ export function parseLimitRule(text: string): Parsed<LimitRule> {
  */
 export function agentRetentionOptions() {
   const suffix =
-    " (default for logs without their own limit); none or 0: no limit";
+    " (default for topics without their own limit); none or 0: no limit";
   return retentionOptions(suffix, parseRetentionLimit);
 }
 
@@ -99,7 +99,7 @@ function retentionOptions<Limit>(
     .addOption(
       valueOption(
         "--retention-bytes <size>",
-        `minimum amount of the newest data to keep in a log${descriptionSuffix}`,
+        `minimum amount of the newest data to keep in a partition${descriptionSuffix}`,
         (text) => parse(text, parseSizeBytes),
       ),
     )

@@ -190,7 +190,7 @@ export interface ClientOptions {
   readonly bearer?: TokenSetting | undefined;
   readonly timeoutMs: number;
   /**
-   * The expected cluster ID. If undefined, the ID of the first agent that
+   * The expected cluster ID. If undefined, the ID of the first node that
    * responds is used.
    */
   readonly clusterId: string | undefined;
@@ -213,7 +213,7 @@ export interface ClientOptions {
 
 const TIMEOUT_DEFAULT = "10s";
 
-/** Parses the address of an agent in any form that clients accept. */
+/** Parses the address of a node in any form that clients accept. */
 export function parseAgentEndpoint(text: string): Parsed<Endpoint> {
   const value = parseAgentAddress(text);
   return value === undefined ? parseHostPort(text) : { ok: true, value };
@@ -233,7 +233,7 @@ function connectionOptions() {
     .addOption(
       listOption(
         "--addr <host:port>",
-        "address of an agent in the cluster",
+        "address of a node in the cluster",
         parseAgentEndpoint,
       )
         .default([DEFAULT_ADDRESS], formatEndpoint(DEFAULT_ADDRESS)),
@@ -262,7 +262,7 @@ function connectionOptions() {
     )
     .option(
       "--tls-ca-file <path>",
-      "CA certificate for verifying agents",
+      "CA certificate for verifying nodes",
       defaults.caFile,
     )
     .option(
@@ -280,7 +280,7 @@ function connectionOptions() {
     )
     .option(
       "--cluster-id <id>",
-      "expected cluster ID; agents of other clusters are rejected (default: the ID of the first agent that responds)",
+      "expected cluster ID; nodes of other clusters are rejected (default: the ID of the first node that responds)",
     )
     .option(
       "--otlp-endpoint <url>",

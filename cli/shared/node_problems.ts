@@ -15,6 +15,7 @@ import {
   listTables,
   type NodeTable,
 } from "./table_usage.ts";
+import { describePartition, parsePartition } from "../../core/text/vocabulary.ts";
 
 const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
@@ -102,15 +103,21 @@ export function* checkNodeStatus(
     yield {
       kind: "retention_paused",
       summary: `a restore or copy has paused the retention of ${
-        formatNames(status.pausedLogs, status.pausedLogCount)
+        formatLogNames(status.pausedLogs, status.pausedLogCount)
       }`,
-      detail: "a paused log keeps its records, and grows without limit",
+      detail: "a paused topic keeps its records, and grows without limit",
     };
   }
   if (status.oldestTransaction?.id !== fillingId) {
     yield* checkTransaction(status);
   }
   yield* listTables([{ status }]).filter(isNearLimit).map(describeFullTable);
+}
+
+/** Formats the partitions that the first of `count` logs hold, and counts the rest. */
+function formatLogNames(logs: readonly string[], count: number): string {
+  const names = logs.map((log) => describePartition(parsePartition(log)));
+  return formatNames(names, count);
 }
 
 function* checkMemory(
@@ -127,7 +134,7 @@ function* checkMemory(
       kind: "low_memory",
       summary: `has exhausted ${budget}`,
       detail:
-        "as the leader, it rejects new logs, cursors, queues, groups and producers",
+        "as the leader, it rejects new topics, cursors, queues, groups and producers",
     };
   } else if (usedBytes > budgetBytes * MEMORY_RATIO_MAX) {
     yield {
@@ -205,7 +212,7 @@ function describeFillingTransaction(
     ...(oldest?.id === id && {
       detail: `${formatSubject(oldest.owner)} opened it ${
         formatDuration(Number(oldest.ageMs))
-      } ago, and later records of all logs stay on disk until it ends`,
+      } ago, and later records of all topics stay on disk until it ends`,
     }),
   };
 }
@@ -222,9 +229,9 @@ function* checkTransaction(
     withheld > 0 &&
     `withholds ${withheld} ${
       withheld === 1 ? "record" : "records"
-    } from the readers of ${formatNames(logs, logCount)}`,
+    } from the readers of ${formatLogNames(logs, logCount)}`,
     groupCount > 0 &&
-    `delays consumer group ${formatNames(groups.map(quoteName), groupCount)}`,
+    `delays group ${formatNames(groups.map(quoteName), groupCount)}`,
     (Number(oldestTransaction.records) > 0 || groupCount === 0) &&
     "delays packing",
   ];
@@ -297,7 +304,7 @@ function* checkLogs({ logs }: Status): Iterable<NodeProblem> {
     if (log.damage.length > 0) {
       yield {
         kind: "damaged_log",
-        summary: `has ${log.damage.length} damaged ranges in log ${log.name}`,
+        summary: `has ${log.damage.length} damaged ranges in its Raft log`,
       };
     }
     if (log.atRisk !== "") {

@@ -25,6 +25,9 @@ import { printEscaped, printJson, toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
 import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
+import { isReplaced } from "../options/former_commands.ts";
+import { parsePartition } from "../../core/text/vocabulary.ts";
+import { formatReaderName } from "./queue_names.ts";
 
 /** Adds --dry-run and --yes. */
 export function addPlanOptions<
@@ -107,7 +110,7 @@ export async function runPlan<P extends Plan>(
   const mode = readMode(command);
   printPlan(
     await withClient(options, (client) => change(client, mode)),
-    options,
+    { ...options, usesStoredNames: isReplaced(command) },
   );
 }
 
@@ -126,7 +129,7 @@ export async function confirmPlans(
     const change = plans.length > 1 ? "make these changes" : plans[0]?.change;
     if (change === undefined) return [];
     return [
-      ...plans.flatMap(formatPlan),
+      ...plans.flatMap((plan) => formatPlan(plan, { usesStoredNames: isReplaced(command) })),
       `${change[0]?.toUpperCase()}${change.slice(1)}?`,
     ];
   }, prompter);
@@ -189,20 +192,26 @@ function needsConfirmation(
     cursors.some(({ repeated, skipped }) => repeated === 0 || skipped > 0);
 }
 
+/** The options for the text of a plan. */
+interface PlanStyle {
+  /** Whether it shows the stored names of cursors and logs, as a replaced command does. */
+  readonly usesStoredNames?: boolean;
+}
+
 /**
  * Prints a plan as text or JSON. Throws `invalid_argument` if the plan was
  * rejected, so that the command fails.
  */
 export function printPlan(
   plan: Plan,
-  { json, extraFields = {} }: {
+  { json, extraFields = {}, ...style }: PlanStyle & {
     readonly json: boolean;
     /** Additional fields for the JSON output. */
     readonly extraFields?: Readonly<Record<string, unknown>>;
   },
 ): void {
   if (json) printJson({ ...planToJson(plan), ...extraFields });
-  else for (const line of formatPlan(plan)) printEscaped(line);
+  else for (const line of formatPlan(plan, style)) printEscaped(line);
   throwIfRefused(plan);
 }
 
@@ -229,7 +238,7 @@ function planToJson(plan: Plan) {
 }
 
 /** Formats a plan as lines of text. */
-export function formatPlan(plan: Plan): string[] {
+export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
   const { change, done, remarks, voters, records, bytes } = plan;
   return [
     done ? toPastTense(change) : `would ${change}`,
@@ -243,7 +252,7 @@ export function formatPlan(plan: Plan): string[] {
         formatSize(bytes)
       }`,
     ]),
-    ...formatCursorChanges(plan),
+    ...formatCursorChanges(plan, style),
   ];
 }
 
@@ -267,21 +276,22 @@ function toPastTense(change: string): string {
   );
 }
 
-function formatCursorChanges({ change, cursors, cursorCount }: Plan): string[] {
+function formatCursorChanges({ change, cursors, cursorCount }: Plan, { usesStoredNames }: PlanStyle): string[] {
   if (cursorCount === 0) return [];
-  const isDeletion = /^delete (topic|log) /.test(change);
-  const headings = [
-    "CURSOR",
-    "LOG",
-    "FROM",
-    "TO",
-    "SKIPS",
-    "REPEATS",
-    "READER",
-  ];
+  const isDeletion = /^delete (topic|log|partition) /.test(change);
+  const counts = ["FROM", "TO", "SKIPS", "REPEATS"];
+  const headings = usesStoredNames
+    ? ["CURSOR", "LOG", ...counts, "READER"]
+    : ["READER", "TOPIC", "PARTITION", ...counts, "HELD BY"];
+  // The name of the changed topic may look like that of a partition.
+  const [, changedTopic] = /\btopic "?([^\s"]+)/.exec(change) ?? [];
+  const toNames = ({ cursor, log }: Plan["cursors"][number]): string[] => {
+    if (usesStoredNames) return [cursor, log];
+    const { topic, partition } = parsePartition(log, (it) => it === changedTopic);
+    return [formatReaderName(cursor, topic), topic, `${partition}`];
+  };
   const rows = cursors.map((change) => [
-    change.cursor,
-    change.log,
+    ...toNames(change),
     String(change.fromOffset),
     String(change.toOffset),
     String(change.skipped),
@@ -290,7 +300,7 @@ function formatCursorChanges({ change, cursors, cursorCount }: Plan): string[] {
   ]);
   const omittedCount = cursorCount - cursors.length;
   const omittedLines = omittedCount > 0
-    ? [`and ${omittedCount} more cursors`]
+    ? [`and ${omittedCount} more ${usesStoredNames ? "cursors" : "positions"}`]
     : [];
   return [
     ...isDeletion

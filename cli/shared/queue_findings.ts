@@ -4,6 +4,7 @@ import { formatDuration } from "../../core/text/units.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
 import { formatCount } from "./queue_table.ts";
 import { formatCommand } from "../text/command_line.ts";
+import {toQueueArgument,  describeNamedQueue, formatQueueCommand, getPlace, type NamedQueue } from "./queue_names.ts";
 
 /**
  * Maximum time that a job may be overdue before it is reported as a problem.
@@ -22,22 +23,27 @@ export interface QueueFinding {
     | "old_job"
     | "stalled"
     | "unknown";
-  /** The affected queue, such as "queue mail of log jobs". */
+  /** The stored names of the queue for `--json`, such as "queue workers of log mail". */
   readonly subject: string;
+  /** The queue in text for people, such as "queue mail". */
+  readonly title: string;
   readonly problem: string;
   readonly remedy: string;
 }
 
 /** Returns the problems of one queue. */
-export function findQueueProblems(info: QueueInfo): QueueFinding[] {
+export function findQueueProblems(info: NamedQueue): QueueFinding[] {
   const { log, queue, oldest, workers, deleted, deadLetters = 0 } = info;
   const subject = `queue ${queue} of log ${log}`;
+  const title = describeNamedQueue(info);
+  const suggest = (subcommand: string, ...operands: string[]): string =>
+    `\`${formatQueueCommand(subcommand, info, operands)}\``;
   const findings: QueueFinding[] = [];
   const addFinding = (
     kind: QueueFinding["kind"],
     problem: string,
     remedy: string,
-  ) => findings.push({ kind, subject, problem, remedy });
+  ) => findings.push({ kind, subject, title, problem, remedy });
   const isStalled = info.stallReason !== undefined && !info.isPaused;
   if (isStalled) {
     addFinding(
@@ -52,7 +58,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       "at_limit",
       `at its limit of ${limit} that are delayed, failed or blocked, or of the leader's memory for jobs, so later jobs wait`,
       `Start a worker, and raise the feature level to 15 so that waiting jobs move to disk; or raise the memory budget, or discard jobs: ${
-        suggest("queues jobs", [log], { queue })
+        suggest("jobs")
       } lists them`,
     );
   }
@@ -60,9 +66,9 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     addFinding(
       "deleted_jobs",
       `a trim or retention has deleted ${formatCount(deleted, "open job")}`,
-      `Produce them again, and check the limits with ${
-        suggest("topics describe", [log])
-      }`,
+      `Produce them again, and check the limits with \`${
+        formatCommand("topics describe", [getPlace(info).topic])
+      }\``,
     );
   }
   if ((workers === 0 || info.isPaused) && info.retentionHeldMs > 0) {
@@ -71,29 +77,27 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       "holds_retention",
       `${
         info.isPaused ? "is paused" : "has no workers"
-      }, and its open jobs keep records ${heldDuration} beyond the log's age limit`,
+      }, and its open jobs keep records ${heldDuration} beyond the topic's age limit`,
       info.isPaused
         ? `Raise the age limit, or resume the queue with ${
-          suggest("queues resume", [log], { queue })
+          suggest("resume")
         }`
-        : `Start a worker, or delete the queue with ${
-          suggest("groups delete", [queue], { kind: "queue", topic: log })
-        }`,
+        : `Start a worker, or delete the queue with \`${formatDeleteCommand(info)}\``,
     );
   }
   if (info.unwrittenLetters !== undefined) {
     addFinding(
       "unwritten_letters",
       describeUnwrittenLetters(info.unwrittenLetters),
-      "The jobs stay open, and their dead letters are written when the cause is fixed",
+      "The jobs stay open, and become dead when the cause is fixed",
     );
   }
   if (deadLetters > 0) {
     addFinding(
       "dead_letters",
-      formatCount(deadLetters, "dead letter"),
+      formatCount(deadLetters, "dead job"),
       `See the reasons with ${
-        suggest("queues failures", [log], { queue })
+        suggest("failures")
       }, then retry or discard the jobs`,
     );
   }
@@ -102,9 +106,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     (info.isThrottled && info.limits?.runningMax === undefined);
   if (!isHeldBack && oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
     const age = formatDuration(oldest.ageMs);
-    const showCommand = suggest("queues show", [log, `${oldest.offset}`], {
-      queue,
-    });
+    const showCommand = suggest("show", `${oldest.offset}`);
     addFinding(
       "old_job",
       `job ${oldest.offset} was first due ${age} ago${describeOldestJob(info)}`,
@@ -120,16 +122,18 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   return findings;
 }
 
-/** Describes the dead letters of a queue that cannot be written. */
+/** Describes the dead jobs of a queue that cannot be stored. */
 export function describeUnwrittenLetters(
   { count, reason }: NonNullable<QueueInfo["unwrittenLetters"]>,
 ): string {
-  return `${formatCount(count, "dead letter")} cannot be written: ${reason}`;
+  return `${formatCount(count, "dead job")} cannot be stored: ${reason}`;
 }
 
-/** Returns a command line in backquotes. */
-function suggest(...command: Parameters<typeof formatCommand>): string {
-  return `\`${formatCommand(...command)}\``;
+/** Returns the command line that deletes a queue from all partitions of its topic. */
+function formatDeleteCommand(info: NamedQueue): string {
+  const { topic } = getPlace(info);
+  const name = toQueueArgument(info.queue, info.siblings ?? []);
+  return formatCommand("groups delete", [name], { kind: "queue", topic });
 }
 
 function describeOldestJob({ oldest, workers }: QueueInfo): string {

@@ -5,6 +5,9 @@ import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
 import { formatInteger } from "../text/units.ts";
+import { formatQueueTitle } from "../../core/text/vocabulary.ts";
+import { isOneOfSeveral } from "./partitions.ts";
+import { getPlace, type NamedQueue, nameQueues } from "./queue_names.ts";
 
 /**
  * Returns the queues of one log, or of all logs. Returns none if the agents are
@@ -13,9 +16,10 @@ import { formatInteger } from "../text/units.ts";
 export async function listQueues(
   client: ProglogClient,
   filter: { readonly log?: string } = {},
-): Promise<QueueInfo[]> {
+): Promise<NamedQueue[]> {
   try {
-    return await Array.fromAsync(client.queues.list(filter));
+    const queues = await Array.fromAsync(client.queues.list(filter));
+    return await nameQueues(client, queues);
   } catch (error) {
     const isOlderAgent = isProglogError(error) &&
       error.details["kind"] === "older_agent";
@@ -24,9 +28,8 @@ export async function listQueues(
   }
 }
 
-const HEADINGS = [
-  "QUEUE",
-  "LOG",
+/** The headings of the columns that follow the name of a queue. */
+const STATE_HEADINGS = [
   "OPEN",
   "RUNNING",
   "DELAYED",
@@ -48,37 +51,71 @@ const OPTIONAL_COLUMNS = [
 ];
 
 /**
- * Formats queues as a table, sorted by the age of their oldest job, oldest
- * first.
+ * Formats queues as a table with one row for each partition, sorted by the age of their
+ * oldest job, oldest first.
  */
 export function formatQueueTable(
+  queues: readonly NamedQueue[],
+  width: number,
+): string[] {
+  const hasPartitions = queues.map(getPlace).some(isOneOfSeveral);
+  return formatQueues(queues, width, {
+    headings: hasPartitions ? ["QUEUE", "PARTITION"] : ["QUEUE"],
+    toCells: (info) => {
+      const { topic, partition } = getPlace(info);
+      const name = addState(formatQueueTitle(topic, info.queue), info);
+      return hasPartitions ? [name, `${partition}`] : [name];
+    },
+  });
+}
+
+/** Formats queues like {@link formatQueueTable}, but with their stored names. */
+export function formatStoredQueueTable(
   queues: readonly QueueInfo[],
   width: number,
 ): string[] {
+  return formatQueues(queues, width, {
+    headings: ["QUEUE", "LOG"],
+    toCells: (info) => [addState(info.queue, info), info.log],
+  });
+}
+
+/** The columns of a table that name a queue. */
+interface NameColumns {
+  readonly headings: readonly string[];
+  toCells(info: NamedQueue): string[];
+}
+
+function formatQueues(
+  queues: readonly NamedQueue[],
+  width: number,
+  { headings, toCells }: NameColumns,
+): string[] {
   const oldestAgeMs = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
   const sorted = queues.toSorted((a, b) => oldestAgeMs(b) - oldestAgeMs(a));
-  const rows = [HEADINGS, ...sorted.map(toRow)];
+  const rows = [
+    [...headings, ...STATE_HEADINGS],
+    ...sorted.map((info) => [...toCells(info), ...toStateCells(info)]),
+  ];
   const hasLimits = queues.some((info) => formatLimits(info) !== "-");
   return formatTable(hasLimits ? rows : rows.map((row) => row.slice(0, -1)), {
-    rightAligned: [2, 3, 4, 5, 6, 7],
+    rightAligned: [0, 1, 2, 3, 4, 5].map((n) => headings.length + n),
     width,
     optional: OPTIONAL_COLUMNS,
   });
 }
 
-function toRow(info: QueueInfo): string[] {
-  const { queue, log, open, running, failed, workers } = info;
+function addState(name: string, { isPaused, isThrottled }: QueueInfo): string {
+  const state = isPaused ? "paused" : isThrottled && "throttled";
+  return state ? `${name} (${state})` : name;
+}
+
+function toStateCells(info: QueueInfo): string[] {
+  const { open, running, failed, workers } = info;
   const delayed = `${info.delayed}${info.isDelayedPartial ? "+" : ""}`;
   const dead = info.deadLetters ?? info.dead;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
-  const state = info.isPaused ? "paused" : info.isThrottled && "throttled";
-  return [
-    state ? `${queue} (${state})` : queue,
-    log,
-    ...counts,
-    formatOldestJob(info),
-    formatLimits(info),
-  ];
+  return [...counts, formatOldestJob(info), formatLimits(info)];
 }
 
 function formatLimits({ limits = {} }: QueueInfo): string {

@@ -3,6 +3,7 @@
  * the console's header both use it, so this file must run in a browser.
  */
 import { MINUTE_MS } from "../../core/timing/time.ts";
+import { describeQueue, parsePartition, type Partition } from "../../core/text/vocabulary.ts";
 
 /** The time for which a job must have been ready. */
 const READY_MIN_MS = MINUTE_MS;
@@ -12,6 +13,8 @@ const CONFIRM_AFTER_MS = 2_000;
 /** The state of a queue in one partition. */
 export interface QueueSample {
   readonly log: string;
+  /** The partition of `log`. Defaults to the one that its name suggests. */
+  readonly place?: Partition;
   readonly queue: string;
   readonly workers: number;
   readonly running: number;
@@ -44,8 +47,11 @@ export async function findStuckQueues(
   await new Promise((resolve) => setTimeout(resolve, pauseMs));
   const stuck = findIdleQueues(await listAgain())
     .filter((queue) => suspects.has(identifyOldestJob(queue)));
-  return [...new Set(stuck.map(getTopic))].map((topic) =>
-    `the queue of topic ${topic} has ready jobs and workers, but assigns no job`
+  const names = stuck.map((sample) =>
+    describeQueue({ topic: getTopic(sample), partition: 0 }, sample.queue)
+  );
+  return [...new Set(names)].map((name) =>
+    `${name} has ready jobs and workers, but assigns no job`
   );
 }
 
@@ -72,6 +78,6 @@ function identifyOldestJob({ log, queue, oldest }: QueueSample): string {
   return `${log} ${queue} ${oldest?.offset}`;
 }
 
-function getTopic({ log }: QueueSample): string {
-  return log.replace(/\/\d+$/, "");
+function getTopic({ log, place }: QueueSample): string {
+  return (place ?? parsePartition(log)).topic;
 }

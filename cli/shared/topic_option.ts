@@ -178,7 +178,7 @@ async function warnIfTopic(
     const { partitionCount } = await topics.describe(log);
     if (partitionCount === 1) return;
     printNotice(
-      `log ${log} is only partition 0 of a topic with ${partitionCount} partitions; ${purpose}, use \`${command}\``,
+      `here, ${log} is only partition 0 of a topic with ${partitionCount} partitions; ${purpose}, use \`${command}\``,
     );
   } catch (error) {
     if (!isProglogError(error)) throw error;

@@ -16,7 +16,7 @@ export const ARCHIVE_REMEDIES: Readonly<
   archive_held:
     "Start a restored cluster, or run `proglog repair fork` on a copy, and wait until its packs have moved. If that cluster no longer exists, run `proglog repair claim` on this one",
   archive_full:
-    "Add space, or delete logs, lower `proglog backup set --archive-keep` and run `proglog cluster pack`. If that frees too little, run `proglog repair reset-backup`",
+    "Add space, or delete topics, lower `proglog backup set --archive-keep` and run `proglog cluster pack`. If that frees too little, run `proglog repair reset-backup`",
 };
 
 /** Returns the remedy for a problem in a node's status, if this version knows it. */

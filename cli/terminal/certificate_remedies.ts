@@ -6,7 +6,7 @@ export const RENEWAL_REMEDY =
 
 /** How to add a host to the certificate of an agent. */
 export const HOST_REMEDY =
-  "On the machine that has ca-key.pem, add the host with `proglog certs renew --host HOST` for its own agent, or with `proglog invite node HOST...` for another. With your own CA, have it issue a certificate that names the host";
+  "On the machine that has ca-key.pem, add the host with `proglog certs renew --host HOST` for its own node, or with `proglog invite node HOST...` for another. With your own CA, have it issue a certificate that names the host";
 
 /** Returns how to repair an agent whose handshake has failed, by the kind of the error. */
 export function getHandshakeRemedy(kind: unknown): string {

@@ -147,10 +147,10 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   "certificate already_exists":
     "Use --force to replace all of them; certificates signed by the old CA will stop working. To add a host instead, run `proglog certs renew --host HOST` on this machine; to add a node, run `proglog invite node HOST` here",
   certificate_host:
-    `${HOST_REMEDY}. Or connect with a name that is in the agent's certificate`,
+    `${HOST_REMEDY}. Or connect with a name that is in the node's certificate`,
   "backup already_exists":
     "Choose another name, or replace the file with --force",
-  backup_log: "List the logs in the backup with `proglog backup verify FILE`",
+  backup_log: "List the topics in the backup with `proglog backup verify FILE`",
   backup: "Use another backup: this one is incomplete",
   client_certificate:
     "Run this command on the machine that has ca-key.pem. To run commands here, run `proglog invite client NAME --grant PERMISSION` there, and `proglog invite accept NAME.invite` on this machine",
@@ -164,7 +164,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   copy_cluster:
     "If the cluster was restored from a backup, run the command again: it resumes the copy",
   copy_diverged:
-    "Copy into a new log, or add --offset with the first source offset that the target lacks",
+    "Copy into a new topic, or add --offset with the first source offset that the target lacks",
   copy_log_gone:
     "After a rename, run the command with the new name to resume; after a deletion, it starts a new copy",
   copy_partitions:
@@ -199,7 +199,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   follow_pipe: "Read it without --follow: `proglog produce < FILE`",
   "input permission_denied":
     "Check the permissions of the file and its directories",
-  "input too_large": "Split the file: no agent accepts a larger record",
+  "input too_large": "Split the file: no node accepts a larger record",
   position:
     "Repair the file, or delete it to append the followed file again from its beginning",
   foreign_file:
@@ -248,7 +248,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   missing_key:
     `Give every record a key, with --key or --key-separator. In JSON input, add the field "key", or leave out the records without one by piping it through \`${KEY_FILTER}\``,
   not_compacted:
-    "Enable compaction with `proglog topics set NAME --compact`, or scan the log with `proglog consume --key KEY`",
+    "Enable compaction with `proglog topics set NAME --compact`, or scan the topic with `proglog consume --key KEY`",
   no_archive:
     "Enable one with `proglog backup enable`; nodes check their local packs in the background",
   no_match: "List the topics with `proglog topics`",
@@ -264,12 +264,12 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Check that this is the client port (8400 by default), not the gossip port; if the agent runs with --insecure, add that flag here too",
   no_quorum: "Start them or repair their network",
   not_a_backup:
-    "Specify a file written by `proglog backup`, uncompressed or compressed with gzip",
+    "Specify a file written by `proglog backup take`, uncompressed or compressed with gzip",
   not_confirmed: "Enter y to confirm, or add --yes",
   other_version:
-    "Use the same version as the agents; `proglog --version` prints the version of this program",
+    "Use the same version as the nodes; `proglog --version` prints the version of this program",
   older_agent:
-    "Upgrade the agents; `proglog status --json` prints their versions",
+    "Upgrade the nodes; `proglog status --json` prints their versions",
   older_leader:
     "Upgrade one node, and make it the leader with `proglog cluster transfer-leader --to NODE`",
   output: "Free some disk space, or write to another destination",
@@ -278,9 +278,9 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restored_log:
     "Restore it under another name, as `--topic orders=orders-restored` does, or rename or delete that topic first",
   restore:
-    "Start a new cluster with empty data directories, and point --addr at one of its agents",
+    "Start a new cluster with empty data directories, and point --addr at one of its nodes",
   rotation:
-    "Run this command again when the agents have loaded the files: it continues where it stopped",
+    "Run this command again when the nodes have loaded the files: it continues where it stopped",
   server_certificate:
     "Check the server's certificate, this machine's CA file (`proglog certs show`) and this machine's clock",
   server_untrusted:
@@ -327,7 +327,7 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "List the queues with `proglog queues`, and their jobs with `proglog queues jobs`",
   "repair recover locked": "Stop the agent of this directory first",
   "backup enable conflict":
-    "To move to another archive, copy the logs to a new cluster with `proglog copy`",
+    "To move to another archive, copy the topics to a new cluster with `proglog copy`",
   "topics not_found": "List the topics with `proglog topics`",
   "transact fenced":
     "Check who holds it with `proglog groups` or `proglog queues jobs`",
@@ -356,7 +356,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   not_leader:
     "Try again: the cluster is electing a leader; `proglog status` shows whether it has a quorum",
   offset_out_of_range:
-    "Use `earliest` or `latest`, or see the range with `proglog status`",
+    "Use `earliest` or `latest`, or see the range with `proglog topics describe`",
   out_of_order: "Use a new producer ID: this one skipped a sequence number",
   outcome_unknown: "Check whether the command took effect before you repeat it",
   overloaded: "Try again with smaller requests",

@@ -47,7 +47,7 @@ testWithRelease(
       });
       assert.match(
         output,
-        /skipped the queues of log "debits": .* runs version 0\.5\.0/,
+        /skipped the queues of topic "debits": .* runs version 0\.5\.0/,
       );
       const runOnOld = (...args: string[]) =>
         workspace.run([...args, ...old.address]);

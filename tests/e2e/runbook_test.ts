@@ -162,8 +162,8 @@ async function checkNoLeader(cluster: Cluster, run: Run): Promise<void> {
 async function checkNodeDown(cluster: Cluster, run: Run): Promise<void> {
   const [first = "", , third = ""] = cluster.names;
   await cluster.agent(third).stop("SIGKILL");
-  await until("the node is reported as failed", async () => {
-    return (await cluster.run("status")).includes("FAILED");
+  await until("the node is reported as down", async () => {
+    return /UNREACHABLE .*down for/.test(await cluster.run("status"));
   });
   await run({ NODE: third });
   await cluster.untilVoters(cluster.others(third));

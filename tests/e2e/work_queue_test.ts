@@ -75,7 +75,7 @@ Deno.test("work runs a command per job, dead-letters a failing job with its reas
     );
     const requeue = ["work", "jobs.dead", "--requeue"];
     assert.equal(await cluster.run(...requeue), "1 to jobs\n");
-    assert.equal(await cluster.run(...requeue), "no dead letters to requeue\n");
+    assert.equal(await cluster.run(...requeue), "no dead jobs to requeue\n");
     const last = ["consume", "--log", "jobs", "--offset", "2", "--json"];
     assert.equal(await cluster.run(...last), "");
     const second = workspace.spawn([...work, ...cluster.addresses]);

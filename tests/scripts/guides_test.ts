@@ -8,6 +8,8 @@ import { join } from "node:path";
 import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
 import { RELEASES } from "../../scripts/check/released.ts";
 import { listGuides } from "../../scripts/gen/docs_site.ts";
+import { buildProgram } from "../../cli/main.ts";
+import { TOPICS } from "../../cli/commands/help/topics.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
@@ -100,4 +102,75 @@ Deno.test("the guides mention feature levels and releases only under Upgrades", 
     versions.join("|")
   })(?!\\.?\\d)`;
   assert.deepEqual(findInGuides(new RegExp(pattern, "gi")), []);
+});
+
+/** Matches the words and forms that core/text/vocabulary.ts has retired. */
+const RETIRED_FORM = new RegExp(
+  [
+    // The stored names of a partition, of a group's cursor and of a hidden log.
+    /\b(?:orders|mail|jobs|events|users|fruit)\/\d+\b(?!\.dead)/,
+    /(?<![\w/]|queue: ")kafka\/\w+/,
+    /:ledger\//,
+    /\b(?:of|in|on|from|to) log ["`]?\w+["`]?(?<!lines?|in|why)(?= |$|[:,.])/,
+    /\b(?:a|each|all|several|missing|compacted) logs?\b(?! (?:file|line|in)\b)/,
+    /\bqueue "?workers\b/,
+    /\bdead[ -]letters?\b/,
+    /\b(?:LOGS?|LETTER|SUBJECT|SILENT)\b/,
+    /\b(?:leader|voter|learner) +FAILED\b/,
+    /(?<![-"])\bsubjects?\b/,
+  ].map(({ source }) => source).join("|"),
+  "g",
+);
+
+Deno.test("RETIRED_FORM matches retired forms, but not current ones", () => {
+  const retired = [
+    "orders/1",
+    "kafka/billing",
+    "of log mail",
+    "queue workers",
+    "dead letter",
+    "LETTER",
+    "subject",
+  ];
+  const current = "partition 1 of topic orders, examples/kafka/orders.py, " +
+    "a log file, to log in, the Raft log, --log-level, 1 dead job";
+  assert.deepEqual(retired.join(", ").match(RETIRED_FORM), retired);
+  assert.equal(current.match(RETIRED_FORM), null);
+});
+
+Deno.test("the guides and their command output use no retired form", () => {
+  assert.deepEqual(findInGuides(RETIRED_FORM), []);
+});
+
+type Command = Awaited<ReturnType<typeof buildProgram>>;
+
+/** The commands that work on the files of the Raft log, and therefore speak of logs. */
+const STORAGE_COMMANDS = ["log", "verify", "dump", "upgrade", "discarded"]
+  .map((name) => `repair ${name}`);
+
+/** Yields the path and the complete help of each taught command below `command`. */
+function* listHelp(command: Command, path = ""): Generator<[string, string]> {
+  if (FORMER_PATHS.includes(path) || STORAGE_COMMANDS.includes(path)) return;
+  let text = "";
+  command.configureOutput({ writeOut: (part) => text += part }).outputHelp();
+  yield [path, text];
+  for (const child of command.commands) {
+    yield* listHelp(child, `${path} ${child.name()}`.trim());
+  }
+}
+
+Deno.test("the help of the taught commands uses no retired form", async () => {
+  const pages = [
+    ...listHelp(await buildProgram()),
+    ...Array.from(TOPICS, ([name, { summary, text }]) => [
+      `help ${name}`,
+      `${summary} ${text}`,
+    ]),
+  ];
+  assert.ok(pages.length > 100, `${pages.length} pages`);
+  const found = pages.flatMap(([path, text]) =>
+    (text.replace(/\s+/g, " ").match(RETIRED_FORM) ?? [])
+      .map((form) => `${path}: ${form}`)
+  );
+  assert.deepEqual(found, []);
 });

@@ -54,7 +54,7 @@ export function revokeCertificateCommand(): AnyCommand {
     .addOption(
       textOption(
         "--key-id <id>",
-        "revoke this key of the subject, as `proglog users show` prints it, without a file",
+        "revoke this key of the user, as `proglog users show` prints it, without a file",
       ),
     )
     .action(async (name, { keyId }, command) => {
@@ -62,7 +62,7 @@ export function revokeCertificateCommand(): AnyCommand {
         ? await findCertificates(command, name)
         : [{ kind: "certificate", subject: name, keyId }];
       await runRemoval(command, toChanges("remove", entries), () => [
-        "the subject's other certificates, including those from before a renewal, stay valid; `proglog users disable` rejects all",
+        "the user's other certificates, including those from before a renewal, stay valid; `proglog users disable` rejects all",
       ]);
     });
 }
@@ -105,7 +105,7 @@ async function findCertificates(
     "not_found",
     `Cannot revoke the certificate of ${
       quoteName(name)
-    }: none is registered, and ${path} does not exist. Name its file, or reject the subject with \`proglog users disable\``,
+    }: none is registered, and ${path} does not exist. Name its file, or reject the user with \`proglog users disable\``,
   );
 }
 

@@ -28,7 +28,7 @@ import { collectPermissions } from "./grants.ts";
 export function explainCommand(): AnyCommand {
   return addClientOptions(defineCommand("explain", {
     summary:
-      "show by which rule a subject may do something, and exit with 3 if it may not; or list everyone who has access to a resource",
+      "show by which rule a user may do something, and exit with 3 if it may not; or list everyone who has access to a resource",
     examples: [
       "proglog access explain shop consume:orders consume:group:billing",
       "proglog access explain orders",
@@ -36,8 +36,8 @@ export function explainCommand(): AnyCommand {
     ],
   }))
     .argument(
-      "<subject>",
-      "name of a user, or the subject of a certificate or token; without permissions, a resource",
+      "<user>",
+      "name of a user, as in its certificate or token; without permissions, a resource",
     )
     .argument(
       "[permission...]",
@@ -98,15 +98,15 @@ async function explainResource(
   else {
     // The heading shows the mistake if the name was meant as a subject.
     printEscaped(
-      `access to ${resource.kind === "log" ? "the log or topic " : ""}${text}:`,
+      `access to ${resource.kind === "log" ? "topic " : ""}${text}:`,
     );
-    formatTable([["SUBJECT", "EFFECT", "ACTIONS", "REASON"], ...rows]).forEach(
+    formatTable([["USER", "EFFECT", "ACTIONS", "REASON"], ...rows]).forEach(
       printEscaped,
     );
   }
   if (!result.isTruncated) return;
   printNotice(
-    "the list is incomplete; explain the access of single subjects instead",
+    "the list is incomplete; explain the access of single users instead",
   );
   throw new ExitError(EXIT.needsAttention);
 }

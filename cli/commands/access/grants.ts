@@ -40,7 +40,7 @@ import {
 import { listEntries, printListing } from "./entries.ts";
 
 const PRINCIPAL_HELP =
-  "a user or other subject, role:NAME, *anonymous for plaintext Kafka clients, or * for everyone else";
+  "a user, role:NAME, *anonymous for plaintext Kafka clients, or * for everyone else";
 
 function readPrincipal(text: string): Principal {
   return unwrapParsed(parsePrincipal(text));
@@ -147,7 +147,7 @@ async function warnOfUnknownSubject(
     ? `For plaintext Kafka clients, write '${ANONYMOUS}'`
     : `For a role, write role:${name}`;
   printNotice(
-    `${name} is not a user: the rule applies to certificates and tokens with this subject. ${advice}`,
+    `${name} is not a user: the rule applies to certificates and tokens with this name. ${advice}`,
   );
 }
 
@@ -218,7 +218,7 @@ function explainOlderAgent(cause: unknown): never {
   }
   throw new ProglogError(
     cause.code,
-    "Cannot change grants-only: an agent runs a version before 0.8.0",
+    "Cannot change grants-only: a node runs a version before 0.8.0",
     { cause },
   );
 }

@@ -54,8 +54,8 @@ export function importCommand(): AnyCommand {
     .option("--tokens-file <path>", "file with the hashes of bearer tokens")
     .addOption(
       listOption(
-        "--limit <subject:resource=n>",
-        "per-subject limit, such as *:requests=1000",
+        "--limit <user:resource=n>",
+        "per-user limit, such as *:requests=1000",
         parseLimitRule,
       ),
     )

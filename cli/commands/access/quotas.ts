@@ -16,7 +16,7 @@ import {
 import { listEntries, printListing } from "./entries.ts";
 import { type Limit, parseLimit } from "./rules_file.ts";
 
-const SUBJECT_HELP = "a user or other subject, or * for the default";
+const USER_HELP = "a user, or * for the default";
 
 /** Creates the `access quotas` command. */
 export function quotasCommand(): AnyCommand {
@@ -36,7 +36,7 @@ function listCommand(): AnyCommand {
       name: "quotas",
       items: await listEntries(command, { kinds: ["quota"] }),
       columns: {
-        SUBJECT: ({ subject }) => subject,
+        USER: ({ subject }) => subject,
         RESOURCE: ({ resource }) => resource,
         LIMIT: ({ max }) => `${max}`,
       },
@@ -46,13 +46,13 @@ function listCommand(): AnyCommand {
 
 function setCommand(): AnyCommand {
   return defineChange("set", {
-    summary: "set quotas of a subject",
+    summary: "set quotas of a user",
     examples: [
       "proglog access quotas set shop bytes=10MB logs=50",
       "proglog access quotas set '*' requests=1000",
     ],
   })
-    .argument("<subject>", SUBJECT_HELP)
+    .argument("<user>", USER_HELP)
     .argument(
       "<limit...>",
       `RESOURCE=N; the resources are ${LIMITED_RESOURCES.join(", ")}`,
@@ -74,10 +74,10 @@ function setCommand(): AnyCommand {
 
 function removeCommand(): AnyCommand {
   return defineRemoval("remove", {
-    summary: "remove a quota of a subject",
+    summary: "remove a quota of a user",
     examples: ["proglog access quotas remove shop bytes"],
   })
-    .argument("<subject>", SUBJECT_HELP)
+    .argument("<user>", USER_HELP)
     .addArgument(
       new Argument("<resource>", "the limited resource").choices(
         LIMITED_RESOURCES,

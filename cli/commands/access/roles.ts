@@ -13,7 +13,7 @@ import {
 import { listEntries, printListing } from "./entries.ts";
 
 const ROLE_HELP = "name of the role";
-const USERS_HELP = "users or other subjects";
+const USERS_HELP = "names of users";
 
 /** Creates the `access roles` command. */
 export function rolesCommand(): AnyCommand {

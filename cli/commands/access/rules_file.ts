@@ -52,7 +52,7 @@ const FORMS: ReadonlyMap<string, string> = new Map([
   ["member", "ROLE USER"],
   ["allow", "PRINCIPAL ACTION:RESOURCE"],
   ["deny", "PRINCIPAL ACTION:RESOURCE"],
-  ["quota", "SUBJECT RESOURCE=N"],
+  ["quota", "USER RESOURCE=N"],
 ]);
 
 /** Formats a rule as a line of the file. */

@@ -132,7 +132,7 @@ function createCommand(): AnyCommand {
 function listCommand(): AnyCommand {
   return addClientOptions(defineCommand("list", {
     summary:
-      "list the users, with their roles and valid credentials; then the other subjects that a grant names, or that the agents' files admit to the cluster or its default topic",
+      "list the users, with their roles and valid credentials; then the other users that a grant names, or that the agents' files admit to the cluster or its default topic",
     examples: ["proglog users list"],
   }))
     .addOption(
@@ -184,7 +184,7 @@ function listCommand(): AnyCommand {
         name: "others",
         items: others,
         columns: {
-          "OTHER SUBJECT": ({ subject }) => subject,
+          "OTHER USER": ({ subject }) => subject,
           SOURCE: ({ source }) => source,
         },
       });
@@ -237,7 +237,7 @@ function isValidCredential(entry: AccessInfo): boolean {
 
 function showCommand(): AnyCommand {
   return addClientOptions(defineCommand("show", {
-    summary: "show the credentials, roles, grants and quotas of a subject",
+    summary: "show the credentials, roles, grants and quotas of a user",
     examples: ["proglog users show shop"],
   })).argument("<name>", NAME_HELP).action(async (subject, _, command) => {
     const items = await listEntries(command, { subject });
@@ -246,7 +246,7 @@ function showCommand(): AnyCommand {
         "not_found",
         `Cannot show ${
           quoteName(subject)
-        }: the cluster's state has no entry for this subject`,
+        }: the cluster's state has no entry for this user`,
       );
     }
     printListing(command, {
@@ -263,11 +263,11 @@ function showCommand(): AnyCommand {
 function disableCommand(): AnyCommand {
   return defineRemoval("disable", {
     summary:
-      "reject every credential of a subject on all nodes; this overrides their files",
+      "reject every credential of a user on all nodes; this overrides their files",
     examples: ["proglog users disable shop"],
   }).argument(
     "<name>",
-    "name of a user, or the subject of a certificate or token",
+    "name of a user, as in its certificate or token",
   ).action((subject, _, command) =>
     runRemoval(
       command,
@@ -277,7 +277,7 @@ function disableCommand(): AnyCommand {
           ? [
             `no user had the name ${
               quoteName(subject)
-            }: check that it is the subject of the certificate or token`,
+            }: check that it is the name in the certificate or token`,
           ]
           : [],
     )

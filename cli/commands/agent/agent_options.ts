@@ -172,7 +172,7 @@ function kafkaOptions() {
     .addOption(
       valueOption(
         "--kafka-addr <host:port>",
-        "listen addresses for Kafka clients, as a comma-separated list of [NAME=][PROTOCOL://]HOST:PORT; PROTOCOL is ssl (the default), sasl_ssl, sasl_plaintext, or plaintext, whose clients are the subject *anonymous; none disables them",
+        "listen addresses for Kafka clients, as a comma-separated list of [NAME=][PROTOCOL://]HOST:PORT; PROTOCOL is ssl (the default), sasl_ssl, sasl_plaintext, or plaintext, whose clients are the user *anonymous; none disables them",
         orNone(parseKafkaAddresses),
       ).default(NONE, NONE),
     )
@@ -249,7 +249,7 @@ function membershipOptions() {
     .addOption(
       listOption(
         "--join <seed>",
-        "gossip address of an agent: host[:port], dns:name:port or srv:name; or a file from `proglog invite node`, whose name contains / or ends in .invite, .txt or .eml",
+        "gossip address of a node: host[:port], dns:name:port or srv:name; or a file from `proglog invite node`, whose name contains / or ends in .invite, .txt or .eml",
         parseSeed,
       )
         .default([], "none"),
@@ -288,14 +288,14 @@ function membershipOptions() {
     .addOption(
       valueOption(
         "--left-grace <duration>",
-        "remove a member this long after it stopped gracefully (default: 10m)",
+        "remove a node this long after it stopped gracefully (default: 10m)",
         parseDurationMs,
       ),
     )
     .addOption(
       valueOption(
         "--failed-reap <duration>",
-        "remove a member this long after it failed (default: 72h)",
+        "remove a node this long after it became unreachable (default: 72h)",
         parseDurationMs,
       ),
     )
@@ -356,7 +356,7 @@ function securityOptions(env: Environment) {
     .addOption(
       new Option(
         "--peer-tls-cert-file <path>",
-        "certificate for connections to other agents",
+        "certificate for connections to other nodes",
       ).default(configPath(peer.certificate)),
     )
     .addOption(
@@ -370,7 +370,7 @@ function securityOptions(env: Environment) {
     .addOption(
       new Option(
         "--peer-tls-ca-file <path>",
-        "CA certificate for verifying other agents",
+        "CA certificate for verifying other nodes",
       ).default(configPath(ca.certificate)),
     )
     .addOption(
@@ -412,7 +412,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--fsync <policy>",
-        "when to sync the log to disk: always, interval:MS or never",
+        "when to sync the Raft log to disk: always, interval:MS or never",
         parseFsync,
       )
         .default({ kind: "always" }, "always"),
@@ -466,7 +466,7 @@ function storageOptions() {
     .addOption(
       new Option(
         "--auto-create",
-        "create missing logs on produce, if the caller may create logs",
+        "create missing topics on produce, if the caller may create topics",
       ).default(false),
     )
     .addOption(

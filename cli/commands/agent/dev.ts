@@ -348,7 +348,7 @@ Data is kept in ${directory}.`);
 /** Describes the flags that change how the agents treat a client. */
 function formatDifferences({ kafkaDefaults }: DevOptions): string[] {
   return [
-    "  --auto-create     a write to a missing log creates it, instead of failing",
+    "  --auto-create     a write to a missing topic creates it, instead of failing",
     "  --kafka-addr      they serve Kafka clients",
     ...kafkaDefaults
       ? ["  --kafka-defaults  read_uncommitted consumers see open transactions"]

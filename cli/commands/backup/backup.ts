@@ -66,6 +66,8 @@ import {
   parseText,
 } from "../../text/units.ts";
 import { formatAccess, reportAccess } from "../../shared/access_report.ts";
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import { formatCount } from "../../shared/queue_table.ts";
 
 /** Creates the `proglog backup take` command. */
 export function takeCommand(): AnyCommand {
@@ -76,7 +78,7 @@ type TakeCommand = CommandWith<OptionsOf<typeof declareTakeCommand>>;
 
 function declareTakeCommand() {
   const command = defineCommand("take", {
-    summary: "write logs, cursors and producers to a file",
+    summary: "write topics, readers and producers to a file",
     examples: [
       "proglog backup take monday.backup",
       "proglog backup - | ssh nas 'cat > monday.backup'",
@@ -99,8 +101,8 @@ function declareTakeCommand() {
     .addOption(logListOption((value) => ({ ok: true, value })))
     .addOption(
       commandLineOnly(listOption(
-        "--start <log=offset>",
-        "leave out the records of a log before an offset, such as lost ones",
+        "--start <topic[:partition]=offset>",
+        "leave out the records of a partition before an offset, such as lost ones",
         parseStart,
       )),
     )
@@ -114,10 +116,11 @@ function declareTakeCommand() {
 }
 
 function parseStart(text: string): Parsed<readonly [string, number]> {
-  const [, name, offset] = /^(.+)=(\d{1,15})$/.exec(text) ?? [];
-  return name === undefined
-    ? { ok: false, message: "expected LOG=OFFSET, such as orders=1000" }
-    : { ok: true, value: [name, Number(offset)] };
+  const [, topic, partition = 0, offset] =
+    /^(.+?)(?::(\d{1,4}))?=(\d{1,15})$/.exec(text) ?? [];
+  return topic === undefined
+    ? { ok: false, message: "expected TOPIC[:PARTITION]=OFFSET, such as orders=1000" }
+    : { ok: true, value: [partitionLogName(topic, Number(partition)), Number(offset)] };
 }
 
 /** The file name that stands for stdin or stdout. */
@@ -259,7 +262,7 @@ function* formatSummary(path: string, summary: BackupSummary) {
   const { logCount, recordCount, expiredCount, index, clusterId } = summary;
   yield `${path}: ${
     formatRecordCount(recordCount)
-  } of ${logCount} logs, as of entry ${index} of cluster ${clusterId}`;
+  } of ${formatCount(logCount, "partition")}, as of entry ${index} of cluster ${clusterId}`;
   yield `${formatSize(summary.recordBytes)} of records in ${
     formatSize(summary.fileBytes)
   }`;
@@ -331,12 +334,12 @@ export function* formatContents(contents: BackupContents) {
   const { head, logs, ledgers, sections } = contents;
   const createdAt = formatLocalSeconds(head.createdMs);
   yield `backup of ${createdAt}, as of entry ${head.index} of cluster ${head.clusterId}`;
-  const rows = logs.map(toRow);
-  yield* formatTable([["LOG", "OFFSETS", "RECORDS", "SIZE"], ...rows], {
+  const rows = logs.map((log) => toRow(log, contents));
+  yield* formatTable([["TOPIC", "PARTITION", "OFFSETS", "RECORDS", "SIZE"], ...rows], {
     width: outputWidth(),
     optional: ["OFFSETS", "SIZE"],
   });
-  yield `${sections.cursors.size} cursors`;
+  yield `${formatCount(sections.cursors.size, "position")} of groups, cursors and queues`;
   if (ledgers.length > 0) {
     const bytes = ledgers.reduce((sum, log) => sum + log.recordBytes, 0);
     yield `${
@@ -347,9 +350,11 @@ export function* formatContents(contents: BackupContents) {
   yield* formatAccess(reportAccess(sections.access));
 }
 
-function toRow(log: BackupLog) {
+function toRow(log: BackupLog, { sections }: BackupContents): string[] {
   const { name, firstOffset, nextOffset, committedCount: count, recordBytes } =
     log;
   const offsets = count === 0 ? "-" : `${firstOffset} .. ${nextOffset - 1}`;
-  return [name, offsets, `${count}`, formatSize(recordBytes)];
+  const { topic, partition = 0 } = sections.topics.findByLog(log.id) ?? {};
+  const topicName = topic ? sections.logs.name(topic.logIds[0]!) : name;
+  return [topicName ?? name, `${partition}`, offsets, `${count}`, formatSize(recordBytes)];
 }

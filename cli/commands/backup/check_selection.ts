@@ -24,6 +24,8 @@ import {
   type SelectionContext,
   toRestoredLog,
 } from "./restore_logs.ts";
+import { describeLogName } from "../../shared/partitions.ts";
+import { quoteName } from "../../../core/names.ts";
 
 /** Maximum number of obstacles in an error. */
 const LISTED_OBSTACLES_MAX = 10;
@@ -101,7 +103,7 @@ export function listLogFeatures(
   const partitionCount = topic?.logIds.length ?? 1;
   const hasGaps = needsGaps(log);
   return [
-    hasGaps && { ...FEATURES.packs, name: "logs with gaps" },
+    hasGaps && { ...FEATURES.packs, name: "topics with gaps" },
     (partitionCount > 1 || (topic?.configs.size ?? 0) > 0) && FEATURES.topics,
     findFeature({ name, newName: name, partitionCount, hasGaps }),
   ].filter((feature) => typeof feature === "object");
@@ -134,14 +136,14 @@ export function checkFeature(
     : undefined;
 }
 
-/** Describes an obstacle, as in `the queues of log "a": REASON`. */
+/** Describes an obstacle, as in `the queues of topic "a": REASON`. */
 export function formatObstacle({ log, part, reason }: Obstacle): string {
   const prefix = {
     log: "",
     queues: "the queues of ",
     stream: "the stream settings of ",
   }[part];
-  return `${prefix}log "${log}": ${reason}`;
+  return `${prefix}${describeLogName(log, quoteName)}: ${reason}`;
 }
 
 /** Returns the error that rejects a selection. */

@@ -31,6 +31,8 @@ import {
   readBlocks,
 } from "./backup_file.ts";
 import { omitAborted } from "./committed_records.ts";
+import { describeLogName } from "../../shared/partitions.ts";
+import { quoteName } from "../../../core/names.ts";
 
 /** A log in a backup. */
 export interface BackupLog extends LogState {
@@ -154,7 +156,7 @@ class BackupValidator {
     const validation = checkRecords(records);
     if (!validation.ok || validation.count !== count) {
       throw corruptError(
-        `invalid records in log "${log.name}" at offset ${baseOffset}`,
+        `invalid records in ${describeLogName(log.name, quoteName)} at offset ${baseOffset}`,
       );
     }
     const progress = this.#progress.get(logId) ?? startProgress(baseOffset);
@@ -164,7 +166,7 @@ class BackupValidator {
       (batchEnd === baseOffset + count && batchEnd <= log.nextOffset);
     const isContiguous = baseOffset === progress.nextOffset &&
       baseOffset >= log.startOffset && isValidRange;
-    if (!isContiguous) throw corruptError(`log "${log.name}" has a gap`);
+    if (!isContiguous) throw corruptError(`${describeLogName(log.name, quoteName)} has a gap`);
     progress.nextOffset = batchEnd;
     if (progress.recordCount === 0) {
       progress.firstTimeMs = batch.appends[0]?.timeMs ?? Infinity;
@@ -215,7 +217,7 @@ class BackupValidator {
     const { nextOffset } = log;
     const progress = this.#progress.get(log.id) ?? startProgress(nextOffset);
     if (progress.nextOffset < nextOffset) {
-      throw corruptError(`the end of log "${log.name}" is missing`);
+      throw corruptError(`the end of ${describeLogName(log.name, quoteName)} is missing`);
     }
     for (const { count } of this.#state.atomicWrites.listParts(log.id)) {
       progress.committedCount += count;

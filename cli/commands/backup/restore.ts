@@ -90,6 +90,7 @@ import {
 } from "../../shared/access_report.ts";
 import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 import { avoidDeniedTrims } from "./untrimmed_restore.ts";
+import { describeNamedQueue } from "../../shared/queue_names.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
@@ -133,7 +134,7 @@ function declareRestoreCommand() {
     .addOption(commandLineOnly(
       new Option(
         "--skip-unsupported",
-        "with --topic, skip and name the logs and queues that the cluster cannot hold",
+        "with --topic, skip and name the topics and queues that the cluster cannot hold",
       ),
     ))
     .option(
@@ -515,14 +516,15 @@ function* describeDeadJobs(
 ): Generator<string> {
   const range = { fromOffset: getStartOffset(log), endOffset: Infinity };
   for (const [queue, jobs] of ended ?? []) {
+    const title = describeNamedQueue({ log: log.name, queue: queue.name });
     const dead = jobs.filter(({ state }) => state === "dead");
     if (dead.length > 0 && findLetterLogId(contents, queue) === undefined) {
-      yield `${log.name}: the backup lacks the dead letters of queue "${queue.name}", so discarded jobs are restored as dead, and dead jobs without a record are omitted`;
+      yield `${title}: the backup lacks the topic of its dead jobs, so discarded jobs are restored as dead, and dead jobs without a record are omitted`;
       continue;
     }
     const count = dead.filter((job) => !isRestorable(job, queue, range)).length;
     if (count === 0) continue;
-    yield `${log.name}: --topic omits ${count} of the dead jobs of queue "${queue.name}"; their letters are in the dead-letter topic of the backup`;
+    yield `${title}: --topic omits ${count} of its dead jobs; their copies are in the backup's topic of dead jobs`;
   }
 }
 
@@ -602,14 +604,14 @@ function parseLogNameMapping(text: string): Parsed<LogNameMapping> {
   const isValid = extraParts.length === 0 && isLogName(from) && isLogName(to);
   return isValid ? { ok: true, value: { from, to } } : {
     ok: false,
-    message: `Invalid log name "${text}": use NAME or NAME=NEW-NAME`,
+    message: `Invalid topic name "${text}": use NAME or NAME=NEW-NAME`,
   };
 }
 
 function notInBackupError(name: string): ProglogError {
   return new ProglogError(
     "not_found",
-    `Cannot restore log "${name}": it is not in the backup`,
+    `Cannot restore topic "${name}": it is not in the backup`,
     { details: { kind: "backup_log" } },
   );
 }

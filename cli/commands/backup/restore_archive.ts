@@ -46,6 +46,7 @@ import {
   formatRestoredAccess,
   reportAccess,
 } from "../../shared/access_report.ts";
+import { describeLogName } from "../../shared/partitions.ts";
 
 /** Maximum number of lost ranges in the text output. */
 const LISTED_RANGES_MAX = 20;
@@ -240,15 +241,15 @@ function* formatResult(
   const { clusterId, lastIndex, timeMs, sections, packBytes } = result;
   const time = new Date(timeMs).toISOString();
   yield `restored cluster ${sourceId} as of ${time} (entry ${lastIndex})`;
-  yield `logs: ${sections.logs.size}, cursors and queues: ${sections.cursors.size}`;
+  yield `partitions: ${sections.logs.size}, positions of readers: ${sections.cursors.size}`;
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `start its agent with --data-dir ${directory}, then start the others with empty data directories and --join`;
   yield* formatRestoredAccess(sections.access);
   yield* formatLost(result);
   yield* formatRetention(toRetentionReport(result));
   yield getClusterPause(sections.logs) === undefined
-    ? "warning: retention is not paused, because the log default has no room for another label"
-    : "the agent also pauses any log from which its default limits would delete records; `proglog doctor` names them";
+    ? "warning: retention is not paused, because the topic default has no room for another label"
+    : "the agent also pauses any topic from which its default limits would delete records; `proglog doctor` names them";
   if (destination !== undefined) {
     const size = formatSize(result.copiedPackBytes);
     yield `its archive is ${address.url}, which has ${
@@ -285,7 +286,7 @@ function* formatLost(
     const log = sections.logs.name(logId);
     yield `lost: offsets ${fromOffset} to ${
       endOffset - 1
-    } of log ${log}, in pack ${pack}`;
+    } of ${describeLogName(`${log}`)}, in pack ${pack}`;
   }
   if (lost.length <= LISTED_RANGES_MAX) return;
   yield `lost: ${lost.length - LISTED_RANGES_MAX} more ranges`;

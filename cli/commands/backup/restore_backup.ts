@@ -115,7 +115,7 @@ function describeConflict(
 ): string {
   if (isInProgress) return `another backup, ${backup}, is being restored`;
   if (backup === backupId) return "it was already restored to this cluster";
-  return "the cluster already has logs, records or cursors";
+  return "the cluster already has topics, records or readers";
 }
 
 /** Restores the cluster state and all records of a validated backup. */

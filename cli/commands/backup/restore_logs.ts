@@ -153,7 +153,7 @@ export async function checkTargetNames(
     if (names.has(name)) {
       throw new ProglogError(
         "invalid_argument",
-        `Cannot restore two logs under the same name "${name}"`,
+        `Cannot restore two topics under the same name "${name}"`,
       );
     }
     names.add(name);
@@ -394,7 +394,7 @@ async function checkLastRecord(
 function foreignRecordError(offset: number): ProglogError {
   return new ProglogError(
     "conflict",
-    `Cannot continue the restore: another writer appended the record at offset ${offset} of the restored log; delete that log and restore it again`,
+    `Cannot continue the restore: another writer appended the record at offset ${offset} of the restored topic; delete that topic and restore it again`,
   );
 }
 
@@ -425,7 +425,7 @@ async function openRestoreTarget(
   if (position.keepsOffsets && !allowsGaps(info)) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot restore the compacted log "${log.name}": the leader runs a version before 0.4.0`,
+      `Cannot restore the compacted topic "${log.name}": the leader runs a version before 0.4.0`,
       { details: { kind: "older_agent" } },
     );
   }

@@ -17,6 +17,7 @@ import {
   type BackupLog,
   readBackupRecords,
 } from "./read_backup.ts";
+import { describeLogName } from "../../shared/partitions.ts";
 
 /** Maximum number of logs in the text of a report. */
 const LISTED_LOGS_MAX = 20;
@@ -132,7 +133,7 @@ export function* formatRetention(
   );
   if (paused.length === 0) return;
   yield `the restore pauses the retention of ${
-    paused.length === 1 ? `log ${paused[0]}` : `${paused.length} logs`
+    paused.length === 1 ? describeLogName(paused[0]!) : `${paused.length} partitions`
   } until you run \`proglog topics release\`; preview that with --all --dry-run`;
 }
 
@@ -147,8 +148,8 @@ function* formatRisks(
       }`
       : `${action} about ${
         formatRecordCount(records)
-      } of ${log}, by its ${cause} limit`;
+      } of ${describeLogName(log)}, by its ${cause} limit`;
   }
   if (risks.length <= LISTED_LOGS_MAX) return;
-  yield `${action} records of ${risks.length - LISTED_LOGS_MAX} more logs`;
+  yield `${action} records of ${risks.length - LISTED_LOGS_MAX} more partitions`;
 }

@@ -39,6 +39,9 @@ import {
 } from "./backup_file.ts";
 import { omitAborted } from "./committed_records.ts";
 import type { Throttle } from "./throttle.ts";
+import { describeLogName } from "../../shared/partitions.ts";
+import { quoteName } from "../../../core/names.ts";
+import {describePartition,  parsePartition } from "../../../core/text/vocabulary.ts";
 
 /** Maximum bytes of encoded state per block. */
 const STATE_BLOCK_BYTES_MAX = 1024 * 1024;
@@ -269,7 +272,7 @@ function selectLogs(
     if (matches.length > 0) return matches;
     throw new ProglogError(
       "not_found",
-      `Cannot take the backup: no log matches "${pattern}"`,
+      `Cannot take the backup: no topic matches "${pattern}"`,
       { details: { kind: "no_match" } },
     );
   }));
@@ -286,8 +289,8 @@ function applyStartOffsets(
     if (log !== undefined && offset <= log.nextOffset) continue;
     throw new ProglogError(
       "invalid_argument",
-      `Cannot start the backup of log "${name}" at offset ${offset}: ${
-        log ? `the log ends at ${log.nextOffset}` : "the backup has no such log"
+      `Cannot start the backup of ${describeLogName(name, quoteName)} at offset ${offset}: ${
+        log ? `it ends at ${log.nextOffset}` : "it is not in the backup"
       }`,
     );
   }
@@ -357,7 +360,7 @@ function checkContinuous(
   if (writtenEnd === undefined || writtenEnd >= nextOffset) return;
   throw new ProglogError(
     "conflict",
-    `Cannot complete the backup: records of log "${name}" from offset ${writtenEnd} were deleted while it was being read; take the backup again`,
+    `Cannot complete the backup: records of ${describeLogName(name, quoteName)} from offset ${writtenEnd} were deleted while it was being read; take the backup again`,
   );
 }
 
@@ -365,12 +368,14 @@ function checkContinuous(
 function explainLostRecords(error: unknown): never {
   const range = findLostRange(error);
   if (range === undefined || !isProglogError(error)) throw error;
-  const { log } = error.details;
+  const place = parsePartition(`${error.details["log"]}`);
+  const { topic, partition } = place;
+  const start = partition === 0 ? topic : `${topic}:${partition}`;
   throw new ProglogError(
     "corrupt",
     `Cannot complete the backup: offsets ${range.fromOffset} to ${
       range.endOffset - 1
-    } of log "${log}" are lost; add --start ${log}=${range.endOffset} to leave out the records up to there`,
+    } of ${describePartition(place, quoteName)} are lost; add --start ${start}=${range.endOffset} to leave out the records up to there`,
     { details: { kind: "backup_lost" }, cause: error },
   );
 }
@@ -385,7 +390,7 @@ function explainEnabledCompaction(error: unknown): never {
   }
   throw new ProglogError(
     "conflict",
-    "Cannot complete the backup: compaction was enabled for a log after the backup began; take the backup again",
+    "Cannot complete the backup: compaction was enabled for a topic after the backup began; take the backup again",
     { cause: error },
   );
 }

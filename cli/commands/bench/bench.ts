@@ -67,7 +67,7 @@ interface Workload {
 /** Creates the `proglog cluster bench` command. */
 export function benchCommand(): AnyCommand {
   return defineCommand("bench", {
-    summary: "benchmark a running cluster; uses a temporary log",
+    summary: "benchmark a running cluster; uses a temporary topic",
     examples: [
       "proglog cluster bench produce --in-flight 64",
       "proglog cluster bench stream --size 1KiB --records 500000",
@@ -233,8 +233,8 @@ async function runWorkload(
 async function describeSetup(client: ProglogClient): Promise<string> {
   const { version, fsync, tls } = await client.status();
   const { length: count } = await client.servers();
-  const agents = count === 1 ? "1 agent" : `${count} agents`;
-  return `measured   ${agents} of version ${version}, fsync ${fsync}, ${
+  const nodes = count === 1 ? "1 node" : `${count} nodes`;
+  return `measured   ${nodes} of version ${version}, fsync ${fsync}, ${
     tls ? "TLS" : "no TLS"
   }`;
 }

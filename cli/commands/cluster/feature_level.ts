@@ -167,7 +167,7 @@ async function showLevel(options: ClientOptions): Promise<void> {
   if (featureLevel === undefined) {
     throw new ProglogError(
       "not_found",
-      "Cannot show the feature level: the agents run a version before 0.3.0",
+      "Cannot show the feature level: the nodes run a version before 0.3.0",
       { details: { kind: "older_agent" } },
     );
   }

@@ -12,7 +12,7 @@ import { printJson, printLine } from "../../terminal/output.ts";
 /** Creates the `proglog cluster log-level` command. */
 export function logLevelCommand(): AnyCommand {
   const command = defineCommand("log-level", {
-    summary: "show or change the log level of the agent at --addr",
+    summary: "show or change the log level of the node at --addr",
     examples: ["proglog cluster log-level", "proglog cluster log-level debug"],
   });
   return addClientOptions(command)

@@ -87,7 +87,7 @@ function formatMembersTable(members: Members): string[] {
     address,
     // A plain Serf agent has no RPC address.
     tags["rpc_addr"] ?? "-",
-    `${status} for ${formatDuration(Number(sinceMs))}`,
+    `${status === "failed" ? "unreachable" : status} for ${formatDuration(Number(sinceMs))}`,
   ]);
   return formatTable([["NODE", "GOSSIP", "RPC", "STATE"], ...rows], {
     width: outputWidth(),
@@ -98,7 +98,7 @@ function formatMembersTable(members: Members): string[] {
 /** Creates the `proglog cluster servers` command. */
 export function serversCommand(): AnyCommand {
   const command = defineCommand("servers", {
-    summary: "list the servers of the cluster",
+    summary: "list the nodes that serve clients, and their addresses",
     examples: [
       "proglog cluster servers",
       "proglog cluster servers --addr 10.0.0.7:8400 --json",
@@ -122,7 +122,7 @@ export function serversCommand(): AnyCommand {
       return;
     }
     if (servers.length === 0) {
-      printNotice("this agent has not joined a cluster yet");
+      printNotice("this node has not joined a cluster yet");
     } else if (!servers.some(({ isLeader }) => isLeader)) {
       printNotice("no leader: `proglog status` lists the missing nodes");
     }

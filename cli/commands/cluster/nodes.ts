@@ -66,20 +66,20 @@ export function transferLeaderCommand(): AnyCommand {
  */
 export function drainCommand(): AnyCommand {
   const command = defineCommand("drain", {
-    summary: "prepare the agent at --addr to stop without disrupting clients",
+    summary: "prepare the node at --addr to stop without disrupting clients",
     examples: [
       "proglog cluster drain --addr log2:8400",
       "proglog cluster drain --addr log2:8400 --end",
     ],
   });
   return addDryRunOption(addClientOptions(command))
-    .option("--end", "end the drain and return the agent to service", false)
+    .option("--end", "end the drain and return the node to service", false)
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
-          "Cannot drain: --addr lists several agents; specify only one",
+          "Cannot drain: --addr lists several nodes; specify only one",
         );
       }
       const end = cmd.opts().end;
@@ -131,12 +131,12 @@ export function removeCommand(): AnyCommand {
 }
 
 /**
- * Creates the `proglog cluster leave` command, which makes the agent at --addr
+ * Creates the `proglog cluster leave` command, which makes the node at --addr
  * remove itself from the cluster and exit.
  */
 export function leaveCommand(): AnyCommand {
   const command = defineCommand("leave", {
-    summary: "remove the agent at --addr from the cluster and stop it",
+    summary: "remove the node at --addr from the cluster and stop it",
     examples: [
       "proglog cluster leave --dry-run",
       "proglog cluster leave --addr 10.0.0.7:8400",
@@ -148,7 +148,7 @@ export function leaveCommand(): AnyCommand {
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
-          "Cannot leave: --addr lists several agents; specify the agent to remove",
+          "Cannot leave: --addr lists several nodes; specify the node to remove",
         );
       }
       await confirmPlan(cmd, async (client) => {

@@ -60,7 +60,7 @@ type CopyCommand = CommandWith<OptionsOf<typeof declareCopyCommand>>;
 
 function declareCopyCommand() {
   const command = defineCommand("copy", {
-    summary: "copy logs, a topic or a Kafka cluster; resumes where it stopped",
+    summary: "copy topics or a Kafka cluster; resumes where it stopped",
     examples: [
       "proglog copy --from orders --to orders-2026",
       "proglog copy --from prod/orders --to backup/orders --follow",
@@ -73,8 +73,8 @@ function declareCopyCommand() {
   });
   return addClientOptions(command)
     .option(
-      "--from <log>",
-      "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs; or kafka://HOST:PORT[/TOPIC,...], where * matches any text",
+      "--from <source>",
+      "source: TOPIC, CONTEXT/TOPIC or HOST:PORT/TOPIC, for a topic with one partition; one * selects all matching topics; or kafka://HOST:PORT[/TOPIC,...], where * matches any text",
     )
     .addOption(
       topicOption(
@@ -83,7 +83,7 @@ function declareCopyCommand() {
       ),
     )
     .option(
-      "--to <log>",
+      "--to <target>",
       "target, in the same forms, created if missing; * stands for the text that it matched in --from; for Kafka, an optional CONTEXT or HOST:PORT",
     )
     .addOption(
@@ -148,7 +148,7 @@ async function copy(command: CopyCommand): Promise<void> {
   }
   if (isPattern && wildcardCounts.some((count) => count !== 1)) {
     command.error(
-      "to copy several logs, --from and --to must each contain exactly one *",
+      "to copy several topics, --from and --to must each contain exactly one *",
     );
   }
   [from, to].forEach((text, n) => {
@@ -206,7 +206,7 @@ async function copyKafkaCluster(
 
 function readTarget(command: CopyCommand): string {
   return command.opts().to ??
-    command.error("required option '--to <log>' not specified");
+    command.error("required option '--to <target>' not specified");
 }
 
 /** Returns the value of --topic or --from, and checks the options that go with it. */
@@ -367,8 +367,8 @@ async function runPatternCopy(run: CopyRun): Promise<Report> {
     next_offset: next,
   }));
   const text = tally.copiedCount > 0
-    ? `Copied ${tally.progress.summary} of ${logs.length} logs`
-    : `${formatNothingCopied(run)}, ${logs.length} logs`;
+    ? `Copied ${tally.progress.summary} of ${logs.length} partitions`
+    : `${formatNothingCopied(run)}, ${logs.length} partitions`;
   return { json: { logs }, text };
 }
 
@@ -445,7 +445,7 @@ function warnOfSimilarContext(command: CopyCommand, log: string): void {
   if (similarContext === undefined) return;
   const addrs = command.opts().addr.map(formatEndpoint).join(", ");
   printNotice(
-    `"${firstSegment}" is not a context (did you mean "${similarContext}"?), so ${log} is a log at ${addrs}`,
+    `"${firstSegment}" is not a context (did you mean "${similarContext}"?), so ${log} is a topic at ${addrs}`,
   );
 }
 
@@ -454,7 +454,7 @@ function rejectSelfCopy(from: ConnectedSide, to: ConnectedSide): void {
   if (from.client.clusterId !== to.client.clusterId) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot copy ${from.log}: the source and the target are the same log`,
+    `Cannot copy ${from.log}: the source and the target are the same topic`,
   );
 }
 

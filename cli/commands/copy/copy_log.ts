@@ -29,6 +29,7 @@ import { openTarget, type TargetOrigin } from "./open_target.ts";
 import { allowsGaps, isCopyOf, readRecord } from "./same_offsets.ts";
 import { type OutageOptions, retryOutages } from "./outages.ts";
 import { DeltaExpander, readSourceProducers } from "./stream_deltas.ts";
+import { describeLogName } from "../../shared/partitions.ts";
 
 /** The arguments of {@link copyLog}. */
 export interface CopyOptions extends OutageOptions {
@@ -253,7 +254,7 @@ export class LogCopy {
     if (lostCount > 0) {
       const records = lostCount === 1 ? "1 record" : `${lostCount} records`;
       onWarning?.(
-        `retention or a trim deleted ${records} of ${log} before the copy reached offset ${lowestOffset}`,
+        `retention or a trim deleted ${records} of ${describeLogName(log)} before the copy reached offset ${lowestOffset}`,
       );
       await target.skipTo(lowestOffset);
     }
@@ -284,7 +285,7 @@ export class LogCopy {
     if (isCopy) return;
     throw new ProglogError(
       "conflict",
-      `Cannot continue the copy of ${options.source.log}: the record at offset ${offset} of ${options.target.log} is not from that log; the copy of a compacted log must be the only writer of its target`,
+      `Cannot continue the copy of ${options.source.log}: the record at offset ${offset} of ${options.target.log} is not from that source; the copy of a compacted topic must be the only writer of its target`,
     );
   }
 
@@ -483,7 +484,7 @@ function sourceTooShortError(
 ): ProglogError {
   return new ProglogError(
     "conflict",
-    `Cannot continue the copy of ${log} at offset ${next}: the log ends at ${end}`,
+    `Cannot continue the copy of ${log} at offset ${next}: it ends at ${end}`,
     { details: { kind: "copy" } },
   );
 }

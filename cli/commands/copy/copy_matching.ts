@@ -64,7 +64,7 @@ const IDLE_CHECK_MS_PER_LOG = 50;
 /**
  * Copies the matching logs and returns the results, sorted by source name. If a
  * log is deleted or renamed, only its copy ends; any other permanent error ends
- * all copies. Without `follow`, throws `not_found` if no log matches.
+ * all copies. Without `follow`, throws `not_found` if no topic matches.
  */
 export async function copyMatching(
   options: CopyMatchingOptions,
@@ -111,7 +111,7 @@ class CopyGroup {
       if (pairs === undefined) return;
       if (isFirstListing && pairs.length === 0) {
         if (!follow) throw noMatchError(source.log);
-        onWarning?.(`no log matches "${source.log}" yet; waiting for one`);
+        onWarning?.(`no topic matches "${source.log}" yet; waiting for one`);
       }
       this.#warnAboutTopics(pairs);
       // The start position applies only to the initial logs. Logs that appear
@@ -143,7 +143,7 @@ class CopyGroup {
       if (topic === undefined || this.#reportedTopics.has(topic)) continue;
       this.#reportedTopics.add(topic);
       this.#options.onWarning?.(
-        `the matching partitions of topic ${topic} are copied as separate logs; to copy the whole topic, use \`proglog copy --topic\``,
+        `the matching partitions of topic ${topic} are copied as separate topics; to copy the whole topic, use \`proglog copy --topic\``,
       );
     }
   }
@@ -233,7 +233,7 @@ function matchWildcard(pattern: string, name: string): string | undefined {
 function noMatchError(pattern: string): ProglogError {
   return new ProglogError(
     "not_found",
-    `Cannot copy: no log matches "${pattern}"`,
+    `Cannot copy: no topic matches "${pattern}"`,
     { details: { kind: "no_match" } },
   );
 }

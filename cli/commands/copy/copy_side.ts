@@ -52,10 +52,10 @@ export async function describeSameLog(
   if (info?.id === id) return info;
   const replacementNote = info === undefined
     ? ""
-    : ", and another log has its name";
+    : ", and another topic has its name";
   throw new ProglogError(
     "not_found",
-    `Cannot continue the copy: the ${role} log "${side.log}" was deleted or renamed${replacementNote}`,
+    `Cannot continue the copy: the ${role} topic "${side.log}" was deleted or renamed${replacementNote}`,
     { details: { kind: "copy_log_gone", log: side.log } },
   );
 }

@@ -72,7 +72,7 @@ export async function openTarget(
   );
   if (restoredOffset === undefined && positions.length > 0) {
     onWarning(
-      `${target.log} has records from another source log; those of ${source.log} follow them`,
+      `${target.log} has records from another source; those of ${source.log} follow them`,
     );
   }
   if (restoredOffset !== undefined) warnOfIgnoredStart(options, restoredOffset);
@@ -86,7 +86,7 @@ export async function openTarget(
     : positions.every((position) => position.keepsOffsets);
   if (!keepsOffsets && allowsGaps(source.info)) {
     onWarning(
-      `the records of ${source.log} get new offsets, because ${target.log} is not an empty compacted log`,
+      `the records of ${source.log} get new offsets, because ${target.log} is not an empty compacted topic`,
     );
   }
   return await CopyTarget.start(target, {
@@ -103,7 +103,7 @@ function warnOfIgnoredStart(
 ): void {
   if (start === undefined) return;
   onWarning(
-    `the start position is ignored, because the copy of ${source.log} to ${target.log} resumes at offset ${offset}; any earlier records that it left out need a copy through another log`,
+    `the start position is ignored, because the copy of ${source.log} to ${target.log} resumes at offset ${offset}; any earlier records that it left out need a copy through another topic`,
   );
 }
 

@@ -111,7 +111,7 @@ export async function readSourceProducers(
     if (from > end) {
       throw new ProglogError(
         "offset_out_of_range",
-        `Cannot read offset ${end}: the log starts at ${from}`,
+        `Cannot read offset ${end}: the topic starts at ${from}`,
       );
     }
     const base = decodeProducers(state)?.producers ?? [];

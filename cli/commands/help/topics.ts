@@ -10,14 +10,14 @@ export interface Topic {
 /** The help topics by name. */
 export const TOPICS: ReadonlyMap<string, Topic> = new Map([
   ["offsets", {
-    summary: "positions in a log: numbers, earliest, latest, -10, @TIME",
+    summary: "positions in a topic: numbers, earliest, latest, -10, @TIME",
     text: `
-The records of a log have the offsets 0, 1, 2 and so on. Deleting records does
-not free their offsets. Offsets are reused only if the newest records are lost,
-as after a forced election or the restore of a backup.
+The records of a partition have the offsets 0, 1, 2 and so on. Deleting records
+does not free their offsets. Offsets are reused only if the newest records are
+lost, as after a forced election or the restore of a backup.
 
   earliest       the oldest record
-  latest         the end of the log: only new records
+  latest         the end of the partition: only new records
   42             the record with this offset
   -10            the last ten records
   @1h  @08:30    the first record appended since then: \`proglog help times\`
@@ -88,7 +88,7 @@ all other bytes; --file appends a whole file as one record.
   ["permissions", {
     summary: "users, grants and roles, and the form ACTION:RESOURCE",
     text: `
-\`proglog invite\` sets up a machine, \`proglog users\` manages identities and their
+\`proglog invite\` sets up a machine, \`proglog users\` manages users and their
 credentials, and \`proglog access\` decides what they may do.
 
 A grant or denial applies to a user, to role:NAME, or to * for everyone. Its
@@ -96,8 +96,8 @@ permission has the form ACTION:RESOURCE, and a name that ends in * is a prefix.
 
   actions     produce, consume, create, describe, delete, alter,
               describe-configs, alter-configs, admin, all
-  resources   a log or topic, group:NAME, transaction:ID, cursor:LOG:NAME,
-              queue:LOG:NAME, cluster
+  resources   a topic, group:NAME, transaction:ID, cursor:TOPIC:NAME,
+              queue:TOPIC:NAME, cluster
 
   $ proglog users create shop --grant consume:orders > shop.token
   $ proglog consume --topic orders --token-file shop.token
@@ -109,19 +109,19 @@ Changes apply on every node. A denial, a disabled user and a revoked credential
 override the agents' files.`,
   }],
   ["certificates", {
-    summary: "certificates of agents and clients, and how to renew them",
+    summary: "certificates of nodes and clients, and how to renew them",
     text: `
-\`proglog certs init\` creates a CA (ca.pem) and certificates for agents (server,
+\`proglog certs init\` creates a CA (ca.pem) and certificates for nodes (server,
 peer) and clients (root, nobody), in ~/.proglog or $CONFIG_DIR. The common name
-of a client certificate is its subject: see \`proglog help permissions\`.
+of a client certificate names its user: see \`proglog help permissions\`.
 
   $ proglog invite node 10.0.0.2     # set up or renew another node
   $ proglog invite client bob        # set up or renew a client elsewhere
   $ proglog certs show               # show the days until they expire
-  $ proglog certs renew              # agents reload the files automatically
+  $ proglog certs renew              # nodes reload the files automatically
   $ proglog users cert revoke bob    # reject a certificate on all nodes
 
-Keep ca-key.pem away from the agents: its holder can act as anyone.`,
+Keep ca-key.pem away from the nodes: its holder can act as anyone.`,
   }],
   ["contexts", {
     summary:
@@ -146,9 +146,9 @@ or $CONFIG_DIR. A context in that file names a cluster and a user:
   ["kafka", {
     summary: "Kafka clients, topics and consumer groups",
     text: `
-An agent serves Kafka clients on the port of --kafka-addr, and \`proglog dev\`
-opens that port too. A topic is a list of logs: partition 0 of orders is the log
-orders, and partition 1 is the log orders/1. --topic covers all partitions.
+A node serves Kafka clients on the port of --kafka-addr, and \`proglog dev\`
+opens that port too. Kafka clients and proglog commands see the same topics and
+groups. --topic covers all partitions of a topic, and --partition selects one.
 
   $ proglog agent --kafka-addr 127.0.0.1:9092
   $ proglog agent --kafka-addr 0.0.0.0:9093,plaintext://127.0.0.1:9092

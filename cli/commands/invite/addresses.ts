@@ -156,7 +156,7 @@ export function planRestarts(
     return { ...node, gossip, rpc, kafka };
   });
   if (via !== undefined && !moved.some(({ rpc }) => rpc.host === via)) {
-    printNotice("--via has no effect: the agents keep their addresses");
+    printNotice("--via has no effect: the nodes keep their addresses");
   }
   return { nodes: moved, steps, unsaved };
 }

@@ -44,7 +44,7 @@ export async function registerClient(
     }
     if (grants.length === 0 && state === undefined) {
       return [
-        `No access was granted. To add some, run \`proglog access grant ${subject} consume:LOG\` on this machine.`,
+        `No access was granted. To add some, run \`proglog access grant ${subject} consume:TOPIC\` on this machine.`,
         revocation,
       ];
     }

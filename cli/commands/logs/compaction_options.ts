@@ -19,7 +19,7 @@ export function compactionOptions() {
       ),
     )
     .addOption(
-      commandLineOnly(new Option("--no-compact", "stop compacting the log")),
+      commandLineOnly(new Option("--no-compact", "stop compacting the topic")),
     );
   for (const duration of COMPACTION_DURATIONS) {
     command.addOption(durationOption(duration));

@@ -33,13 +33,16 @@ import {
   readMode,
 } from "../../shared/plan.ts";
 import {
-  formatQueueTable,
+  formatStoredQueueTable,
   listQueues,
   queueToJson,
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
 import { changeTopicCursor, selectByTopic } from "./topic_cursors.ts";
 import { formatCommand } from "../../text/command_line.ts";
+import { isReplaced } from "../../options/former_commands.ts";
+import {describeTopicQueue,  formatReaderName } from "../../shared/queue_names.ts";
+import { describeCursor } from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
@@ -80,7 +83,7 @@ function listCommand(): AnyCommand {
       const width = outputWidth();
       for (const line of formatCursorTable(cursors, width)) printEscaped(line);
       if (queues.length === 0) return;
-      for (const line of ["", ...formatQueueTable(queues, width)]) {
+      for (const line of ["", ...formatStoredQueueTable(queues, width)]) {
         printEscaped(line);
       }
     });
@@ -177,16 +180,21 @@ function defineChangeCommand(
 export async function changeCursor(
   cmd: PlanCommand,
   { cursor, verb, apply }: CursorChange,
-  { log = "", topic, partitions }: {
+  { log = "", topic, partitions, isQueue = false }: {
     readonly log?: string;
     readonly topic?: string | undefined;
     readonly partitions?: readonly number[] | undefined;
+    readonly isQueue?: boolean;
   },
 ): Promise<void> {
+  const usesStoredNames = isReplaced(cmd);
   const change = (client: ProglogClient, mode: Mode) => {
     const applyTo = (log: string, mode: Mode) => apply(client, log, mode);
     if (topic === undefined) return applyTo(log, mode);
-    const request = { topic, partitions, cursor, verb, apply: applyTo };
+    const title = usesStoredNames
+      ? `cursor ${cursor} of topic ${topic}`
+      : describeReader(topic, cursor, { isQueue });
+    const request = { topic, partitions, cursor, title, verb, apply: applyTo };
     return changeTopicCursor(client, request, mode);
   };
   await confirmPlan(cmd, (client) => change(client, "dry_run"));
@@ -203,8 +211,37 @@ export async function changeCursor(
     (client) =>
       withTopicWarning(client, advice, () => change(client, readMode(cmd))),
   );
-  printPlan(plan, options);
+  printPlan(plan, { ...options, usesStoredNames });
 }
+
+/** Describes the reader that a cursor belongs to, such as "group billing of topic orders". */
+function describeReader(
+  topic: string,
+  cursor: string,
+  { isQueue }: { readonly isQueue: boolean },
+): string {
+  return isQueue
+    ? describeTopicQueue(topic, cursor)
+    : `${describeCursor(cursor)} of topic ${topic}`;
+}
+
+/** Formats the cursors of one partition of a topic as a table that fits in `width` columns. */
+export function formatReaderTable(
+  cursors: readonly CursorInfo[],
+  { topic, width }: { readonly topic: string; readonly width: number },
+): string[] {
+  if (cursors.length === 0) return ["no readers"];
+  const rows = cursors.map((info) => [
+    formatReaderName(info.cursor, topic),
+    ...toPositionCells(info),
+  ]);
+  return formatTable([["READER", ...POSITION_HEADINGS, "HELD BY"], ...rows], {
+    width,
+    optional: ["BYTES", "HELD BY", "NEXT", "BEHIND", "LOSS IN"],
+  });
+}
+
+const POSITION_HEADINGS = ["NEXT", "LAG", "BYTES", "BEHIND", "LOSS IN"];
 
 /** Formats cursors as a table that fits in `width` columns. */
 export function formatCursorTable(
@@ -212,30 +249,22 @@ export function formatCursorTable(
   width: number,
 ): string[] {
   if (cursors.length === 0) return ["no cursors"];
-  const headings = [
-    "LOG",
-    "CURSOR",
-    "NEXT",
-    "LAG",
-    "BYTES",
-    "BEHIND",
-    "LOSS IN",
+  const headings = ["LOG",    "CURSOR",
+    ...POSITION_HEADINGS,
     "READER",
   ];
   const optional = ["BYTES", "READER", "NEXT", "BEHIND", "LOG", "LOSS IN"];
-  return formatTable([headings, ...cursors.map(toRow)], {
-    width,
+  const rows = cursors.map((info) => [info.log, info.cursor, ...toPositionCells(info)]);
+  return formatTable([headings, ...rows], {    width,
     optional,
   });
 }
 
-function toRow(info: CursorInfo): string[] {
+function toPositionCells(info: CursorInfo): string[] {
   const { lagRecords, lostRecords, timeToLossMs, holder, waiting } = info;
   const lostNote = lostRecords > 0 ? ` (${lostRecords} lost)` : "";
   const waitingNote = waiting > 0 ? ` (${waiting} waiting)` : "";
   return [
-    info.log,
-    info.cursor,
     String(info.nextOffset),
     `${lagRecords}${lostNote}`,
     formatSize(info.lagBytes),

@@ -33,7 +33,7 @@ import {
   mayCompactMore,
   toCompactionChanges,
 } from "./compaction_options.ts";
-import { cursorToJson, formatCursorTable } from "./cursors.ts";
+import { cursorToJson, formatCursorTable, formatReaderTable } from "./cursors.ts";
 import { releaseCommand } from "./release.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
@@ -64,6 +64,8 @@ import { formatCommand } from "../../text/command_line.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { isReplaced } from "../../options/former_commands.ts";
+import { toPartition } from "../../shared/partitions.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
@@ -125,7 +127,7 @@ function createCommand(): AnyCommand {
       }
       validateLabels(values.label).warnings.forEach(printNotice);
       if (options.json) printJson(logToJson(log));
-      else for (const line of formatLogDetails(log)) printEscaped(line);
+      else for (const line of formatLogDetails(log, cmd)) printEscaped(line);
     },
   );
 }
@@ -169,8 +171,8 @@ export async function setLog(
       ),
   );
   const { json } = options;
-  if (!json && plan.done) formatLogDetails(log).forEach(printEscaped);
-  printPlan(plan, { json, extraFields: { log: logToJson(log) } });
+  if (!json && plan.done) formatLogDetails(log, cmd).forEach(printEscaped);
+  printPlan(plan, { json, usesStoredNames: isReplaced(cmd), extraFields: { log: logToJson(log) } });
 }
 
 function isEmpty(
@@ -264,9 +266,12 @@ export async function describeLog(
         cursors: cursors.map(cursorToJson),
       });
     }
+    const width = outputWidth();
     const lines = [
-      ...formatLogDetails(info),
-      ...formatCursorTable(cursors, outputWidth()),
+      ...formatLogDetails(info, cmd),
+      ...isReplaced(cmd)
+        ? formatCursorTable(cursors, width)
+        : formatReaderTable(cursors, { topic: toPartition(info).topic, width }),
     ];
     for (const line of lines) printEscaped(line);
   });
@@ -386,7 +391,12 @@ function formatOffsets({ lowestOffset, nextOffset }: LogRow): string {
     : `${lowestOffset} .. ${nextOffset - 1}`;
 }
 
-function formatLogDetails(log: LogInfo): string[] {
+/** Formats the state and the settings of a log. Only a replaced command shows its stored name. */
+function formatLogDetails(log: LogInfo, command: ClientCommand): string[] {
+  const { topic, partition } = toPartition(log);
+  const nameRows = isReplaced(command)
+    ? [["log", `${log.name} (number ${log.id})`]]
+    : [["topic", topic], ["partition", `${partition}`]];
   const labels = Object.entries(log.labels)
     .filter(([key]) => log.compact === undefined || !isCompactionLabel(key))
     .map(([key, value]) => `${key}=${value}`).join(" ");
@@ -395,7 +405,7 @@ function formatLogDetails(log: LogInfo): string[] {
     ? "with the cluster"
     : `${formatLocalSeconds(log.createdMs)}${creatorNote}`;
   return formatTable([
-    ["log", `${log.name} (number ${log.id})`],
+    ...nameRows,
     ["offsets", `${formatOffsets(log)}, ${formatSize(log.sizeBytes)}`],
     ...(log.stableOffset === undefined ? [] : [[
       "stable offset",

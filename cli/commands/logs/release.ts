@@ -24,6 +24,8 @@ import { addPlanOptions, localPlan, runPlan } from "../../shared/plan.ts";
 import { formatNames } from "../../text/names.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import { ignoreDenial, listUncommittedGroups } from "../copy/kafka/readers.ts";
+import { toPartition } from "../../shared/partitions.ts";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 
 /** Maximum number of requests in flight. */
 const REQUESTS_IN_FLIGHT_MAX = 16;
@@ -91,19 +93,21 @@ async function release(
   plans.sort((a, b) => b.records - a.records || (a.log < b.log ? -1 : 1));
   const sum = (field: "records" | "bytes" | "cursorCount"): number =>
     plans.reduce((total, plan) => total + plan[field], 0);
+  const describe = (log: string): string =>
+    describePartition(toPartition(byName.get(log)!));
   const remarks = plans.slice(0, LISTED_MAX).map(({ log, records, remarks }) =>
-    `${log}: ${
+    `${log === "*" ? "all topics" : describe(log)}: ${
       [...records > 0 ? [formatRecordCount(records)] : [], ...remarks].join(
         "; ",
       )
     }`
   );
   if (plans.length > LISTED_MAX) {
-    remarks.push(`and ${plans.length - LISTED_MAX} more logs`);
+    remarks.push(`and ${plans.length - LISTED_MAX} more partitions`);
   }
   remarks.push(...describeOmitted(all, selection, changes));
   const count = plans.some(({ log }) => log === "*") ? "all" : plans.length;
-  const change = `release ${count} paused ${count === 1 ? "log" : "logs"}`;
+  const change = `release ${count} paused ${count === 1 ? "partition" : "partitions"}`;
   return {
     ...localPlan(change, mode, remarks),
     records: sum("records"),
@@ -156,7 +160,7 @@ function selectChanges(
     name === DEFAULT_LOG && PAUSE_ALL_LABEL in labels
   );
   for (const name of names) {
-    const action = `Cannot release log "${name}"`;
+    const action = `Cannot release topic "${name}"`;
     if (!logs.some((log) => log.name === name)) {
       throw new ProglogError("not_found", `${action}: it does not exist`);
     }
@@ -166,7 +170,7 @@ function selectChanges(
       "invalid_argument",
       `Cannot release "${
         names[0] ?? prefix
-      }": the retention of all logs is paused; use --all`,
+      }": the retention of all topics is paused; use --all`,
     );
   }
   const changes = logs.filter((log) => {

@@ -15,7 +15,7 @@ export function resetPositionOptions() {
   return new Command()
     .addOption(commandLineOnly(valueOption(
       "--to <position>",
-      "new position in the log, or in each partition: an offset, earliest, latest, -N for its last N records, or @TIME such as @1h or @2026-01-31",
+      "new position in each partition: an offset, earliest, latest, -N for its last N records, or @TIME such as @1h or @2026-01-31",
       parsePosition,
     )))
     .addOption(commandLineOnly(

@@ -2,6 +2,8 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import type { Mode, Plan, ProglogClient } from "../../../net/client/mod.ts";
+import { describeCursor } from "../../../core/text/vocabulary.ts";
+import { quoteName } from "../../../core/names.ts";
 
 /** The number of requests that are in flight. */
 const CONCURRENT_REQUESTS_MAX = 16;
@@ -12,6 +14,8 @@ export interface TopicCursorChange {
   /** The partitions to change. Defaults to all. */
   readonly partitions?: readonly number[] | undefined;
   readonly cursor: string;
+  /** The reader in the plan, such as "cursor mailer of topic orders". */
+  readonly title: string;
   /** The change as a verb, such as "delete". */
   readonly verb: string;
   /** Changes the cursor in one log. */
@@ -39,7 +43,7 @@ export async function changeTopicCursor(
   change: TopicCursorChange,
   mode: Mode,
 ): Promise<Plan> {
-  const { topic, cursor, verb } = change;
+  const { topic, cursor, title, verb } = change;
   const { partitions } = await topics.describe(topic, { partitions: true });
   const allLogs = partitions.filter(({ partition }) =>
     change.partitions?.includes(partition) ?? true
@@ -56,7 +60,7 @@ export async function changeTopicCursor(
   });
   const logs = allLogs.filter((log) => plans.has(log));
   if (logs.length === 0) {
-    const message = `There is no cursor "${cursor}" on topic "${topic}"`;
+    const message = `There is no ${describeCursor(cursor, quoteName)} on topic "${topic}"`;
     throw new ProglogError("not_found", message);
   }
   if (mode === "do") await applyAll(change, { logs, plans });
@@ -64,7 +68,7 @@ export async function changeTopicCursor(
   const remarks = logs.flatMap((log) => plans.get(log)!.remarks);
   return {
     ...plans.get(logs[0]!)!,
-    change: `${verb} cursor ${cursor} of topic ${topic}`,
+    change: `${verb} ${title}`,
     cursors: logs.flatMap((log) => plans.get(log)!.cursors),
     cursorCount: logs.length,
     remarks: missingCount === 0 ? remarks : [

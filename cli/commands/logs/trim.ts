@@ -41,6 +41,7 @@ import {
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
+import { isReplaced } from "../../options/former_commands.ts";
 
 /** The result from one server, with the field names of the JSON output. */
 interface ServerTrimResult {
@@ -115,8 +116,8 @@ export async function trimLog(
     (client) =>
       withTopicWarning(client, advice, async () => {
         await confirmPlan(command, preview);
-        if (mode === "do") await trimAllServers(client, options, request);
-        else printPlan(await preview(client), options);
+        if (mode === "do") await trimAllServers(client, { ...options, usesStoredNames: isReplaced(command) }, request);
+        else printPlan(await preview(client), { ...options, usesStoredNames: isReplaced(command) });
       }),
   );
 }
@@ -132,7 +133,7 @@ export async function trimTopic(
     ...options,
     mode: readMode(command),
   });
-  printPlan(plan, { json: command.opts().json, extraFields: { name } });
+  printPlan(plan, { json: command.opts().json, usesStoredNames: isReplaced(command), extraFields: { name } });
   if (options.before !== "latest") return;
   const topic = await client.topics.describe(name, { partitions: true });
   warnOfWithheld(name, topic.partitions);
@@ -177,7 +178,7 @@ const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
  */
 async function trimAllServers(
   client: ProglogClient,
-  options: ClientOptions,
+  options: ClientOptions & { readonly usesStoredNames: boolean },
   request: Pick<TrimOptions, "log" | "before">,
 ): Promise<void> {
   const trimmed: ServerTrimResult[] = [];

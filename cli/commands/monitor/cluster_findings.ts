@@ -97,7 +97,7 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
     return [{
       severity: "down",
       node: "",
-      problem: "this agent has not joined a cluster yet",
+      problem: "this node has not joined a cluster yet",
       remedy: "It joins one when the problems listed below are resolved",
     }];
   }
@@ -111,8 +111,8 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
     node: "",
     problem: `no leader: ${formatQuorum(snapshot)}`,
     remedy: areAllRunning
-      ? "All agents are running. Replace the certificates listed below"
-      : "Start the unreachable agents, and fix the problems listed below. If a majority is lost for good, see `proglog repair recover --help`",
+      ? "All nodes are running. Replace the certificates listed below"
+      : "Start the unreachable nodes, and fix the problems listed below. If a majority is lost for good, see `proglog repair recover --help`",
   }, ...checkElection(snapshot)];
 }
 
@@ -182,7 +182,7 @@ function checkNode(
     const { kind, message } = node.certificateError;
     if (node.state === "failed" || node.state === "left") {
       return [createWarning(
-        `has ${node.state}, but a server with a rejected certificate answers at its address: ${message}`,
+        `is down according to gossip, but a process with a rejected certificate answers at its address: ${message}`,
         "Find out which process that is before you issue it a certificate",
       )];
     }
@@ -201,7 +201,7 @@ function checkNode(
   }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
-      ? ` (${node.state} for ${formatDuration(node.sinceMs)})`
+      ? ` (${node.state === "left" ? "stopped" : "down"} for ${formatDuration(node.sinceMs)})`
       : "";
     // The node may have been downgraded below the cluster's feature level. It
     // then exits before it can announce its version, so name the minimum.

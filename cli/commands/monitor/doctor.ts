@@ -197,7 +197,7 @@ async function checkCluster(
     const queueDiagnoses = queues.problems.map((
       finding,
     ) => ({
-      observation: `${finding.subject}: ${finding.problem}`,
+      observation: `${finding.title}: ${finding.problem}`,
       remedy: finding.remedy,
       isNotice: finding.kind === "deleted_jobs",
     }));
@@ -269,12 +269,12 @@ function checkCredentials({ nodes }: ClusterSnapshot): Diagnosis[] {
     }));
 }
 
-/** Reports the subjects that are near their quota. They do not affect `status`. */
+/** Reports the users that are near their quota. They do not affect `status`. */
 function checkQuotas(table: NodeTable): Diagnosis[] {
   return table.holders
     .filter(({ used, quota }) => isNearLimit({ used, limit: quota }))
     .map(({ subject, used, quota }) => ({
-      observation: `subject ${
+      observation: `user ${
         formatSubject(subject)
       }: holds ${used} of its quota of ${quota} ${formatTableName(table)}`,
       remedy: getTableRemedy(table.name),

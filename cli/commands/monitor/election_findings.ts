@@ -29,7 +29,7 @@ export function checkElection({ nodes }: ClusterSnapshot): Finding[] {
     node: name,
     problem:
       "may have lost acknowledged records, so its vote counts only if all voters take part in the election",
-    remedy: "Start the unreachable agents now: they may have the only copy",
+    remedy: "Start the unreachable nodes now: they may have the only copy",
   }));
 }
 
@@ -79,7 +79,7 @@ export function explainPossibleLoss(
     timeMs: Number(loss.timeMs) || nowMs,
     incident: describePossibleLoss(loss),
     cause:
-      `the leader of term ${loss.term} needed the vote of a node that may have lost entries, and not every member took part`,
+      `the leader of term ${loss.term} needed the vote of a node that may have lost entries, and not every node took part`,
     evidence: [],
   }];
 }

@@ -75,14 +75,14 @@ async function checkAddress(
       observation:
         `${subject} cannot reach ${address} through the proxy in ${variable}: ${failure}`,
       remedy:
-        "A direct connection works: add the agent's host to no_proxy, or allow CONNECT to its port in the proxy",
+        "A direct connection works: add the node's host to no_proxy, or allow CONNECT to its port in the proxy",
     };
   }
   return {
     observation:
       `${subject} cannot reach ${address}, although proglog can: ${failure}`,
     remedy:
-      "Check that the certificate files are plain PEM, that the agent's certificate contains this address, and that any load balancer passes HTTP/2 through",
+      "Check that the certificate files are plain PEM, that the node's certificate contains this address, and that any load balancer passes HTTP/2 through",
   };
 }
 

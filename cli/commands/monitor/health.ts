@@ -106,13 +106,13 @@ export function addCheckOptions(command: Command) {
     .option("--watch", "report every change until Ctrl-C", false)
     .option(
       "--live",
-      "only check that the agent at --http-addr is running",
+      "only check that the node at --http-addr is running",
       false,
     )
     .addOption(
       valueOption(
         "--http-addr <host:port>",
-        "HTTP address of the agent, for --live",
+        "HTTP address of the node, for --live",
         parseHostPort,
       )
         .default(DEFAULT_HTTP_ADDRESS, formatEndpoint(DEFAULT_HTTP_ADDRESS)),
@@ -286,7 +286,7 @@ function formatHealth(
         status,
         summary,
         findings,
-        queues,
+        queues: queues.map(({ title: _, ...finding }) => finding),
         ...(notices.length > 0 && { notices }),
       }),
     }];
@@ -301,8 +301,8 @@ function formatHealth(
     })),
     ...notices.map((notice) => ({ text: `  ${notice}` })),
     ...queues.slice(0, QUEUE_FINDINGS_MAX).map((
-      { subject, problem, remedy },
-    ) => ({ text: `  ${subject}: ${problem}. ${remedy}` })),
+      { title, problem, remedy },
+    ) => ({ text: `  ${title}: ${problem}. ${remedy}` })),
     ...(queues.length > QUEUE_FINDINGS_MAX
       ? [{
         text: `  and ${

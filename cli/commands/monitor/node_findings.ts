@@ -35,7 +35,7 @@ function getRemedy(
 ): string {
   switch (kind) {
     case "certificate":
-      return `${RENEWAL_REMEDY}. Agents reload them without a restart`;
+      return `${RENEWAL_REMEDY}. Nodes reload them without a restart`;
     case "ca":
       return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`. With your own CA, install its new certificate";
     case "certificate_usable":

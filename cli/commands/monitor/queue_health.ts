@@ -89,6 +89,7 @@ function describeFailure(message: string): QueueHealth {
     problems: [{
       kind: "unknown",
       subject: "work queues",
+      title: "queues",
       problem: `not checked: ${message}`,
       remedy: "Try `proglog queues`",
     }],

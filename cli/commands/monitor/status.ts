@@ -20,7 +20,7 @@ import {
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
 import { describeListeners } from "../../shared/kafka_notices.ts";
-import { formatLogTable, type LogRow } from "../logs/logs.ts";
+import type { LogRow } from "../logs/logs.ts";
 import {
   type ClusterSnapshot,
   countToleratedFailures,
@@ -56,12 +56,14 @@ import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { findClusterStorage } from "./storage_findings.ts";
 import { watch } from "./watch.ts";
+import { formatTopicTable, type TopicRow } from "../topics/topic_output.ts";
+import { lacksTopics } from "../../shared/partitions.ts";
 
 /** Creates the `proglog status` command. */
 export function statusCommand(): AnyCommand {
   const command = addCheckOptions(defineCommand("status", {
     summary:
-      "show whether the cluster is well: its nodes, logs and queues, or one node",
+      "show whether the cluster is well: its nodes, topics and queues, or one node",
     examples: [
       "proglog status",
       "proglog status --watch",
@@ -134,6 +136,7 @@ async function renderStatus(
     snapshot,
     async (client) => ({
       logs: await fetchLogs(client),
+      topics: json ? undefined : await fetchTopics(client),
       queues: await listQueues(client),
     }),
   );
@@ -141,25 +144,57 @@ async function renderStatus(
     findings.push({
       severity: "care",
       node: "",
-      problem: `the logs and queues are not listed: ${failure}`,
+      problem: `the topics and queues are not listed: ${failure}`,
       remedy: "Try `proglog topics` and `proglog queues`",
     });
   }
   const { logs = listReportedLogs(snapshot), queues = [] } = value ?? {};
   findings.push(...(await judgeQueues(queues, snapshot, options)).stuck);
-  const view = { snapshot, logs, queues, findings };
+  const topics = value?.topics ?? logs.map(toTopicRow);
+  const view = { snapshot, logs, topics, queues, findings };
   return json
     ? [{ text: toSafeJson(clusterToJson(view)) }]
     : formatOverview(view, rows);
 }
 
-/** Returns up to `LOGS_MAX + 1` logs in name order. */
+/** Returns up to `ROWS_MAX + 1` logs in name order. */
 async function fetchLogs(client: ProglogClient): Promise<LogRow[]> {
   const rows: LogRow[] = [];
   for await (const log of client.logs.list()) {
-    if (rows.push(log) > LOGS_MAX) break;
+    if (rows.push(log) > ROWS_MAX) break;
   }
   return rows;
+}
+
+/** Returns up to `ROWS_MAX + 1` topics in name order, unless the leader has no topics. */
+async function fetchTopics(
+  client: ProglogClient,
+): Promise<TopicRow[] | undefined> {
+  const rows: TopicRow[] = [];
+  try {
+    for await (const topic of client.topics.list()) {
+      // The overview omits the column of hidden bytes.
+      if (rows.push({ ...topic, hiddenBytes: 0 }) > ROWS_MAX) break;
+    }
+  } catch (error) {
+    if (lacksTopics(error)) return undefined;
+    throw error;
+  }
+  return rows;
+}
+
+/** Returns the row of the topic that consists of one log. */
+function toTopicRow(log: LogRow): TopicRow {
+  return {
+    name: log.name,
+    partitionCount: 1,
+    configs: {},
+    recordCount: log.nextOffset - log.lowestOffset,
+    mayHaveGaps: log.compact !== undefined,
+    sizeBytes: log.sizeBytes,
+    hiddenBytes: 0,
+    appendedMs: log.appendedMs,
+  };
 }
 
 /** Returns the logs that a node reports in its status, which needs no leader. */
@@ -198,18 +233,20 @@ function formatNodeDetails(
 
 interface ClusterView {
   readonly snapshot: ClusterSnapshot;
-  /** The logs to show. One extra entry indicates that the list is truncated. */
+  /** The logs for `--json`. One extra entry indicates that the list is truncated. */
   readonly logs: readonly LogRow[];
+  /** The topics for the text, also with one extra entry if there are more. */
+  readonly topics: readonly TopicRow[];
   readonly queues: readonly QueueInfo[];
   readonly findings: readonly Finding[];
 }
 
 /**
- * Formats the overview: leader, fault tolerance, nodes, logs, queues and
+ * Formats the overview: leader, fault tolerance, nodes, topics, queues and
  * problems.
  */
 function formatOverview(
-  { snapshot, logs, queues, findings }: ClusterView,
+  { snapshot, topics, queues, findings }: ClusterView,
   rows: number,
 ): Line[] {
   const nowMs = Date.now();
@@ -218,16 +255,12 @@ function formatOverview(
   const rowsLeft = rows - snapshot.nodes.length - queueSection.length -
     findings.length -
     FIXED_ROWS;
-  const logsMax = Math.max(0, Math.min(rowsLeft, LOGS_MAX));
+  const topicsMax = Math.max(0, Math.min(rowsLeft, ROWS_MAX));
   const [nodeHeading = "", ...nodes] = formatTable([
     NODE_HEADINGS,
     ...snapshot.nodes.map((node) => formatNodeRow(node, nowMs)),
   ], { width, optional: OPTIONAL_NODE_COLUMNS });
-  const [logHeading = "", ...logRows] = formatLogTable(
-    logs.slice(0, logsMax),
-    nowMs,
-    width,
-  );
+  const [topicHeading = "", ...topicRows] = formatTopicTable(topics.slice(0, topicsMax), { nowMs, width });
   const versions = formatVersions(snapshot);
   const lines = [formatVerdict(findings, queues), ...formatHeadlines(snapshot)];
   if (snapshot.featureLevel !== undefined) {
@@ -250,10 +283,11 @@ function formatOverview(
       color: snapshot.nodes[n]?.status === undefined ? "red" : undefined,
     })),
     { text: "" },
-    // The default log always exists, so the caller's permissions have hidden it.
-    { text: logs.length > 0 ? logHeading : NO_VISIBLE_LOGS, color: "dim" },
-    ...logRows.map((text) => ({ text })),
-    ...(logs.length > logsMax
+    // The default topic always exists, so the caller's permissions have hidden it.
+    ...(topics.length === 0 ? [{ text: NO_VISIBLE_TOPICS, color: "dim" } as const] : []),
+    ...(topicRows.length > 0 ? [{ text: topicHeading, color: "dim" } as const] : []),
+    ...topicRows.map((text) => ({ text })),
+    ...(topics.length > topicsMax
       ? [{ text: "and more: proglog topics list", color: "dim" } as const]
       : []),
     ...queueSection,
@@ -305,9 +339,9 @@ const NODE_HEADINGS = [
 const OPTIONAL_NODE_COLUMNS = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
 /** The number of rows taken by headlines, table headings and blank lines. */
 const FIXED_ROWS = 10;
-/** Maximum number of logs shown, so that the overview fits on one screen. */
-const LOGS_MAX = 10;
-const NO_VISIBLE_LOGS = "topics are not shown: you have no permission on any";
+/** Maximum number of topics or logs shown, so that the overview fits on one screen. */
+const ROWS_MAX = 10;
+const NO_VISIBLE_TOPICS = "topics are not shown: you have no permission on any";
 const QUEUES_MAX = 5;
 
 /**
@@ -333,7 +367,7 @@ function formatVerdict(
     .some(({ kind }) => kind !== "deleted_jobs");
   return hasQueueProblem
     ? {
-      text: `healthy, but a work queue needs attention; ${advice}`,
+      text: `healthy, but a queue needs attention; ${advice}`,
       color: "yellow",
     }
     : { text: "healthy", color: "green" };
@@ -385,10 +419,7 @@ function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   ];
 }
 
-/**
- * Formats a row of the node table. A node is shown as "silent" if it did not
- * respond, although gossip does not report it as down.
- */
+/** Formats a row of the node table. Only gossip knows since when a node is down. */
 function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   const { name, address, role, state, sinceMs, status } = node;
   const identity = [name, address, role];
@@ -397,11 +428,11 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   }
   if (status === undefined) {
     const downtime = state === "alive" || state === "unknown"
-      ? "silent"
-      : `${state} for ${formatDuration(sinceMs)}`;
+      ? "?"
+      : `${state === "left" ? "stopped" : "down"} for ${formatDuration(sinceMs)}`;
     return [
       ...identity,
-      state === "alive" ? "SILENT" : state.toUpperCase(),
+      "UNREACHABLE",
       "?",
       "?",
       "?",
@@ -435,14 +466,14 @@ function clusterToJson({ snapshot, logs, queues, findings }: ClusterView) {
       ? featureLevelToJson(snapshot.featureLevel)
       : null,
     nodes: snapshot.nodes.map((node) => nodeToJson(node)),
-    logs: logs.slice(0, LOGS_MAX).map((log) => ({
+    logs: logs.slice(0, ROWS_MAX).map((log) => ({
       name: log.name,
       lowest_offset: log.lowestOffset,
       next_offset: log.nextOffset,
       size_bytes: log.sizeBytes,
       appended_ms: log.appendedMs ?? null,
     })),
-    logs_truncated: logs.length > LOGS_MAX,
+    logs_truncated: logs.length > ROWS_MAX,
     queues: queues.map(queueToJson),
     findings,
   };

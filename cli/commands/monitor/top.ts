@@ -30,7 +30,7 @@ import {
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 
-const FOOTER = " q quit  sort logs by: r rate s size n name";
+const FOOTER = " q quit  sort topics by: r rate s size n name";
 /** The screen size assumed when stdout is not a terminal. */
 const NON_TERMINAL_SIZE = { columns: 200, rows: 1_000 };
 /** How long to wait for a response before showing a node as unreachable. */
@@ -42,7 +42,7 @@ const HISTORY_MAX = 500;
 export function topCommand(): AnyCommand {
   const command = defineCommand("top", {
     summary:
-      "show live cluster activity: nodes, rates, busiest logs, consumer lag",
+      "show live cluster activity: nodes, rates, busiest topics, lag of readers",
     examples: [
       "proglog cluster top",
       "proglog cluster top --interval 5s",

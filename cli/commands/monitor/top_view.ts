@@ -15,6 +15,9 @@ import { formatWorkerCount } from "../../shared/queue_table.ts";
 import { formatTable, type TableOptions, wrapText } from "../../text/table.ts";
 import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";
 import type { Line } from "../../terminal/lines.ts";
+import { toPartition } from "../../shared/partitions.ts";
+import { formatReaderName } from "../../shared/queue_names.ts";
+import { parsePartition } from "../../../core/text/vocabulary.ts";
 
 /**
  * The sort orders of the log table. Pressing the first letter of an order
@@ -175,7 +178,7 @@ function formatListFailure(
   width: number,
 ): Line[] {
   if (failure === undefined) return [];
-  return wrapText(`! the logs and cursors are not listed: ${failure}`, width)
+  return wrapText(`! the topics and readers are not listed: ${failure}`, width)
     .map((text) => ({ text, color: "yellow" }));
 }
 
@@ -246,10 +249,9 @@ function formatNodeRow(
   node: NodeSnapshot,
   { current, previous }: TopView,
 ): string[] {
-  const { name, role, status, progress, state, sinceMs } = node;
+  const { name, role, status, progress, sinceMs } = node;
   if (status === undefined) {
-    const label = state === "alive" || state === "unknown" ? "silent" : state;
-    return [name, role, label.toUpperCase(), formatDuration(sinceMs)];
+    return [name, role, "UNREACHABLE", formatDuration(sinceMs)];
   }
   const activity = computeActivity(node, current, previous);
   const lag = progress === undefined
@@ -290,9 +292,9 @@ function formatRate(bytesPerSecond: number): string {
   return bytes === 0 ? "-" : `${formatSize(bytes)}/s`;
 }
 
-const LOG_HEADINGS = ["LOG", "RECORDS/S", "RECORDS", "SIZE", "LAST RECORD"];
-const NUMERIC_LOG_COLUMNS = [1, 2, 3];
-const OPTIONAL_LOG_COLUMNS = ["LAST RECORD", "SIZE", "RECORDS"];
+const LOG_HEADINGS = ["TOPIC", "PARTITION", "RECORDS/S", "RECORDS", "SIZE", "LAST RECORD"];
+const NUMERIC_LOG_COLUMNS = [1, 2, 3, 4];
+const OPTIONAL_LOG_COLUMNS = ["LAST RECORD", "SIZE", "RECORDS", "PARTITION"];
 
 function formatLogRows(
   { current, previous, order, nowMs }: TopView,
@@ -305,7 +307,8 @@ function formatLogRows(
     return byRate || bySize || (a.name < b.name ? -1 : 1);
   });
   return sorted.map((log) => [
-    log.name,
+    toPartition(log).topic,
+    `${toPartition(log).partition}`,
     previous === undefined ? "..." : formatInteger(logRate(log.name)),
     formatInteger(log.nextOffset - log.lowestOffset),
     formatSize(log.sizeBytes),
@@ -320,18 +323,22 @@ function formatLogRows(
  * BEHIND is the age of the oldest of them, and LOSS IN is the estimated time
  * until retention deletes one of them.
  */
-const CURSOR_HEADINGS = ["CURSOR", "LOG", "LAG", "BEHIND", "LOSS IN", "READER"];
-const NUMERIC_CURSOR_COLUMNS = [2, 3, 4];
-const OPTIONAL_CURSOR_COLUMNS = ["READER", "BEHIND", "LOSS IN", "LOG"];
+const CURSOR_HEADINGS = ["READER", "TOPIC", "PARTITION", "LAG", "BEHIND", "LOSS IN", "HELD BY"];
+const NUMERIC_CURSOR_COLUMNS = [2, 3, 4, 5];
+const OPTIONAL_CURSOR_COLUMNS = ["HELD BY", "BEHIND", "LOSS IN", "PARTITION", "TOPIC"];
 
 /** Returns a row for each cursor, largest lag first. */
 function formatCursorRows(
-  { current: { cursors, queues } }: TopView,
+  { current: { logs, cursors, queues } }: TopView,
 ): string[][] {
+  const partitions = new Map(logs.map((log) => [log.name, toPartition(log)]));
+  const toNames = ({ cursor, log }: Sample["cursors"][number]): string[] => {
+    const { topic, partition } = partitions.get(log) ?? parsePartition(log);
+    return [formatReaderName(cursor, topic), topic, `${partition}`];
+  };
   return cursors.toSorted((a, b) => b.lagRecords - a.lagRecords)
     .map((cursor) => [
-      cursor.cursor,
-      cursor.log,
+      ...toNames(cursor),
       formatInteger(cursor.lagRecords),
       cursor.lagRecords === 0 ? "-" : formatDuration(cursor.lagMs),
       cursor.timeToLossMs === undefined

@@ -50,7 +50,7 @@ interface NodeMemory extends MemoryRow {
 /** Creates the `proglog cluster usage` command. */
 export function usageCommand(): AnyCommand {
   const command = defineCommand("usage", {
-    summary: "show the limits that subjects share, and who holds what",
+    summary: "show the limits that users share, and who holds what",
     examples: ["proglog cluster usage", "proglog cluster usage --json"],
   });
   return addClientOptions(command).action(async (_, cmd) => {
@@ -63,7 +63,7 @@ export function usageCommand(): AnyCommand {
     if (tables.length === 0) {
       throw new ProglogError(
         "not_found",
-        "Cannot show the usage: agents before version 0.6.0 do not report it",
+        "Cannot show the usage: nodes before version 0.6.0 do not report it",
         { details: { kind: "older_agent" } },
       );
     }
@@ -88,7 +88,7 @@ export function usageCommand(): AnyCommand {
         memory,
       });
     }
-    const headings = ["TABLE / SUBJECT", "USED", "LIMIT", "FULL"];
+    const headings = ["TABLE / USER", "USED", "LIMIT", "FULL"];
     const lines = formatTable([headings, ...tables.flatMap(toRows)]);
     printLines(
       [

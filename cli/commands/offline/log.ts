@@ -1,6 +1,6 @@
 /**
  * The subcommands of `proglog repair` that verify, repair, dump and upgrade the
- * data files of a stopped agent.
+ * data files of a stopped node.
  */
 import { redactCommand } from "../../../core/cluster/access/redaction.ts";
 import { listNames } from "../../../net/os/files.ts";
@@ -40,7 +40,7 @@ import { findLogDirectories } from "./log_directories.ts";
 export function verifyCommand(): AnyCommand {
   return defineCommand("verify", {
     summary:
-      "check the files of a stopped agent and print a JSON report; exit code 1 if it is damaged",
+      "check the files of a stopped node and print a JSON report; exit code 1 if it is damaged",
     examples: ["proglog repair verify ~/.local/state/proglog"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
@@ -248,7 +248,7 @@ function declareUpgradeCommand() {
   })
     .argument(
       "<dir...>",
-      "data directories of stopped agents: convert every node of a cluster",
+      "data directories of stopped nodes: convert every node of a cluster",
     )
     .option(
       "--to <dir>",

@@ -34,6 +34,7 @@ import {
 import { formatRecordCount } from "../../text/units.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { findLogDirectories } from "./log_directories.ts";
+import { describeLogName } from "../../shared/partitions.ts";
 
 /** Maximum number of offset ranges in a notice. */
 const RANGES_MAX = 10;
@@ -168,7 +169,7 @@ function printLog(entries: Iterable<ResolvedEntry>, name: string): void {
     printWithheld(withheld);
   }
   if (recordCount === 0) {
-    printNotice(`no discarded record belongs to the log ${name}`);
+    printNotice(`no discarded record belongs to ${describeLogName(name)}`);
   }
 }
 

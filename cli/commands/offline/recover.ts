@@ -1,6 +1,6 @@
 /**
  * `proglog repair recover DIR...`: recovers a cluster that has permanently lost its
- * majority. It compares the data directories of the surviving agents, which
+ * majority. It compares the data directories of the surviving nodes, which
  * must be stopped. With --yes, it turns the most up-to-date directory into a
  * new single-node cluster.
  */
@@ -51,7 +51,7 @@ export function recoverCommand(): AnyCommand {
   })
     .argument(
       "<dir...>",
-      "data directories of all surviving agents, which must be stopped",
+      "data directories of all surviving nodes, which must be stopped",
     )
     .option(
       "--yes",

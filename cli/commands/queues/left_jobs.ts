@@ -4,11 +4,11 @@ import type { ByIds } from "../../../net/client/jobs.ts";
 import type {
   JobSelection,
   ProglogClient,
-  QueueInfo,
   SkippedJob,
 } from "../../../net/client/mod.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
+import { describeNamedQueue, type NamedQueue } from "../../shared/queue_names.ts";
 
 /** The end of the reason with which an agent before 0.9.0 skips a job in transition. */
 const TRY_AGAIN = "try again";
@@ -49,13 +49,14 @@ export function selectsLetters(selection: LogSelection): boolean {
 
 /** Returns a message for each queue with dead jobs that no listing contains yet. */
 export function describeUnlisted(
-  queues: readonly QueueInfo[],
+  queues: readonly NamedQueue[],
   action: string,
 ): string[] {
-  return queues.flatMap(({ log, queue, unwrittenLetters }) => {
+  return queues.flatMap((info) => {
+    const { unwrittenLetters } = info;
     if (unwrittenLetters === undefined) return [];
     const jobs = formatCount(unwrittenLetters.count, "dead job");
-    return `Cannot ${action} ${jobs} of queue ${queue} in log ${log} until the leader can write dead letters: ${unwrittenLetters.reason}`;
+    return `Cannot ${action} ${jobs} of ${describeNamedQueue(info)} until the leader can store them: ${unwrittenLetters.reason}`;
   });
 }
 

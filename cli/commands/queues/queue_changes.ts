@@ -50,6 +50,7 @@ import {
   throwIfAny,
 } from "./left_jobs.ts";
 import { formatCount } from "../../shared/queue_table.ts";
+import { describeNamedQueue, describeTopicQueue } from "../../shared/queue_names.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
 /** The time between notices while `--all` selects jobs. Old ones take milliseconds each. */
@@ -106,11 +107,11 @@ export function retryCommand(): AnyCommand {
 export function discardCommand(): AnyCommand {
   const reason = new Option(
     "--reason <text>",
-    "reason to record in the dead letters",
+    "reason to record with the dead jobs",
   );
   const drop = new Option(
     "--drop",
-    "cancel open jobs: finish them without a dead letter; dead jobs are still resolved, unless --id selects them",
+    "cancel open jobs: finish them instead of making them dead; dead jobs are still resolved, unless --id selects them",
   )
     .default(false).conflicts("reason");
   return defineChangeCommand("discard", {
@@ -149,7 +150,7 @@ function defineChangeCommand(
   return addPlanOptions(defineJobCommand(name, help))
     .argument(
       "[offsets...]",
-      "the offsets of the jobs in the log",
+      "the offsets of the jobs in their partition",
     )
     .addOption(commandLineOnly(all))
     .addOption(commandLineOnly(id))
@@ -173,41 +174,40 @@ async function changeJobs(
   await withClient(readClientOptions(command), async (client) => {
     // Select the jobs only once, so that the change applies to exactly the jobs
     // that the user confirmed.
-    const selections: LogSelection[] = [];
+    const selected: JobChange[] = [];
     const queues = await resolveQueues(client, target);
-    for (const { log, queue } of queues) {
+    for (const info of queues) {
+      const { log, queue } = info;
       if (ids.length > 0) {
         // One request covers all partitions.
-        selections.push({ log: target.name, queue, ids });
+        const selection = { log: target.name, queue, ids };
+        const title = describeTopicQueue(target.name, queue);
+        selected.push({ command, selection, action, title });
         break;
       }
-      selections.push(
-        await selectJobs(client, command, { log, queue, offsets }),
-      );
+      const title = describeNamedQueue(info);
+      const selection = await selectJobs(client, command, {
+        target: { log, queue, offsets },
+        title,
+      });
+      selected.push({ command, selection, action, title });
     }
     await confirmPlans(command, async () => {
       const plans: ConfirmablePlan[] = [];
-      for (const selection of selections) {
-        const changes = await action.apply(client, selection, "dry_run");
+      for (const change of selected) {
+        const changes = await action.apply(client, change.selection, "dry_run");
         const isDestructive = changes.changed.some(({ state }) =>
           action.name === "discard" || all !== undefined || state === "running"
         );
-        const plan = toPlan(changes, {
-          command,
-          selection,
-          action,
-          done: false,
-        });
+        const plan = toPlan(changes, { ...change, done: false });
         plans.push({ ...plan, isDestructive });
       }
       return plans;
     });
     // A job that is left in one partition must not keep the others from changing.
     const problems: string[] = [];
-    for (const selection of selections) {
-      problems.push(
-        ...await applyChange(client, { command, selection, action }),
-      );
+    for (const change of selected) {
+      problems.push(...await applyChange(client, change));
     }
     if (all === "dead") {
       problems.push(...describeUnlisted(queues, action.name));
@@ -221,6 +221,8 @@ interface JobChange {
   readonly command: ChangeCommand;
   readonly selection: LogSelection;
   readonly action: JobAction;
+  /** The queue in messages, such as "queue mail (partition 1)". */
+  readonly title: string;
 }
 
 /** Applies and prints a change. Returns the messages about jobs that it failed to change. */
@@ -257,7 +259,7 @@ async function applyChange(
 async function selectJobs(
   client: ProglogClient,
   command: ChangeCommand,
-  target: LogSelection,
+  { target, title }: { readonly target: LogSelection; readonly title: string },
 ): Promise<LogSelection> {
   const values = command.opts();
   const { log, queue } = target;
@@ -272,7 +274,7 @@ async function selectJobs(
       printNotice(
         `still selecting: ${
           formatCount(jobs.length, "job")
-        } of log ${log} so far`,
+        } of ${title} so far`,
       );
       noticeAtMs = performance.now() + NOTICE_INTERVAL_MS;
     }
@@ -289,12 +291,11 @@ async function selectJobs(
 
 function toPlan(
   changes: JobChanges,
-  { command, selection: { log, queue }, action, done }: JobChange & {
+  { command, title, action, done }: JobChange & {
     readonly done: boolean;
   },
 ): Plan {
-  const { topic, id } = command.opts();
-  const place = topic === undefined || id ? "" : ` in log ${log}`;
+  const { id } = command.opts();
   const changed = action.name === "retry"
     ? changes.changed.filter((job) => !isAlreadyDue(job))
     : changes.changed;
@@ -302,7 +303,7 @@ function toPlan(
   const jobs = first !== undefined && rest.length === 0
     ? nameChanged(first, { isById: Boolean(id) })
     : formatCount(changed.length, "job");
-  const change = `${action.name} ${jobs} of queue ${queue}${place}`;
+  const change = `${action.name} ${jobs} of ${title}`;
   const remarks = action.describeEffects(changes);
   return localPlan(change, done ? "do" : "dry_run", remarks);
 }
@@ -312,7 +313,7 @@ function nameChanged(
   { id, offset, letter, isForeign }: JobChanges["changed"][number],
   { isById }: { readonly isById: boolean },
 ): string {
-  return isForeign ? `letter ${letter}` : `job ${isById ? id : offset}`;
+  return isForeign ? nameByLetter(letter) : `job ${isById ? id : offset}`;
 }
 
 /**
@@ -349,13 +350,13 @@ function describeRetry(
     foreign > 0 &&
     `${
       formatCount(foreign, "dead job")
-    } of an earlier or another topic: appended to the log, at a new offset`,
+    } of an earlier or another topic: appended to this topic, at a new offset`,
     dead > foreign &&
     `${formatCount(dead - foreign, "dead job")}: due now, with new attempts${
       isCorrected ? " and the new value" : ""
     }`,
     dead > 0 && otherQueues !== "" &&
-    `the log's other queues also run retried dead jobs: ${otherQueues}`,
+    `the topic's other queues also run retried dead jobs: ${otherQueues}`,
   ].filter((effect) => effect !== false);
 }
 
@@ -364,7 +365,7 @@ function describeDiscard(
   { drop }: { readonly drop: boolean },
 ): string[] {
   const { dead, running, waiting } = countByState(changes);
-  const outcome = drop ? "canceled" : "moved to the dead letters";
+  const outcome = drop ? "canceled" : "marked as dead";
   return [
     waiting > 0 && `${formatCount(waiting, "waiting job")}: ${outcome}`,
     running > 0 &&
@@ -386,9 +387,9 @@ async function describeSkipped(
   skipped: readonly SkippedJob[],
   change: JobChange,
 ): Promise<string[]> {
-  const { command, selection, action } = change;
+  const { command, title, action } = change;
   const { topic, id } = command.opts();
-  const place = topic === undefined || id ? "" : ` in log ${selection.log}`;
+  const place = topic === undefined || id ? "" : ` of ${title}`;
   const messages: string[] = [];
   for (const job of skipped.slice(0, SKIPPED_SHOWN_MAX)) {
     const name = await nameSkipped(client, job, change);
@@ -410,13 +411,18 @@ async function nameSkipped(
   { command, selection }: JobChange,
 ): Promise<string> {
   if (!selectsLetters(selection)) return `job ${id ?? offset}`;
-  if (command.opts().letter) return `letter ${offset}`;
+  if (command.opts().letter) return nameByLetter(offset);
   const { log, queue } = selection;
   try {
     const job = await queues.job({ log, queue, offset, isLetter: true });
     return `job ${job.offset}`;
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    return `the job of \`--letter ${offset}\``;
+    return nameByLetter(offset);
   }
+}
+
+/** Names a dead job by the offset of its copy in the topic of dead jobs. */
+function nameByLetter(letter: number | undefined): string {
+  return `the job of \`--letter ${letter}\``;
 }

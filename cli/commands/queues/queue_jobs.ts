@@ -3,12 +3,13 @@ import { Buffer, isUtf8 } from "node:buffer";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { Option } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
-import type { JobInfo, QueueInfo } from "../../../net/client/mod.ts";
+import type { JobInfo } from "../../../net/client/mod.ts";
 import { commandLineOnly } from "../../options/options.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
 import { elideEnd } from "../../text/width.ts";
+import { describeNamedQueue, type NamedQueue } from "../../shared/queue_names.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
@@ -23,7 +24,7 @@ export function letterOption() {
   return commandLineOnly(
     new Option(
       "--letter",
-      "interpret offsets as offsets in the dead-letter log",
+      "select dead jobs by the offsets of their copies in the topic TOPIC.dead",
     ).default(false),
   );
 }
@@ -41,7 +42,8 @@ export function formatJobTable(
     FAILURES: `${job.attempts}`,
     WHEN: formatJobTime(job, nowMs),
     WORKER: escapeInvisible(job.worker ?? ""),
-    LETTER: `${job.letter ?? ""}`,
+    // The offset of a foreign job belongs to another job, so only --letter selects it.
+    "--letter": job.isForeign ? `${job.letter ?? ""}` : "",
     VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
     RESULT: formatValueCell(job.result),
     REASON: (job.isForeign ? "(of an earlier or another topic) " : "") +
@@ -66,7 +68,7 @@ export function formatJobTable(
     ], { width, optional });
   // Drop optional columns until the REASON column fits at its minimum width,
   // then give it all the remaining width.
-  const optional = ["LETTER", "VALUE", "WORKER", "WHEN"];
+  const optional = ["VALUE", "WORKER", "WHEN"];
   const [head = "", ...narrowRows] = formatWithReasonWidth(
     REASON_WIDTH_MIN,
     optional,
@@ -113,7 +115,7 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
   running: "running",
   retrying: "retrying: waits for its next attempt",
   dead: "dead",
-  resolved: "resolved: this dead letter can no longer be retried",
+  resolved: "resolved: this dead job can no longer be retried",
   done: "done",
 };
 
@@ -126,7 +128,7 @@ function describeState(
   }
   // A trim or retention deletes a letter whether or not anybody has resolved it.
   return state === "resolved" && letter === undefined
-    ? "resolved: it was dead, and its dead letter no longer exists"
+    ? "resolved: it was dead, and its copy no longer exists"
     : STATE_DESCRIPTIONS[state];
 }
 
@@ -162,16 +164,17 @@ function formatFailures(
 /** Formats all details of one job. */
 export function formatJobDetails(
   job: JobInfo,
-  { log, queue, attemptsMax, deadLog }: QueueInfo,
+  info: NamedQueue,
   nowMs: number,
 ): string[] {
+  const { attemptsMax, deadLog } = info;
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
   const { result, finishedMs } = job;
   const formatTime = (ms: number) => formatTimeAndDistance(ms, nowMs);
-  const place = job.isForeign ? "an earlier or another topic" : `log ${log}`;
+  const place = job.isForeign ? "an earlier or another topic" : describeNamedQueue(info);
   const stackLines = job.stack?.split(/\r?\n/) ?? [];
   const rows: [string, string | false | undefined][] = [
-    ["job", `${job.offset} of queue ${queue} of ${place}`],
+    ["job", `${job.offset} of ${place}`],
     ["id", job.id],
     ["state", describeState(job)],
     ["worker", job.worker],
@@ -191,7 +194,7 @@ export function formatJobDetails(
       appendTimeMs > 0 && formatTime(appendTimeMs),
     ],
     ["finished", finishedMs !== undefined && formatTime(finishedMs)],
-    ["letter", letter !== undefined && `offset ${letter} of log ${deadLog}`],
+    ["copy", letter !== undefined && `offset ${letter} of topic ${deadLog}`],
     [
       "key",
       record && decodeForDisplay(record.key.subarray(0, SHOWN_BYTES_MAX)),

@@ -1,5 +1,5 @@
 /** `proglog queues pause` and `proglog queues resume`: stop and restart the assignment of jobs. */
-import type { QueuePauseResult, QueueTarget } from "../../../net/client/mod.ts";
+import type { QueuePauseResult } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { readClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -10,6 +10,7 @@ import {
   readSelection,
   resolveQueues,
 } from "./queue_selection.ts";
+import { describeNamedQueue, describeTopicQueue } from "../../shared/queue_names.ts";
 
 type Action = "pause" | "resume";
 
@@ -40,7 +41,8 @@ function definePauseCommand(action: Action, summary: string): AnyCommand {
     const selection = readSelection(cmd);
     const options = readClientOptions(cmd);
     await withClient(options, async (client) => {
-      const { log, queue } = (await resolveQueues(client, selection))[0]!;
+      const info = (await resolveQueues(client, selection))[0]!;
+      const { log, queue } = info;
       const isWholeTopic = selection.kind === "topic" &&
         selection.partition === undefined;
       const target = isWholeTopic
@@ -48,7 +50,10 @@ function definePauseCommand(action: Action, summary: string): AnyCommand {
         : { log, queue };
       const result = await client.queues[action](target);
       if (!options.json) {
-        return printEscaped(formatResult(action, target, result));
+        const title = isWholeTopic
+          ? describeTopicQueue(selection.name, queue)
+          : describeNamedQueue(info);
+        return printEscaped(formatResult(action, title, result));
       }
       printJson({ ...target, paused: action === "pause", ...result });
     });
@@ -57,12 +62,10 @@ function definePauseCommand(action: Action, summary: string): AnyCommand {
 
 function formatResult(
   action: Action,
-  { log, topic, queue }: QueueTarget,
+  title: string,
   { queues, changed, running }: QueuePauseResult,
 ): string {
-  const subject = topic === undefined
-    ? `queue ${queue} of log ${log}`
-    : `queue ${queue} of topic ${topic} (${formatCount(queues, "partition")})`;
+  const subject = queues > 1 ? `${title} (${queues} partitions)` : title;
   if (action === "resume") {
     return changed > 0 ? `resumed ${subject}` : `${subject} is not paused`;
   }

@@ -1,6 +1,6 @@
 /** The arguments and options that select the queues of a `proglog queues` subcommand. */
 import { ProglogError } from "../../../core/errors.ts";
-import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { CommandWith, OptionsOf } from "../../options/commander.ts";
 import {
   addClientOptions,
@@ -16,6 +16,8 @@ import {
   withTopicWarning,
 } from "../../shared/topic_option.ts";
 import { parseWholeNumber } from "../../text/units.ts";
+import { type NamedQueue, nameQueues, toQueueArgument } from "../../shared/queue_names.ts";
+import { toCursorName } from "../../../net/group_cursor_names.ts";
 
 /** Declares a subcommand that works on one queue of a log or a topic. */
 export function defineJobCommand(
@@ -23,14 +25,14 @@ export function defineJobCommand(
   help: Parameters<typeof defineCommand>[1],
 ) {
   const command = defineCommand(name, help).argument(
-    "[log]",
+    "[queue-topic]",
     "the topic of the queue, if it has one partition; or use --topic",
   );
   return addClientOptions(command)
     .addOption(commandLineOnly(logOption()))
     .addOption(topicOption("the topic of the queue: all partitions"))
     .addOption(partitionOption())
-    .option("--queue <name>", "the queue (default: the log's only queue)");
+    .option("--queue <name>", "the name of the queue, or the ID of a share group (default: the topic's only queue)");
 }
 
 /** A command that `defineJobCommand` has declared. */
@@ -93,31 +95,30 @@ export function readSelection(
 export async function resolveQueues(
   client: ProglogClient,
   selection: QueueSelection,
-): Promise<QueueInfo[]> {
+): Promise<NamedQueue[]> {
   const { kind, name, queue } = selection;
   const queues = kind === "topic"
     ? await listTopicQueues(client, selection)
     : await listLogQueues(client, name);
   const names = [...new Set(queues.map((info) => info.queue))];
-  const subject = `${kind === "topic" ? "Topic" : "Log"} "${name}"`;
+  const choices = names.map((it) => toQueueArgument(it, names)).join(", ");
+  const subject = `Topic "${name}"`;
   if (queue === undefined && names.length > 1) {
     throw new ProglogError(
       "invalid_argument",
-      `${subject} has several queues: choose one of ${
-        names.join(", ")
-      } with --queue`,
+      `${subject} has several queues: choose one of ${choices} with --queue`,
     );
   }
-  const chosen = queues.filter((info) => info.queue === (queue ?? names[0]));
+  const isGroupId = queue !== undefined && !names.includes(queue);
+  const stored = isGroupId ? toCursorName(queue) : queue ?? names[0];
+  const chosen = queues.filter((info) => info.queue === stored);
   if (chosen.length > 0) return chosen;
   // This throws if the log does not exist.
   await client.logs.describe(name);
   throw new ProglogError(
     "not_found",
     queues.length > 0
-      ? `There is no queue "${queue}" on ${kind} "${name}": it has ${
-        names.join(", ")
-      }`
+      ? `There is no queue "${queue}" on topic "${name}": it has ${choices}`
       : `${subject} has no queue: \`proglog queues\` lists all queues`,
   );
 }
@@ -126,15 +127,17 @@ export async function resolveQueues(
 export function listLogQueues(
   client: ProglogClient,
   log: string | undefined,
-): Promise<QueueInfo[]> {
+): Promise<NamedQueue[]> {
   const advice = {
     log,
     command: `proglog queues --topic ${log}`,
     purpose:
-      "each has its own queue and offsets, and only --topic covers the jobs of all; to list their logs",
+      "each has its own queue and offsets, and only --topic covers the jobs of all; to list them",
   };
-  const list = () => client.queues.list(log === undefined ? {} : { log });
-  return withTopicWarning(client, advice, () => Array.fromAsync(list()));
+  return withTopicWarning(client, advice, async () => {
+    const queues = client.queues.list(log === undefined ? {} : { log });
+    return await nameQueues(client, await Array.fromAsync(queues));
+  });
 }
 
 /**
@@ -146,7 +149,7 @@ export async function listTopicQueues(
   { name, partition, offsets = [] }:
     & Pick<QueueSelection, "name">
     & Partial<QueueSelection>,
-): Promise<QueueInfo[]> {
+): Promise<NamedQueue[]> {
   const selected = partition !== undefined || offsets.length > 0
     ? [{ log: await findPartitionLog({ topics }, name, partition) }]
     : (await topics.describe(name, { partitions: true })).partitions;
@@ -154,5 +157,6 @@ export async function listTopicQueues(
     await Array.fromAsync(queues.list()),
     ({ log }) => log,
   );
-  return selected.flatMap(({ log }) => byLog.get(log) ?? []);
+  const found = selected.flatMap(({ log }) => byLog.get(log) ?? []);
+  return await nameQueues({ topics }, found);
 }

@@ -16,7 +16,6 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
-import { formatCount } from "../../shared/queue_table.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   type Parsed,
@@ -24,6 +23,7 @@ import {
   parseWholeNumber,
 } from "../../text/units.ts";
 import { resolveQueues } from "./queue_selection.ts";
+import { describeTopicQueue } from "../../shared/queue_names.ts";
 
 const OPTIONS_PREVAIL =
   "if an application sets these options too, change them there: otherwise its next start undoes this change, or is denied";
@@ -38,7 +38,7 @@ export function settingOptions() {
     .addOption(
       valueOption(
         "--max-attempts <n>",
-        "attempts before a job moves to the log LOG.dead (default: the queue's setting; 5 for a new queue)",
+        "attempts before a job is dead (default: the queue's setting; 5 for a new queue)",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ),
     )
@@ -113,11 +113,8 @@ export function setCommand(): AnyCommand {
           resultTtlMs: resultTtl,
         });
         if (options.json) return printJson({ topic, queue, partitions });
-        printEscaped(
-          `set queue ${queue} of topic ${topic} (${
-            formatCount(partitions, "partition")
-          })`,
-        );
+        const extent = partitions > 1 ? ` (${partitions} partitions)` : "";
+        printEscaped(`set ${describeTopicQueue(topic, queue)}${extent}`);
         if (isKnown) printNotice(OPTIONS_PREVAIL);
       });
     });
@@ -154,7 +151,8 @@ async function hasQueue(
     ids: [],
   } as const;
   try {
-    return (await resolveQueues(client, selection)).length > 0;
+    const queues = await resolveQueues(client, selection);
+    return queues.some((info) => info.queue === queue);
   } catch (error) {
     const isUnknown = isProglogError(error, "not_found") ||
       isProglogError(error, "permission_denied");

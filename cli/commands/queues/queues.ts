@@ -59,6 +59,9 @@ import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
 import { scheduleCommand } from "./queue_schedules.ts";
 import { setCommand } from "./queue_settings.ts";
 import { parseDurationMs, parseWholeNumber } from "../../text/units.ts";
+import { getPlace } from "../../shared/queue_names.ts";
+import { isOneOfSeveral } from "../../shared/partitions.ts";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 
 const LIMIT_DEFAULT = 100;
 /** Maximum time for which one request waits for a job. */
@@ -88,7 +91,7 @@ export function queuesCommand(): AnyCommand {
 }
 
 const PARTIAL_COUNT_NOTE =
-  "+: at least this many; `proglog queues jobs LOG --state delayed` lists all delayed jobs";
+  "+: at least this many; `proglog queues jobs TOPIC --state delayed` lists all delayed jobs";
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
@@ -114,14 +117,14 @@ function listCommand(): AnyCommand {
       );
       if (options.json) return printJson({ queues: queues.map(queueToJson) });
       if (queues.length === 0) {
-        const scope = topic ? ` on topic ${topic}` : log && ` on log ${log}`;
-        return printEscaped(`no queues${scope ?? ""}`);
+        const name = topic ?? log;
+        return printEscaped(name ? `no queues on topic ${name}` : "no queues");
       }
       const width = outputWidth();
       for (const line of formatQueueTable(queues, width)) printEscaped(line);
       const notices = queues.flatMap(findQueueProblems)
         .filter(({ kind }) => kind !== "dead_letters" && kind !== "old_job")
-        .map(({ subject, problem }) => ({ text: `${subject}: ${problem}` }));
+        .map(({ title, problem }) => ({ text: `${title}: ${problem}` }));
       if (queues.some(({ isDelayedPartial }) => isDelayedPartial)) {
         notices.unshift({ text: PARTIAL_COUNT_NOTE });
       }
@@ -184,7 +187,7 @@ function showCommand(): AnyCommand {
       "proglog queues show jobs --id order-42 --wait 5m",
     ],
   })
-    .argument("[offset]", "the offset of the job in the log; or use --id")
+    .argument("[offset]", "the offset of the job in its partition; or use --id")
     .addOption(letterOption())
     .addOption(commandLineOnly(id))
     .addOption(commandLineOnly(wait))
@@ -297,8 +300,9 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   const options = readClientOptions(command);
   await withClient(options, async (client) => {
     for (const info of await resolveQueues(client, selection)) {
-      if (selection.kind === "topic" && !options.json) {
-        printEscaped(`log ${info.log}:`);
+      const place = getPlace(info);
+      if (selection.kind === "topic" && isOneOfSeveral(place) && !options.json) {
+        printEscaped(`${describePartition(place)}:`);
       }
       printJobs(await listJobs(client, info, query), { ...options, ...query });
     }

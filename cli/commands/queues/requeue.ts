@@ -13,13 +13,13 @@ import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
 import type {
   Producer,
   ProglogClient,
-  QueueInfo,
   RequeuedLetters,
 } from "../../../net/client/mod.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import { describeUnlisted } from "./left_jobs.ts";
+import { describeNamedQueue, type NamedQueue, nameQueues } from "../../shared/queue_names.ts";
 
 /** The result of requeuing. */
 export interface RequeueReport {
@@ -48,13 +48,14 @@ export async function requeue(
       printNotice(
         `skipped ${
           formatRecordCount(skipped)
-        } for good: not a dead letter, or the letter of a deleted or replaced job, which is now resolved`,
+        } for good: not a dead job, or a deleted or replaced one, which is now resolved`,
       );
     }
   }
   const names = new Set(logs);
-  const queues = (await Array.fromAsync(client.queues.list()))
+  const listed = (await Array.fromAsync(client.queues.list()))
     .filter(({ log }) => names.has(log) || names.has(deadLetterLogName(log)));
+  const queues = await nameQueues(client, listed);
   for (const queue of queues) await retryWithoutLetters(client, queue, report);
   report.problems.push(...describeUnlisted(queues, "requeue"));
   return report;
@@ -90,9 +91,10 @@ async function requeueLetters(
 /** Retries the dead jobs that have no letter, such as those of a share group. */
 async function retryWithoutLetters(
   { queues }: ProglogClient,
-  { log, queue, deadLetters }: QueueInfo,
+  info: NamedQueue,
   report: RequeueReport,
 ): Promise<void> {
+  const { log, queue, deadLetters } = info;
   if (!deadLetters) return;
   const filter = { log, queue, state: "dead" } as const;
   const offsets: number[] = [];
@@ -106,7 +108,7 @@ async function retryWithoutLetters(
   report.problems.push(
     `Cannot requeue ${
       formatCount(skipped.length, "job")
-    } of queue ${queue} in log ${log}; job ${first.offset}: ${first.reason}`,
+    } of ${describeNamedQueue(info)}; job ${first.offset}: ${first.reason}`,
   );
 }
 

@@ -51,6 +51,7 @@ import {
   parseText,
   parseWholeNumber,
 } from "../../text/units.ts";
+import { describePartition, parsePartition } from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
@@ -66,7 +67,7 @@ type WorkCommand = CommandWith<WorkValues>;
 function declareWorkCommand() {
   const command = defineCommand("work", {
     summary:
-      "run a command for each job in a log: several workers can share the jobs",
+      "run a command for each job of a queue: several workers can share the jobs",
     notes: `
 Commands:
   --exec runs with \`sh -c\`, and the job ends when that shell exits and any
@@ -91,7 +92,7 @@ Signals:
       "proglog work jobs --exec ./job.sh --store-result",
       "proglog work jobs --requeue",
     ],
-  }).argument("[log]", "topic of the jobs, if it has one partition");
+  }).argument("[queue-topic]", "topic of the jobs, if it has one partition");
   const storeResult = new Option(
     "--store-result",
     "store the stdout of a successful command, up to 256 KiB, as the job's result (see proglog queues show)",
@@ -150,7 +151,7 @@ Signals:
     )
     .option(
       "--requeue",
-      "run the dead jobs of all queues of the log again, and exit",
+      "run the dead jobs of all queues of the topic again, and exit",
       false,
     );
 }
@@ -296,7 +297,13 @@ async function runRequeue(
       ),
   );
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
-  else if (counts.size === 0) printLine("no dead letters to requeue");
-  else for (const [log, count] of counts) printLine(`${count} to ${log}`);
+  else if (counts.size === 0) printLine("no dead jobs to requeue");
+  else {
+    const isTopic = (log: string) => unlessPartition(command, name) === log;
+    for (const [log, count] of counts) {
+      const partition = parsePartition(log, isTopic);
+      printLine(`${count} to ${describePartition(partition)}`);
+    }
+  }
   throwIfAny(problems);
 }

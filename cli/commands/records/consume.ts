@@ -74,7 +74,7 @@ type ConsumeCommand = CommandWith<ConsumeValues>;
 
 function declareConsumeCommand() {
   const command = defineCommand("consume", {
-    summary: "print the records of a log or a topic",
+    summary: "print the records of a topic",
     examples: [
       "proglog consume --offset 3",
       "proglog consume --offset -10 --follow --table",
@@ -149,7 +149,7 @@ function declareConsumeCommand() {
         ).conflicts(["cursor", "group"]),
       ),
     )
-    .option("-f, --follow", "wait for new records at the end of the log", false)
+    .option("-f, --follow", "wait for new records at the end of the topic", false)
     .addOption(
       valueOption(
         "-n, --count <n>",
@@ -193,7 +193,7 @@ function cursorOptions() {
   return new Command()
     .option(
       "--cursor <name>",
-      "resume from this cursor, follow the log and commit the position; one consumer at a time (to stop early, use --count, not head)",
+      "resume from this cursor, follow the topic and commit the position; one consumer at a time (to stop early, use --count, not head)",
     )
     .addOption(
       commandLineOnly(

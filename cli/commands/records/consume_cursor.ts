@@ -274,7 +274,7 @@ function ignoreUnlessOutage(error: unknown): void {
 function cursorDeletedError(
   { log, topic, cursor }: CursorOptions,
 ): ProglogError {
-  const source = topic === undefined ? `log "${log}"` : `topic "${topic}"`;
+  const source = `topic "${topic ?? log}"`;
   return new ProglogError(
     "not_found",
     `Cannot continue with cursor "${cursor}": the cursor or its ${source} was deleted`,

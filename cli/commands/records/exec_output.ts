@@ -25,11 +25,11 @@ export type OutputTarget = Pick<TransactionAppend, "log" | "topic">;
 /** The options of `runShell` that capture as much output as a transaction can hold. */
 export const CAPTURE_OUTPUT = { outputBytesMax: ATOMIC_WRITE_BYTES_MAX };
 
-/** Creates the option `--to <log>`. */
+/** Creates the option `--to <topic>`. */
 export function outputOption() {
   return commandLineOnly(valueOption(
-    "--to <log>",
-    "with --exec: append each line that a successful command prints to this log or topic, exactly once",
+    "--to <topic>",
+    "with --exec: append each line that a successful command prints to this topic, exactly once",
     parseText,
   ));
 }

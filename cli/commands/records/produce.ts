@@ -131,7 +131,7 @@ Following a file:
       commandLineOnly(
         new Option(
           "--tombstone",
-          "append a tombstone, which deletes the key of --key from a compacted log or topic",
+          "append a tombstone, which deletes the key of --key from a compacted topic",
         ).conflicts([
           "file",
           "follow",

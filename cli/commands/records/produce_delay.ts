@@ -30,7 +30,7 @@ export async function checkDelayApplies(
   }
   for (const { queue } of ignoring) {
     printNotice(
-      `queue "${queue}" gets the records at once, because its share group does not set proglog.delays.enable=true`,
+      `share group "${parseCursorName(queue) ?? queue}" gets the records at once, because it does not set proglog.delays.enable=true`,
     );
   }
 }

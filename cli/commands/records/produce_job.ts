@@ -177,7 +177,7 @@ export class ProduceJob {
     if (pendingBytes <= LINE_BYTES_MAX) return;
     throw new ProglogError(
       "too_large",
-      `Cannot append line ${nextLine}: it is longer than ${LINE_BYTES_MAX} bytes, which no agent accepts; by default, a record has at most ${RECORD_BYTES_DEFAULT} bytes`,
+      `Cannot append line ${nextLine}: it is longer than ${LINE_BYTES_MAX} bytes, which no node accepts; by default, a record has at most ${RECORD_BYTES_DEFAULT} bytes`,
       { details: { kind: "long_line", line: nextLine } },
     );
   }
@@ -295,8 +295,8 @@ export class ProduceJob {
 function formatUnknownOutcomeAdvice(acknowledgedLine: number): string {
   const acknowledgedText = acknowledgedLine === 0
     ? "no line was acknowledged"
-    : `lines 1 to ${acknowledgedLine} are in the log`;
-  return `${acknowledgedText}, and later lines may have been appended: check the end of the log before you resume at line ${
+    : `lines 1 to ${acknowledgedLine} are in the topic`;
+  return `${acknowledgedText}, and later lines may have been appended: check the end of the topic before you resume at line ${
     acknowledgedLine + 1
   }`;
 }
@@ -318,7 +318,7 @@ function formatResumeAdvice(
   }
   const isLineError = isTooLarge ||
     (isProglogError(failure) && "line" in failure.details);
-  return `lines 1 to ${acknowledgedLine} are in the log. Resume at line ${nextLine} with \`tail -n +${nextLine} FILE\`${
+  return `lines 1 to ${acknowledgedLine} are in the topic. Resume at line ${nextLine} with \`tail -n +${nextLine} FILE\`${
     isLineError ? `; ${skipAdvice}` : ""
   }`;
 }

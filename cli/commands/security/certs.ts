@@ -67,7 +67,7 @@ function bundleCommand(): AnyCommand {
     )
     .addOption(
       hostOption(
-        "host name or address at which clients and agents reach the machine",
+        "host name or address at which clients and nodes reach the machine",
       ),
     )
     .addOption(validityOption())

@@ -57,7 +57,7 @@ export function requireClusterStorage(
   if (storage !== undefined) return storage;
   throw new ProglogError(
     "not_found",
-    "Cannot show the storage: the agents run a version before 0.4.0",
+    "Cannot show the storage: the nodes run a version before 0.4.0",
     { details: { kind: "older_agent" } },
   );
 }
@@ -181,7 +181,7 @@ function formatErasure(storage: StorageStatus, nowMs: number): string {
 /** Describes the logs whose compaction lag protects records from an erasure. */
 export function formatLaggedLogs(count: number): string {
   return `${count} compacted ${
-    count === 1 ? "log" : "logs"
+    count === 1 ? "partition" : "partitions"
   } may keep superseded records until the compaction lag has passed, or the readers of a paused copy have caught up`;
 }
 

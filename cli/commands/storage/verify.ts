@@ -18,6 +18,7 @@ import {
 } from "../../terminal/output.ts";
 import { StatusLine } from "../../terminal/status_line.ts";
 import { formatRestorableRange } from "./storage_status.ts";
+import { describeLogName } from "../../shared/partitions.ts";
 
 /** Creates the former `storage verify` command, which takes no file. */
 export function verifyCommand(): AnyCommand {
@@ -94,7 +95,7 @@ export function formatLostRanges(
   return [
     ...lost.map(({ log, logId, fromOffset, endOffset }) =>
       `  lost: offsets ${fromOffset} to ${endOffset - 1} of ${
-        log === "" ? `the deleted log with ID ${logId}` : `log ${log}`
+        log === "" ? `the deleted partition with ID ${logId}` : describeLogName(log)
       }`
     ),
     ...formatOmitted(lostRangeCount - lost.length, "ranges"),

@@ -22,6 +22,7 @@ import {
   formatPartitionCount,
   type View,
 } from "./topic_output.ts";
+import { parseCursorName, QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;
@@ -31,7 +32,7 @@ export function formatGroupTable(
   groups: readonly Reader[],
   { nowMs, width }: View,
 ): string[] {
-  if (groups.length === 0) return ["no consumer groups, cursors or queues"];
+  if (groups.length === 0) return ["no groups, cursors or queues"];
   const table = formatEscapedTable([
     [
       "NAME",
@@ -45,8 +46,8 @@ export function formatGroupTable(
       "OWNER",
     ],
     ...groups.map((group) => [
-      group.name || '""',
-      group.kind ?? "group",
+      formatName(group),
+      formatKind(group),
       formatTopicNames(group),
       group.state,
       `${group.memberCount}`,
@@ -65,6 +66,20 @@ export function formatGroupTable(
     : table;
 }
 
+/** Returns the name of a reader. That of a topic's default queue is the topic. */
+function formatName({ name, kind, topics }: Reader): string {
+  if (kind === undefined) return name || '""';
+  if (kind === "queue" && name === QUEUE_NAME_DEFAULT) return topics[0]!.topic;
+  return parseCursorName(name) ?? name;
+}
+
+/** Returns the kind of a reader. A restore can leave the positions of a group without it. */
+function formatKind({ name, kind, type }: Reader): string {
+  if (kind === undefined) return type === "share" ? "share group" : "group";
+  if (parseCursorName(name) === undefined) return kind;
+  return kind === "queue" ? "share group" : "group";
+}
+
 /** Reports whether a group has members, but no assignment or offset that the caller may see. */
 function hasNoVisibleTopic({ memberCount, topics }: GroupInfo): boolean {
   return memberCount > 0 && topics.length === 0;
@@ -76,11 +91,11 @@ function countUncommitted({ topics }: GroupInfo): number {
 
 /** Formats the state, the members and the partitions of a group. */
 export function formatGroupDetails(group: Reader, view: View): string[] {
-  const { name, state, protocol, owner, lag } = group;
+  const { state, protocol, owner, lag } = group;
   const summary = formatEscapedTable([
-    [group.kind ?? "group", name || '""'],
+    [formatKind(group), formatName(group)],
     ["state", protocol === "" ? state : `${state} (${protocol})`],
-    ...group.type && group.type !== "classic" ? [["type", group.type]] : [],
+    ...group.type === "consumer" ? [["type", group.type]] : [],
     ["members", `${group.memberCount}`],
     ["lag", formatTotalLag(group)],
     ...lag.timeToLossMs === undefined
@@ -255,7 +270,7 @@ export function formatDeletion(
 }
 
 function formatGroupCount(count: number): string {
-  return `${count} consumer ${count === 1 ? "group" : "groups"}`;
+  return `${count} ${count === 1 ? "group" : "groups"}`;
 }
 
 function formatNames(names: readonly string[], count: number): string[] {

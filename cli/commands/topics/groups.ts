@@ -1,5 +1,5 @@
 /** `proglog groups`: lists, describes, configures, resets and deletes consumer groups, cursors and queues. */
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type {
   GroupFilter,
@@ -53,7 +53,7 @@ import {
   toJson,
 } from "./group_output.ts";
 import { copyOffsets } from "./copy_offsets.ts";
-import { findCursorReader, listCursorReaders, type Reader } from "./readers.ts";
+import { findCursorReader, listCursorReaders, listReadersByTitle, type Reader, type ReaderFilter } from "./readers.ts";
 import { formatConfigs } from "./topic_output.ts";
 
 /** Creates the `proglog groups` command. */
@@ -71,7 +71,7 @@ export function groupsCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
-    summary: "list consumer groups, cursors and queues with their total lag",
+    summary: "list groups, share groups, cursors and queues with their total lag",
     examples: ["proglog groups list --topic orders"],
   });
   return addClientOptions(addOptions(command, filterOptions()))
@@ -115,9 +115,7 @@ function describeCommand(): AnyCommand {
     const options = readClientOptions(cmd);
     const group = await withClient(
       options,
-      async (client) =>
-        await findCursorReader(client, name, values) ??
-          client.groups.describe(name),
+      (client) => describeReader(client, name, values),
     );
     if (values.topic !== undefined && !("kind" in group)) {
       printNotice("--topic has no effect on a consumer group");
@@ -126,6 +124,26 @@ function describeCommand(): AnyCommand {
     const view = { nowMs: Date.now(), width: outputWidth() };
     formatGroupDetails(group, view).forEach(printEscaped);
   });
+}
+
+/** Returns the reader that has a name, or that the list shows under that name. */
+async function describeReader(
+  client: ProglogClient,
+  name: string,
+  filter: ReaderFilter,
+): Promise<Reader> {
+  const reader = await findCursorReader(client, name, {
+    ...filter,
+    acceptsTitle: true,
+  });
+  try {
+    return reader ?? await client.groups.describe(name);
+  } catch (error) {
+    if (!isProglogError(error, "not_found")) throw error;
+    const readers = await listReadersByTitle(client, filter, name);
+    if (readers.length !== 1) throw error;
+    return readers[0]!;
+  }
 }
 
 function setCommand(): AnyCommand {
@@ -175,12 +193,12 @@ function resetCommand(): AnyCommand {
         const use = topic && !("by" in position) ? "creation" : undefined;
         const reader = await withClient(
           options,
-          (client) => findCursorReader(client, name, { ...values, use }),
+          (client) => findCursorReader(client, name, { ...values, use, acceptsTitle: true }),
         );
         const target = reader &&
           { ...toTarget(reader), ...partition && { partitions: partition } };
         if (target) {
-          return await changeCursor(cmd, moveCursor(name, position), target);
+          return await changeCursor(cmd, moveCursor(reader.name, position), target);
         }
       }
       const request = {
@@ -258,9 +276,9 @@ function deleteCommand(): AnyCommand {
         const name = names[0]!;
         const reader = await withClient(
           options,
-          (client) => findCursorReader(client, name, values),
+          (client) => findCursorReader(client, name, { ...values, acceptsTitle: true }),
         );
-        const change = deleteCursor(reader ? name : toCursorName(name));
+        const change = deleteCursor(reader?.name ?? toCursorName(name));
         if (reader) return await changeCursor(cmd, change, toTarget(reader));
         if (topic) return await changeCursor(cmd, change, { topic });
       } else if (topic !== undefined || kind !== "group") {
@@ -282,7 +300,7 @@ function deleteCommand(): AnyCommand {
       if (names.length === 0 || active === undefined) return;
       throw new ProglogError(
         "conflict",
-        `Cannot delete consumer group ${
+        `Cannot delete group ${
           quoteName(active)
         }: it has members; stop its consumers first, and wait until they have left or timed out`,
       );
@@ -292,15 +310,15 @@ function deleteCommand(): AnyCommand {
 function kindOption() {
   const option = new Option(
     "--kind <kind>",
-    "only a reader of this kind; a script needs it to name a cursor or queue",
+    "only a reader of this kind; a script needs it to name a cursor or queue. With queue, the name may be the queue's topic",
   );
   return commandLineOnly(option.choices(["group", "cursor", "queue"]));
 }
 
 /** Returns the topic and the partitions of a cursor or queue. */
-function toTarget({ topics: [first] }: Reader) {
+function toTarget({ kind, topics: [first] }: Reader) {
   const { topic, partitions } = first!;
-  return { topic, partitions: partitions.map(({ partition }) => partition) };
+  return { topic, partitions: partitions.map(({ partition }) => partition), isQueue: kind === "queue" };
 }
 
 function filterOptions() {
@@ -308,7 +326,7 @@ function filterOptions() {
     .addOption(
       textOption("--prefix <text>", "only groups whose names start with this"),
     )
-    .addOption(textOption("--owner <subject>", "only groups of this subject"))
+    .addOption(textOption("--owner <user>", "only groups of this user"))
     .addOption(commandLineOnly(valueOption(
       "--idle <duration>",
       "only groups that have had no members and no commits for this long",

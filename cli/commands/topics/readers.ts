@@ -2,7 +2,7 @@
  * Finds the readers of `proglog groups`: consumer groups, cursors and work queues. The
  * agents report the last two by log; this file gives them the form of a group.
  */
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type {
   CursorInfo,
@@ -14,6 +14,9 @@ import type {
 import { TERMINAL_PROMPTER } from "../../shared/prompt.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
+import { lookUpPartitions } from "../../shared/partitions.ts";
+import { QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
+import { toCursorName } from "../../../net/group_cursor_names.ts";
 
 /** A consumer group, or the cursors or queues of one name in one topic. */
 export interface Reader extends GroupInfo {
@@ -32,6 +35,8 @@ export interface ReaderFilter {
 interface NameFilter extends ReaderFilter {
   /** Whether the command would create a missing group, or only copies from the reader. */
   readonly use?: "creation" | "source" | undefined;
+  /** Whether the name of a queue may also be its topic or the ID of its share group. */
+  readonly acceptsTitle?: boolean;
 }
 
 /** A cursor with its place, and with the queue that it belongs to. */
@@ -50,19 +55,14 @@ export async function listCursorReaders(
   if (kind === "group") return [];
   const queues = Map.groupBy(await listQueues(client), ({ log }) => log);
   const selected = new Set([topics].flat());
-  const counts = new Map<string, number>();
+  const infos = (await Array.fromAsync(client.cursors.list()))
+    .filter(({ cursor }) => cursor === (name ?? cursor));
+  const logs = infos.map(({ log }) => log);
+  const findPartition = await lookUpPartitions(client, logs);
   const cursors: PlacedCursor[] = [];
-  for await (const info of client.cursors.list()) {
+  for (const info of infos) {
     const { log, cursor } = info;
-    if (cursor !== (name ?? cursor)) continue;
-    // A log such as devices/7 is either a partition or a topic of its own.
-    const [, parent = "", number] = /^(.+)\/([1-9]\d*)$/.exec(log) ?? [];
-    if (parent && !counts.has(parent)) {
-      counts.set(parent, await countPartitions(client, parent));
-    }
-    const [topic, partition] = Number(number) < (counts.get(parent) ?? 0)
-      ? [parent, Number(number)]
-      : [log, 0];
+    const { topic, partition } = findPartition(log);
     const queue = queues.get(log)?.find(({ queue }) => queue === cursor);
     if (topics && !selected.has(topic) && !selected.has(log)) continue;
     cursors.push({ ...info, topic, partition, queue });
@@ -73,16 +73,21 @@ export async function listCursorReaders(
   return readers.filter((reader) => reader.kind === (kind ?? reader.kind));
 }
 
-/** Returns the partition count of a topic, or 0 if it is missing or not visible. */
-function countPartitions(
-  { topics }: ProglogClient,
-  name: string,
-): Promise<number> {
-  return topics.describe(name).then((it) => it.partitionCount, (error) => {
-    if (isProglogError(error, "not_found")) return 0;
-    if (isProglogError(error, "permission_denied")) return 0;
-    throw error;
-  });
+/**
+ * Returns the readers that `proglog groups` lists under a name other than the stored
+ * one: the default queue of the topic `title`, and the positions of the group `title`.
+ */
+export async function listReadersByTitle(
+  client: ProglogClient,
+  filter: ReaderFilter,
+  title: string,
+): Promise<Reader[]> {
+  const readers = await listCursorReaders(client, filter);
+  return readers.filter(({ name, kind, topics }) =>
+    kind === "queue" && name === QUEUE_NAME_DEFAULT
+      ? topics[0]!.topic === title
+      : name === toCursorName(title)
+  );
 }
 
 function toReader(cursors: readonly PlacedCursor[]): Reader {
@@ -137,7 +142,10 @@ export async function findCursorReader(
   filter: NameFilter,
 ): Promise<Reader | undefined> {
   const { kind, use } = filter;
-  const readers = await listCursorReaders(client, filter, name);
+  let readers = await listCursorReaders(client, filter, name);
+  if (readers.length === 0 && kind === "queue" && filter.acceptsTitle) {
+    readers = await listReadersByTitle(client, filter, name);
+  }
   if (readers.length === 0 && (kind ?? "group") === "group") return undefined;
   if (readers.length === 0) {
     const message = `There is no such ${kind}: ${quoteName(name)}`;

@@ -27,9 +27,12 @@ interface TopicDetails extends TopicInfo, Pick<LogInfo, "labels"> {
   readonly paused: readonly number[];
 }
 
+/** The fields of a topic that {@link formatTopicTable} shows. */
+export type TopicRow = Omit<TopicInfo, "id" | "partitions">;
+
 /** Formats topics as a table with one row for each. */
 export function formatTopicTable(
-  topics: readonly TopicInfo[],
+  topics: readonly TopicRow[],
   { nowMs, width }: View,
 ): string[] {
   if (topics.length === 0) return ["no topics"];
@@ -90,7 +93,6 @@ export function formatTopicDetails(
   const partitions = formatTable([
     [
       "PARTITION",
-      "LOG",
       "LOWEST",
       ...ifWithheld("STABLE"),
       "NEXT",
@@ -100,7 +102,6 @@ export function formatTopicDetails(
     ],
     ...topic.partitions.map((partition) => [
       `${partition.partition}`,
-      partition.log,
       `${partition.lowestOffset}`,
       ...ifWithheld(`${toLogEnds(partition).stableOffset}`),
       `${partition.nextOffset}`,
@@ -108,7 +109,7 @@ export function formatTopicDetails(
       formatSize(partition.sizeBytes),
       formatAge(partition.appendedMs, nowMs),
     ]),
-  ], { width, optional: ["LOG", "LAST RECORD", "SIZE"] });
+  ], { width, optional: ["LAST RECORD", "SIZE"] });
   return [...summary, ...formatConfigs(topic), "", ...partitions];
 }
 
@@ -137,7 +138,7 @@ export function formatPartitionCount(count: number): string {
 
 /** Formats a number of records, which is an upper bound in a topic with gaps. */
 function formatCount(
-  { configs, mayHaveGaps }: TopicInfo,
+  { configs, mayHaveGaps }: TopicRow,
   count: number,
 ): string {
   const isBound = mayHaveGaps || isCompacted(configs);

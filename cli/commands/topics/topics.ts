@@ -181,7 +181,7 @@ function describeCommand(): AnyCommand {
     summary: "show the configuration and the partitions of a topic",
     examples: ["proglog topics describe orders"],
   }).argument("<topic>", "name of the topic")
-    .addOption(partitionOption("show this partition's settings and cursors"));
+    .addOption(partitionOption("show this partition's settings and readers"));
   return addClientOptions(command).action(async (name, { partition }, cmd) => {
     if (partition !== undefined) {
       return await describeLog(cmd, await findLog(cmd, partition));

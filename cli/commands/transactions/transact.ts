@@ -38,12 +38,12 @@ const INPUT_BYTES_MAX = 8 * ATOMIC_WRITE_BYTES_MAX;
 export function transactCommand(): AnyCommand {
   const command = defineCommand("transact", {
     summary:
-      "append to several logs atomically: it can also advance cursors and complete jobs, and prints the first offset of each append",
+      "append to several topics atomically: it can also advance cursors and complete jobs, and prints the first offset of each append",
     examples: [
       "proglog transact transfer.json",
-      `echo '{"appends": [{"log": "a", "records": ["x"]}]}' | proglog transact`,
+      `echo '{"appends": [{"topic": "a", "records": ["x"]}]}' | proglog transact`,
       `echo '{"appends": [{"topic": "mail", "newJobs": [{"id": "a1", "data": {"to": "anna"}}]}]}' | proglog transact`,
-      `echo '{"appends": [{"log": "users", "expectKeys": [{"key": "anna", "absent": true}], "records": [{"key": "anna", "value": "x"}]}]}' | proglog transact`,
+      `echo '{"appends": [{"topic": "users", "expectKeys": [{"key": "anna", "absent": true}], "records": [{"key": "anna", "value": "x"}]}]}' | proglog transact`,
     ],
   }).argument(
     "[file]",

@@ -23,6 +23,7 @@ import {
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { formatNames } from "../../text/names.ts";
 import { formatTable } from "../../text/table.ts";
+import { parsePartition } from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog cluster transactions` command. */
 export function transactionsCommand(): AnyCommand {
@@ -96,16 +97,24 @@ function formatTransactions(open: readonly OpenTransactionInfo[]): string[] {
     formatDuration(transaction.timeoutMs),
     `${transaction.records}`,
     `${transaction.withheldRecords}`,
-    formatNames(transaction.logs, transaction.logCount) || "-",
+    formatTopics(transaction) || "-",
     formatNames(transaction.groups, transaction.groupCount) || "-",
   ]);
   return formatTable([
-    ["ID", "OWNER", "AGE", "TIMEOUT", "RECORDS", "WITHHELD", "LOGS", "GROUPS"],
+    ["ID", "OWNER", "AGE", "TIMEOUT", "RECORDS", "WITHHELD", "TOPICS", "GROUPS"],
     ...rows.map((cells) => cells.map(escapeInvisible)),
   ], {
     width: outputWidth(),
-    optional: ["GROUPS", "RECORDS", "TIMEOUT", "LOGS"],
+    optional: ["GROUPS", "RECORDS", "TIMEOUT", "TOPICS"],
   });
+}
+
+/** Formats the topics to which a transaction has written. */
+function formatTopics({ logs, logCount }: OpenTransactionInfo): string {
+  const topics = [...new Set(logs.map((log) => parsePartition(log).topic))];
+  const isPartial = logs.length < logCount;
+  if (topics.length === 0) return formatNames([], logCount);
+  return formatNames(topics, topics.length) + (isPartial ? ", ..." : "");
 }
 
 function toJson(transaction: OpenTransactionInfo): unknown {

@@ -26,7 +26,7 @@ const IS_SELF = "the source is the target; select another target with --to";
 const NO_SPACE =
   "It lacks the space; add space or an archive, or select fewer topics";
 const OLD_COMPACTION =
-  "Its agents compact a copied topic without waiting for its readers, which may then miss superseded records that the source still has. Upgrade them to 0.9.0 first";
+  "Its nodes compact a copied topic without waiting for its readers, which may then miss superseded records that the source still has. Upgrade them to 0.9.0 first";
 
 /** Returns the plan of a copy. Throws if the target cannot take any copy. */
 export async function planCopy(copy: ClusterCopy): Promise<Plan> {
@@ -38,7 +38,7 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   if (copy.metadata.clusterId === target.clusterId) throw cannotCopy(IS_SELF);
   if (status && (status.featureLevel?.level ?? 0) < level) {
     throw cannotCopy(
-      `the target needs feature level ${level}; upgrade its agents to ${version}, and run \`proglog cluster feature-level raise\``,
+      `the target needs feature level ${level}; upgrade its nodes to ${version}, and run \`proglog cluster feature-level raise\``,
     );
   }
   await copy.refresh("dry_run");

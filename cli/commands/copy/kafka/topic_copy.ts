@@ -648,7 +648,7 @@ function findOtherOwner(
     if (sourceId === source.sourceId) continue;
     if (sourceId === "" && log.nextOffset === 0 && fits) continue;
     return sourceId === ""
-      ? "The target has a topic or log of this name with other records or more partitions"
+      ? "The target has a topic of this name with other records or more partitions"
       : "The target is a copy of another cluster's topic, or the source has recreated it";
   }
   return undefined;

@@ -274,7 +274,7 @@ function fileNamePrefix(file: string): string {
 function lockedError({ file, log }: FollowTarget): ProglogError {
   return new ProglogError(
     "locked",
-    `Cannot follow ${file}: another process appends it to log "${log}"`,
+    `Cannot follow ${file}: another process appends it to topic "${log}"`,
     { details: { path: file, kind: "follow" } },
   );
 }

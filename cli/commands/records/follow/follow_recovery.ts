@@ -48,17 +48,17 @@ export async function recoverPosition(
       ? { state, isExact: true }
       : rewind(state, epoch);
     position.restartFrom(result.state);
-    warn(`log "${log}" already has lines of ${file}; continuing after them`);
+    warn(`topic "${log}" already has lines of ${file}; continuing after them`);
     if (result.isExact) return;
     return warn(
-      `lines are missing: log "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
+      `lines are missing: topic "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
     );
   }
   if (
     hasNoPosition && states.some((state) => (state.target?.log ?? log) === log)
   ) {
     warn(
-      `lines may be repeated: the saved position of ${file} belongs to another cluster or log; starting at the beginning`,
+      `lines may be repeated: the saved position of ${file} belongs to another cluster or topic; starting at the beginning`,
     );
   }
 }
@@ -137,7 +137,7 @@ async function hasLastRecord(
   if (withheldCount === 0) return false;
   throw new ProglogError(
     "conflict",
-    `Cannot find the last appended line in log "${log}": ${
+    `Cannot find the last appended line in topic "${log}": ${
       formatWithheld(withheldCount)
     }`,
     { details: { kind: "withheld", log } },

@@ -182,7 +182,7 @@ class Follower {
       }
       if (error.code !== "fenced") throw this.#explainError(error);
       warn(
-        `lines may be repeated: log "${log}" has later lines than the position file, which may be an old copy`,
+        `lines may be repeated: topic "${log}" has later lines than the position file, which may be an old copy`,
       );
       return position.restartFrom(position.state);
     }
@@ -204,7 +204,7 @@ class Follower {
     const { file, log } = this.#context;
     return new ProglogError(
       code,
-      `Cannot continue appending ${file}: the log "${log}" was deleted or renamed`,
+      `Cannot continue appending ${file}: the topic "${log}" was deleted or renamed`,
       { details, cause: error },
     );
   }

@@ -396,7 +396,7 @@ Deno.test("users list shows the subjects that are not users, with their source",
     await expect("users create shop --grant consume:orders", /added/);
     await expect(
       "users",
-      /^OTHER SUBJECT +SOURCE\ncarol +grant\nroot +policy.csv\n$/m,
+      /^OTHER USER +SOURCE\ncarol +grant\nroot +policy.csv\n$/m,
     );
     const { users, others } = JSON.parse(await expect("users --json", /shop/));
     assert.deepEqual(users.map(({ subject }) => subject), ["shop"]);

@@ -52,7 +52,7 @@ Deno.test("the backup and restore commands", async (t) => {
       const [start, message] of [
         ["a=3", /the log ends at 2/],
         ["typo=0", /the backup has no such log/],
-        ["a", /expected LOG=OFFSET/],
+        ["a", /expected TOPIC\[:PARTITION\]=OFFSET/],
       ] as const
     ) {
       const args = ["backup", path("none"), "--start", start];

@@ -183,13 +183,13 @@ Deno.test("restore --log checks all logs before it writes, and can skip what doe
     const { err } = await target.run([...args, ...flags]);
     assert.match(
       err,
-      /the queues of log "orders".*pinned at level 5; nor log "large".*allows 2000/,
+      /the queues of topic "orders".*pinned at level 5; nor topic "large".*allows 2000/,
     );
   }
   assert.deepEqual(await listNames(target), ["default"]);
   assert.match(
     await run(target, ...args, "--skip-unsupported"),
-    /orders: restored, 1 record\nskipped the queues of log "orders".*\nskipped log "large"/,
+    /orders: restored, 1 record\nskipped the queues of topic "orders".*\nskipped topic "large"/,
   );
   assert.deepEqual(await listNames(target), ["default", "orders", "users"]);
   const cursors = await Array.fromAsync(

@@ -47,7 +47,7 @@ for (
     const disk = new MemoryDisk();
     await assert.rejects(backUp(disk, command), {
       code: "conflict",
-      message: /records of log "orders" from offset 2 were deleted/,
+      message: /records of topic "orders" from offset 2 were deleted/,
     });
     assert.equal(disk.exists(PATH), false);
   });

@@ -24,7 +24,7 @@ function findStuck(first, second = first): Promise<string[]> {
 
 Deno.test("findStuckQueues() reports a topic once if its oldest job keeps waiting", async () => {
   assert.deepEqual(await findStuck([IDLE, { ...IDLE, log: "mail/1" }]), [
-    "the queue of topic mail has ready jobs and workers, but assigns no job",
+    "queue mail has ready jobs and workers, but assigns no job",
   ]);
 });
 

@@ -98,7 +98,7 @@ Deno.test("renderTop() shows rates and sync latency, and marks a failed node in 
   const text = render(VIEW);
   assert.match(text, /^in 1,500\/s/m);
   assert.match(text, /^log1 +leader +- +0\.1ms +0\.2ms/m);
-  assert.match(text, /^log2 +voter +FAILED/m);
+  assert.match(text, /^log2 +voter +UNREACHABLE/m);
   const dead = renderTop(VIEW, { columns: 80, rows: 24 })
     .find(({ text }) => text.startsWith("log2"));
   assert.equal(dead?.color, "red");
@@ -119,7 +119,7 @@ Deno.test("renderTop() keeps names and problems visible at 40 columns", () => {
   const lines = text.split("\n").map((line) => line.trimEnd());
   assert.deepEqual(lines.filter((line) => line.length > 40), []);
   assert.match(text, /log1 leads/);
-  assert.match(text, /^log2 +voter +FAILED/m);
+  assert.match(text, /^log2 +voter +UNREACHABLE/m);
   assert.match(text, /^bb +1,500/m);
 });
 
@@ -158,6 +158,6 @@ Deno.test("renderTop() keeps a failed node when it omits nodes, and counts the o
     (_, n) => node(`log${n + 1}`, n === 10 ? "dead" : [0, 0, 0]),
   );
   const text = render({ ...VIEW, current: sample(2 * SECOND_MS, nodes, []) });
-  assert.match(text, /^log11 +voter +FAILED/m);
+  assert.match(text, /^log11 +voter +UNREACHABLE/m);
   assert.match(text, /\(2 more\)/);
 });

@@ -23,7 +23,7 @@ async function withMail(test) {
   };
   assert.equal(
     (await run("queues set mail")).out,
-    "set queue workers of topic mail (3 partitions)\n",
+    "set queue mail (3 partitions)\n",
   );
   await test({ run, json, client: cluster.client, cluster });
 }
@@ -273,7 +273,7 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     await run("topics trim one.dead --before latest --yes");
     assert.match(
       (await run("queues show one --id trimmed")).out,
-      /^state +resolved: it was dead, and its dead letter no longer exists$/m,
+      /^state +resolved: it was dead, and its copy no longer exists$/m,
     );
     for (const option of ["--erase-result-of corrected", "--before 0"]) {
       const { code, out, err } = await run(`topics trim one ${option} --yes`);
@@ -290,7 +290,7 @@ Deno.test("queues retry and show report only what is known about a job", () =>
     await run("queues list");
     assert.deepEqual(await run("queues retry plain 0 1"), {
       code: 0,
-      out: "retried 0 jobs of queue workers\n" +
+      out: "retried 0 jobs of queue mail\n" +
         "1 ready job: unchanged, and waiting for a worker\n" +
         "1 blocked job: unchanged, and waiting for an earlier job with the same key\n",
       err: "",

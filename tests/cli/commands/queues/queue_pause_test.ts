@@ -34,7 +34,7 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
   await t.step("a running job finishes, and no other starts", async () => {
     assert.equal(
       await run("queues pause jobs"),
-      "paused queue mail of log jobs; 1 job still running\n",
+      "paused queue mail of topic jobs; 1 job still running\n",
     );
     assert.deepEqual(await worker.settle(running, "DONE"), []);
     assert.deepEqual(await poll("jobs"), []);

@@ -62,11 +62,14 @@ Deno.test("queues retry and discard print a plan, and fail for a job that they s
     const { worker } = await fillQueue(client);
     assert.equal(
       (await run("queues discard jobs 3 --dry-run")).out,
-      "would discard job 3 of queue mail\n1 running job: aborted and moved to the dead letters\n",
+      "would discard job 3 of queue mail of topic jobs\n1 running job: aborted and marked as dead\n",
     );
     assert.equal((await worker.info()).running, 1);
     const retried = await run("queues retry jobs 0 1");
-    assert.match(retried.out, /^retried job 1 of queue mail\n1 dead job: due/);
+    assert.match(
+      retried.out,
+      /^retried job 1 of queue mail of topic jobs\n1 dead job: due/,
+    );
     assert.match(retried.err, /Cannot retry job 0: it is finished/);
     assert.equal(retried.code, 1);
     await run("queues discard jobs 2 4 --reason cancelled");
@@ -127,7 +130,7 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     await client.queues.put(MAIL);
     assert.deepEqual(await run("work jobs --requeue"), {
       code: 0,
-      out: "no dead letters to requeue\n",
+      out: "no dead jobs to requeue\n",
       err: "",
     });
     await new TestWorker(client).kill(2);
@@ -144,12 +147,12 @@ Deno.test("health and doctor report dead letters, and health still succeeds", ()
     const before = await run("health");
     await fillQueue(client);
     const health = await run("health");
-    assert.match(health.out, /queue mail of log jobs: 1 dead letter\. See/);
+    assert.match(health.out, /queue mail of topic jobs: 1 dead job\. See/);
     assert.equal(health.code, before.code);
     const doctor = await run(
       `doctor --dir ${Deno.env.get("TMPDIR") ?? "/tmp"}`,
     );
-    assert.match(doctor.out, /^!! {2}queue mail of log jobs: 1 dead letter$/m);
+    assert.match(doctor.out, /^!! {2}queue mail of topic jobs: 1 dead job$/m);
     assert.equal(doctor.code, 3);
     await client.queues.discardJobs({ ...MAIL, offsets: [1] });
     assert.deepEqual(JSON.parse((await run("health --json")).out).queues, []);
@@ -205,7 +208,7 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
     [{ stallReason: "full", oldest: old }, /^no job can end: full$/],
     [{ deleted: 3 }, /deleted 3 open jobs/],
     [{ workers: 0 }, /no workers, .* 60 min beyond the log's age limit/],
-    [{ deadLetters: 2 }, /^2 dead letters$/],
+    [{ deadLetters: 2 }, /^2 dead jobs$/],
     [{ oldest: old }, /job 7 was first due 60 min ago and is running on w1/],
   ] as const;
   assert.deepEqual(findQueueProblems(healthy), []);

@@ -109,7 +109,7 @@ const TABLE: Record<string, readonly Row[]> = {
   "queues retry": [...jobs("retry $T --all dead --dry-run", /would retry 0/), {
     ...whole(
       "queues retry --topic $T --all dead",
-      /(retried job 0 of queue q in log .*){3}/s,
+      /(retried job 0 of queue q of topic .*){3}/s,
     ),
     before: "queues discard --topic $T --all ready",
   }],
@@ -120,11 +120,11 @@ const TABLE: Record<string, readonly Row[]> = {
   "queues set": [whole("queues set $T --rate 5/s", /queue q .*3 partitions/)],
   "queues schedule": [whole("queues schedule $T s --every 1h", /of topic/)],
   "queues pause": [
-    partial("queues pause $T", /queue q of log/, "queues --topic $T"),
+    partial("queues pause $T", /queue q of topic/, "queues --topic $T"),
     whole("queues pause --topic $T", /3 partitions/),
   ],
   "queues resume": [
-    partial("queues resume $T", /queue q of log/, "queues --topic $T"),
+    partial("queues resume $T", /queue q of topic/, "queues --topic $T"),
     whole("queues resume --topic $T", /3 partitions/),
   ],
   "topics describe": [whole("topics describe $T", /records +3,/), {

@@ -59,7 +59,7 @@ Deno.test("proglog topics and --topic accept any log name", () =>
       /choose one with --partition/,
       { code: 1 },
     );
-    await expect("work --topic t -p 1 --requeue", /^no dead letters/);
+    await expect("work --topic t -p 1 --requeue", /^no dead jobs/);
     await expect("topics set t -p 1 --retention-age 1h", /^log +t\/1 /);
     await expect("topics describe t -p 0", /keeps +everything[^]*\nt +c +1 /);
     await expect("topics trim t -p 2 --before 0", /no partition 2/, {

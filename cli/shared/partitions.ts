@@ -1,0 +1,78 @@
+/**
+ * Finds the topic and the partition of a log. The agents report cursors and queues by
+ * log, and a name such as "devices/7" is either a partition or a topic of its own.
+ */
+import { isProglogError } from "../../core/errors.ts";
+import {
+  describePartition,
+  type NameFormat,
+  parsePartition,
+  type Partition,
+} from "../../core/text/vocabulary.ts";
+import type { LogInfo, ProglogClient } from "../../net/client/mod.ts";
+
+/** Returns the partition of a log. */
+export type PartitionLookup = (log: string) => Partition;
+
+/** Asks the cluster which of `logs` are partitions of larger topics. */
+export async function lookUpPartitions(
+  client: Pick<ProglogClient, "topics">,
+  logs: readonly string[],
+): Promise<PartitionLookup> {
+  const counts = new Map<string, number>();
+  for (const log of logs) {
+    const { topic, partition } = parsePartition(log);
+    if (partition === 0 || counts.has(topic)) continue;
+    counts.set(topic, await countPartitions(client, topic));
+  }
+  return (log) => {
+    const { topic, partition } = parsePartition(log);
+    const partitionCount = counts.get(topic) ?? 0;
+    return partition < partitionCount
+      ? { topic, partition, partitionCount }
+      : { topic: log, partition: 0 };
+  };
+}
+
+/** Returns the partition count of a topic, or 0 if it is missing or not visible. */
+async function countPartitions(
+  { topics }: Pick<ProglogClient, "topics">,
+  name: string,
+): Promise<number> {
+  try {
+    return (await topics.describe(name)).partitionCount;
+  } catch (error) {
+    const isUnknown = isProglogError(error, "not_found") ||
+      isProglogError(error, "permission_denied") || lacksTopics(error);
+    if (isUnknown) return 0;
+    throw error;
+  }
+}
+
+/** Reports whether an error means that the nodes are too old to support topics. */
+export function lacksTopics(error: unknown): boolean {
+  return isProglogError(error) &&
+    ["older_agent", "older_leader"].includes(`${error.details.kind}`);
+}
+
+/** Returns the partition of a log that the cluster has described. */
+export function toPartition(
+  { name, topic = name, partition = 0, partitionCount = 1 }: Pick<
+    LogInfo,
+    "name" | "topic" | "partition" | "partitionCount"
+  >,
+): Partition {
+  return { topic, partition, partitionCount };
+}
+
+/** Reports whether a partition is known to be one of several in its topic. */
+export function isOneOfSeveral(
+  { partition, partitionCount = 1 }: Partition,
+): boolean {
+  return partition > 0 || partitionCount > 1;
+}
+
+/** Describes the partition that a log's name suggests, for a caller that lacks the topics. */
+export function describeLogName(log: string, format?: NameFormat): string {
+  return describePartition(parsePartition(log), format);
+}

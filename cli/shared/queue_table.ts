@@ -63,7 +63,9 @@ export function formatQueueTable(
     headings: hasPartitions ? ["QUEUE", "PARTITION"] : ["QUEUE"],
     toCells: (info) => {
       const { topic, partition } = getPlace(info);
-      const name = addState(formatQueueTitle(topic, info.queue), info);
+      const title = formatQueueTitle(topic, info.queue);
+      const restriction = getRestriction(info);
+      const name = restriction ? `${title}, ${restriction}` : title;
       return hasPartitions ? [name, `${partition}`] : [name];
     },
   });
@@ -76,7 +78,11 @@ export function formatStoredQueueTable(
 ): string[] {
   return formatQueues(queues, width, {
     headings: ["QUEUE", "LOG"],
-    toCells: (info) => [addState(info.queue, info), info.log],
+    toCells: (info) => {
+      const { queue, log } = info;
+      const restriction = getRestriction(info);
+      return [restriction ? `${queue} (${restriction})` : queue, log];
+    },
   });
 }
 
@@ -105,9 +111,10 @@ function formatQueues(
   });
 }
 
-function addState(name: string, { isPaused, isThrottled }: QueueInfo): string {
-  const state = isPaused ? "paused" : isThrottled && "throttled";
-  return state ? `${name} (${state})` : name;
+/** Returns the reason why a queue holds back its jobs, if it does. */
+function getRestriction({ isPaused, isThrottled }: QueueInfo): string | undefined {
+  if (isPaused) return "paused";
+  return isThrottled ? "throttled" : undefined;
 }
 
 function toStateCells(info: QueueInfo): string[] {

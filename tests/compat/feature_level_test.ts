@@ -128,7 +128,7 @@ testWithRelease(
       });
       assert.match(
         (await run(cluster, "feature-level")).err,
-        /agents run a version before 0\.3\.0/,
+        /nodes run a version before 0\.3\.0/,
       );
       assert.match(
         (await run(cluster, "feature-level", "pin")).err,

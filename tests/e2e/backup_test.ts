@@ -68,7 +68,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
         program: ["bash", "-c", shell, "bash", ...program()],
       });
       assert.equal(code, 0, stderr);
-      assert.match(stderr, /^proglog: backup: 4 records of 3 logs/);
+      assert.match(stderr, /^proglog: backup: 4 records of 3 partitions/);
       const { logs } = JSON.parse(stdout);
       const names = logs.map(({ name }: { name: string }) => name);
       assert.deepEqual(names, ["default", "orders", "other"]);

@@ -32,7 +32,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
           status.stdout,
           /^3 of 3 voters up, tolerates 1 more failure$/m,
         );
-        assert.match(status.stdout, /^orders\/eu +0 \.\. 0 +1 /m);
+        assert.match(status.stdout, /^orders\/eu +1 +1 /m);
         const widest = Math.max(
           ...status.stdout.split("\n").map((line) => line.length),
         );

@@ -429,7 +429,7 @@ Deno.test("bench runs every workload and reports its measurements", async () => 
     const output = await bench(...rateLimited);
     assert.match(
       output,
-      /^measured +1 agent of .*\nacknowledged .*\nconsumed .*\n$/s,
+      /^measured +1 node of .*\nacknowledged .*\nconsumed .*\n$/s,
     );
     const failover = parseLoad<FailoverResult>(
       await bench("failover", ...short, "--json"),

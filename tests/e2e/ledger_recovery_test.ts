@@ -57,7 +57,7 @@ Deno.test("a restore from the archive has the entries up to its point", () =>
     await cluster.agent(NODE).stop("SIGKILL");
     await rm(data, { recursive: true });
     const restore = ["backup", "restore", archive.url, "--data-dir", data];
-    assert.match(await run(...restore, "--to", to), /logs: 3,/);
+    assert.match(await run(...restore, "--to", to), /partitions: 3,/);
     await cluster.launch(NODE);
     const client = connect();
     await checkLedgerSample(client, "mail");

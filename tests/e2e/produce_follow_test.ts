@@ -57,7 +57,10 @@ Deno.test("produce --follow resumes across rotations and kills without loss or d
       GROWS_WITHIN_MS,
     );
     const second = await workspace.run(follow, { env });
-    assert.match(second.stderr, /another process appends it to log "default"/);
+    assert.match(
+      second.stderr,
+      /another process appends it to topic "default"/,
+    );
     shipper.kill("SIGTERM");
     const { code, stderr } = await shipper.output();
     assert.deepEqual([code, new TextDecoder().decode(stderr)], [0, ""]);

@@ -51,12 +51,12 @@ Deno.test("docs/reference/disaster_recovery.md: a restore keeps its packs and re
     assert.equal(await finishTransfer(), false);
     await until("health names the paused log", async () => {
       const { stdout } = await workspace.run(["health", ...cluster.addresses]);
-      return stdout.includes("paused the retention of default:");
+      return stdout.includes("paused the retention of topic default:");
     });
     assert.equal(await cluster.run("consume"), "old\n");
     assert.match(
       await run("release"),
-      /would delete 1 record[^]*released 1 paused log/,
+      /would delete 1 record[^]*released 1 paused partition/,
     );
     await until(
       "retention has resumed",

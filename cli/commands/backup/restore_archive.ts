@@ -284,9 +284,10 @@ function* formatLost(
     )
   ) {
     const log = sections.logs.name(logId);
+    const place = log === undefined ? "a deleted topic" : describeLogName(log);
     yield `lost: offsets ${fromOffset} to ${
       endOffset - 1
-    } of ${describeLogName(`${log}`)}, in pack ${pack}`;
+    } of ${place}, in pack ${pack}`;
   }
   if (lost.length <= LISTED_RANGES_MAX) return;
   yield `lost: ${lost.length - LISTED_RANGES_MAX} more ranges`;

@@ -97,14 +97,16 @@ function collectCandidates(
     { argChoices },
   ) => (argChoices ?? []).map((word) => ({ word, description: "" })));
   const [argument] = command.registeredArguments;
-  const isDynamic = argument !== undefined &&
-    argument.argChoices === undefined &&
-    hasDynamicValues(argument.name());
+  const name = argument?.name() ?? "";
+  // The topic of a queue may also be the stored name of one partition.
+  const lookup = name === "queue-topic" ? "log" : name;
+  const isDynamic = argument?.argChoices === undefined &&
+    hasDynamicValues(lookup);
   const current = {
     path: path.join(" "),
     subcommands: [...subcommands, ...argumentChoices],
     options: [...options, help],
-    dynamicArgument: isDynamic ? argument.name() : undefined,
+    dynamicArgument: isDynamic ? lookup : undefined,
   };
   const nested = visibleCommands(command).flatMap((child) =>
     collectCandidates(child, [...path, child.name()])

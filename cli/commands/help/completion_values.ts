@@ -35,8 +35,6 @@ const CANDIDATE_LISTERS: Readonly<
 > = {
   log: (program) =>
     listFromCluster(program, ({ logs }) => logs.list(), ({ name }) => name),
-  // This argument also accepts the stored name of one partition.
-  "queue-topic": (program) => listValues("log", program),
   topic: (program) =>
     listFromCluster(program, ({ topics }) => topics.list(), ({ name }) => name),
   group: (program) =>

@@ -26,6 +26,7 @@ import { formatRecordCount } from "../../text/units.ts";
 import { ignoreDenial, listUncommittedGroups } from "../copy/kafka/readers.ts";
 import { toPartition } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
+import { isReplaced } from "../../options/former_commands.ts";
 
 /** Maximum number of requests in flight. */
 const REQUESTS_IN_FLIGHT_MAX = 16;
@@ -55,7 +56,7 @@ export function releaseCommand(): AnyCommand {
       }
       await runPlan(
         cmd,
-        (client, mode) => release(client, { names, prefix }, mode),
+        (client, mode) => release(client, { names, prefix }, { mode, usesStoredNames: isReplaced(cmd) }),
         (plan) => plan.logs.length > 0,
       );
     },
@@ -72,7 +73,7 @@ interface Selection {
 async function release(
   client: ProglogClient,
   selection: Selection,
-  mode: Mode,
+  { mode, usesStoredNames }: { readonly mode: Mode; readonly usesStoredNames: boolean },
 ): Promise<Plan & { readonly logs: readonly string[] }> {
   const { logs } = client;
   const all = await Array.fromAsync(logs.list());
@@ -93,21 +94,25 @@ async function release(
   plans.sort((a, b) => b.records - a.records || (a.log < b.log ? -1 : 1));
   const sum = (field: "records" | "bytes" | "cursorCount"): number =>
     plans.reduce((total, plan) => total + plan[field], 0);
-  const describe = (log: string): string =>
-    describePartition(toPartition(byName.get(log)!));
+  const noun = usesStoredNames ? "log" : "partition";
+  const describe = (log: string): string => {
+    if (usesStoredNames) return log;
+    const info = byName.get(log);
+    return info ? describePartition(toPartition(info)) : "all topics";
+  };
   const remarks = plans.slice(0, LISTED_MAX).map(({ log, records, remarks }) =>
-    `${log === "*" ? "all topics" : describe(log)}: ${
+    `${describe(log)}: ${
       [...records > 0 ? [formatRecordCount(records)] : [], ...remarks].join(
         "; ",
       )
     }`
   );
   if (plans.length > LISTED_MAX) {
-    remarks.push(`and ${plans.length - LISTED_MAX} more partitions`);
+    remarks.push(`and ${plans.length - LISTED_MAX} more ${noun}s`);
   }
   remarks.push(...describeOmitted(all, selection, changes));
   const count = plans.some(({ log }) => log === "*") ? "all" : plans.length;
-  const change = `release ${count} paused ${count === 1 ? "partition" : "partitions"}`;
+  const change = `release ${count} paused ${noun}${count === 1 ? "" : "s"}`;
   return {
     ...localPlan(change, mode, remarks),
     records: sum("records"),

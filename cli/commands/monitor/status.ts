@@ -429,7 +429,7 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   if (status === undefined) {
     const downtime = state === "alive" || state === "unknown"
       ? "?"
-      : `${state === "left" ? "stopped" : "down"} for ${formatDuration(sinceMs)}`;
+      : `${state === "left" ? "left" : "down"} for ${formatDuration(sinceMs)}`;
     return [
       ...identity,
       "UNREACHABLE",

@@ -39,7 +39,7 @@ export function recordOptions() {
     .addOption(
       valueOption(
         "--delay <duration>",
-        "delay before queue workers receive the records (see proglog work)",
+        "delay before workers receive the records (see proglog work)",
         parseDurationMs,
       ).conflicts(["jsonInput", "jsonBase64"]),
     )

@@ -97,7 +97,10 @@ Deno.test("docs/security.md: a team uses cursors, groups and queues on its own t
       /plums/,
     );
     assert.match(await shop("queues jobs shop-orders"), /plums/);
-    assert.match(await shop("groups list"), /shop-billing[^]*audit[^]*workers/);
+    assert.match(
+      await shop("groups list"),
+      /shop-billing[^]*audit[^]*shop-orders +queue/,
+    );
     await assert.rejects(shop("consume --topic salaries"), /not permitted/);
     await assert.rejects(
       shop(

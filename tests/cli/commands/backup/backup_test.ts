@@ -33,7 +33,7 @@ Deno.test("the backup and restore commands", async (t) => {
     const args = ["backup", path("y"), "--log", "a", "--log", "typo"];
     const { code, err } = await cluster.run(args);
     assert.equal(code, 1);
-    assert.match(err, /no log matches "typo"/);
+    assert.match(err, /no topic matches "typo"/);
     assert.throws(() => Deno.statSync(path("y")), Deno.errors.NotFound);
   });
 
@@ -50,8 +50,10 @@ Deno.test("the backup and restore commands", async (t) => {
     assert.deepEqual(await cluster.values("all"), ["b1"]);
     for (
       const [start, message] of [
-        ["a=3", /the log ends at 2/],
-        ["typo=0", /the backup has no such log/],
+        ["a=3", /it ends at 2/],
+        ["a:0=3", /it ends at 2/],
+        ["a:1=0", /partition 1 of topic "a" .* not in the backup/],
+        ["typo=0", /it is not in the backup/],
         ["a", /expected TOPIC\[:PARTITION\]=OFFSET/],
       ] as const
     ) {
@@ -62,7 +64,7 @@ Deno.test("the backup and restore commands", async (t) => {
 
   await t.step("two logs cannot be restored under one name", async () => {
     const { err } = await cluster.run(["restore", file, "--log", "a=z,b=z"]);
-    assert.match(err, /two logs under the same name "z"/);
+    assert.match(err, /two topics under the same name "z"/);
     await assert.rejects(cluster.values("z"), { code: "not_found" });
   });
 

@@ -30,7 +30,7 @@ Deno.test("a ledger is in no listing, and counts toward no limit", async () => {
   await sendKeyed(client, "b");
   assert.match(
     await run(cluster, `backup ${directory}/f`),
-    /2 records of 3 logs/,
+    /2 records of 3 partitions/,
   );
   for (
     const line of [

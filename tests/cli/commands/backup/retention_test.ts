@@ -77,7 +77,7 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
     const out = await run(cluster, "restore", file, ...selection);
     assert.match(
       out,
-      /would delete about 4 records of large, by its size limit/,
+      /would delete about 4 records of topic large, by its size limit/,
     );
     assert.match(out, /would delete the expired stream stream, with 1 record/);
     assert.deepEqual((await cluster.client.logs.describe("safe")).labels, {});
@@ -137,7 +137,7 @@ Deno.test("restore pauses all logs if one has no room for the label", async () =
   );
   assert.match(
     await run(cluster, "restore", file),
-    /pauses the retention of 2 logs/,
+    /pauses the retention of 2 partitions/,
   );
   assert.match(
     (await cluster.run(["logs", "release", "full"])).err,

@@ -12,7 +12,7 @@ Deno.test("copy", async (t) => {
   await t.step("fails if a pattern matches no log", async () => {
     const { code, err } = await copy("typo/*", "m/*");
     assert.equal(code, 1);
-    assert.match(err, /no log matches "typo\/\*"/);
+    assert.match(err, /no topic matches "typo\/\*"/);
   });
 
   await t.step(
@@ -24,7 +24,10 @@ Deno.test("copy", async (t) => {
       await cluster.client.produce(["2", "3"], { log: "gap/a" });
       await cluster.client.trim({ log: "gap/a", before: 3 });
       for (const [from, to] of forms) {
-        assert.match((await copy(from, to)).err, /deleted 2 records of gap\/a/);
+        assert.match(
+          (await copy(from, to)).err,
+          /deleted 2 records of topic gap\/a/,
+        );
         assert.equal((await copy(from, to)).err, "");
       }
     },

@@ -86,7 +86,7 @@ Deno.test("a mirror", async (t) => {
         } else await cluster.client.logs.delete(log);
         if (event === "recreate") await cluster.create(log, "x", "y");
         await assert.rejects(mirror.done, {
-          message: new RegExp(`${role} log "${log}" was deleted or renamed`),
+          message: new RegExp(`${role} topic "${log}" was deleted or renamed`),
         });
       });
     }
@@ -138,7 +138,7 @@ Deno.test("a mirror", async (t) => {
   await t.step("follows all logs that match a pattern", async () => {
     const start = { start: "latest" };
     await using mirror = startMirror(source, target, "p/*", { start });
-    await mirror.warned(/no log matches "p\/\*" yet/);
+    await mirror.warned(/no topic matches "p\/\*" yet/);
     await source.create("p/a", "a1");
     await source.create("p/b", "b1");
     await hasValues(target, "p/a", ["a1"]);

@@ -105,6 +105,6 @@ Deno.test("findProblems() does not take an unverified server for a node that has
     certificateError,
   }];
   const finding = findProblems({ nodes, leader: "n2" } as never, 0).at(-1);
-  assert.match(finding.problem, /^has failed, but a server/);
+  assert.match(finding.problem, /^is down according to gossip, but a process/);
   assert.doesNotMatch(finding.remedy, /--host/);
 });

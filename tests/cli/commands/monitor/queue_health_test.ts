@@ -6,7 +6,7 @@ import { DAY_MS } from "../../../../core/timing/time.ts";
 
 const OLDEST = { offset: 7, attempts: 0, ageMs: DAY_MS };
 const IDLE = {
-  log: "mail/0",
+  log: "mail",
   queue: "workers",
   workers: 1,
   running: 0,

@@ -105,7 +105,7 @@ Deno.test("renderTop() shows rates and sync latency, and marks a failed node in 
 });
 
 Deno.test("renderTop() sorts logs in the selected order and fits the screen", () => {
-  assert.match(render(VIEW), /\nbb +1,500 .*\na /);
+  assert.match(render(VIEW), /\nbb +0 +1,500 .*\na /);
   assert.match(render({ ...VIEW, order: "size" }), /\na .*\nbb /);
   const logs = Array.from({ length: 500 }, (_, n) => log(`log-${n}`, n, n));
   const many = { ...VIEW, current: { ...VIEW.current, logs } };
@@ -120,7 +120,7 @@ Deno.test("renderTop() keeps names and problems visible at 40 columns", () => {
   assert.deepEqual(lines.filter((line) => line.length > 40), []);
   assert.match(text, /log1 leads/);
   assert.match(text, /^log2 +voter +UNREACHABLE/m);
-  assert.match(text, /^bb +1,500/m);
+  assert.match(text, /^bb +0 +1,500/m);
 });
 
 Deno.test("sparkline() shows the newest values, scaled to the largest", () => {

@@ -290,7 +290,7 @@ Deno.test("queues retry and show report only what is known about a job", () =>
     await run("queues list");
     assert.deepEqual(await run("queues retry plain 0 1"), {
       code: 0,
-      out: "retried 0 jobs of queue mail\n" +
+      out: "retried 0 jobs of queue plain\n" +
         "1 ready job: unchanged, and waiting for a worker\n" +
         "1 blocked job: unchanged, and waiting for an earlier job with the same key\n",
       err: "",

@@ -39,7 +39,7 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
     assert.deepEqual(await worker.settle(running, "DONE"), []);
     assert.deepEqual(await poll("jobs"), []);
     assert.match(await run("queues pause jobs"), /already paused\n/);
-    assert.match(await run("queues"), /^mail \(paused\) +jobs +1 +0 /m);
+    assert.match(await run("queues"), /^jobs \(mail\), paused +1 +0 /m);
   });
 
   await t.step(

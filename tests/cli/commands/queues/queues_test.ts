@@ -35,7 +35,7 @@ Deno.test("queues lists queues, jobs and failures, and shows one job", () =>
     await fillQueue(client);
     assert.match(
       (await run("queues")).out,
-      /^mail +jobs +4 +1 +1 +1 +1 +1 +#/m,
+      /^jobs \(mail\) +4 +1 +1 +1 +1 +1 +#/m,
     );
     const [queue] = JSON.parse((await run("queues --json")).out).queues;
     assert.partialDeepStrictEqual(queue, { dead_letters: 1, delayed: 1 });
@@ -109,7 +109,7 @@ Deno.test("queues explains bad arguments", () =>
       ["show jobs 0 --queue mial", /no queue "mial" .* it has audit, mail/],
       ["show jobs 0 --queue mail", /Cannot find job 0: the next offset/],
       ["show jobs 1.5", /1\.5/],
-      ["failures plain", /Log "plain" has no queue/],
+      ["failures plain", /Topic "plain" has no queue/],
       ["failures nope", /There is no log "nope"/],
       ["retry jobs", /either job offsets or --all/],
       ["discard jobs 1 --all dead", /either job offsets or --all/],
@@ -136,7 +136,7 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     await new TestWorker(client).kill(2);
     await produce(client, ["x", "y"], "jobs.dead");
     const { code, out, err } = await run("work jobs --requeue");
-    assert.deepEqual([code, out], [0, "2 to jobs\n"]);
+    assert.deepEqual([code, out], [0, "2 to topic jobs\n"]);
     assert.match(err, /^[^\n]*skipped 2 records[^\n]*\n$/);
     assert.deepEqual(await readValues(client), ["a", "b", "c"]);
     assert.equal((await new TestWorker(client).info()).open, 3);
@@ -207,7 +207,7 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
     ],
     [{ stallReason: "full", oldest: old }, /^no job can end: full$/],
     [{ deleted: 3 }, /deleted 3 open jobs/],
-    [{ workers: 0 }, /no workers, .* 60 min beyond the log's age limit/],
+    [{ workers: 0 }, /no workers, .* 60 min beyond the topic's age limit/],
     [{ deadLetters: 2 }, /^2 dead jobs$/],
     [{ oldest: old }, /job 7 was first due 60 min ago and is running on w1/],
   ] as const;
@@ -253,14 +253,14 @@ Deno.test("queues marks the count of delayed jobs until the leader has scanned t
     await client.produce(["a", "b"], { log: "jobs", delayMs: HOUR_MS });
     assert.match(
       (await run("queues")).out,
-      /^mail +jobs +3 +0 +0\+ [^]*at least/m,
+      /^jobs \(mail\) +3 +0 +0\+ [^]*at least/m,
     );
     const [partial] = JSON.parse((await run("queues --json")).out).queues;
     assert.equal(partial.delayed_partial, true);
     await client.queues.discard({ ...MAIL, offset: 0 }, "obsolete");
     await until(
       "an exact count",
-      async () => /^mail +jobs +2 +0 +2 /m.test((await run("queues")).out),
+      async () => /^jobs \(mail\) +2 +0 +2 /m.test((await run("queues")).out),
     );
   }));
 

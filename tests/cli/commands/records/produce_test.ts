@@ -38,7 +38,7 @@ Deno.test("produce reports the line to resume at when it fails in the middle of 
     );
     assert.equal(code, 1);
     assert.equal(out, "0..2\n");
-    assert.match(err, /lines 1 to 3 are in the log\. Resume at line 4/);
+    assert.match(err, /lines 1 to 3 are in the topic\. Resume at line 4/);
     assert.match(err, /limit/);
   }));
 
@@ -87,7 +87,7 @@ Deno.test("produce counts blank JSON lines in its line numbers", () =>
       { input: '\ufeff{"value":"a"}\r\n\r\n{"value":"b"}\n\nwhat\n' },
     );
     assert.equal(out, "0..1\n");
-    assert.match(err, /lines 1 to 4 are in the log\. Resume at line 5/);
+    assert.match(err, /lines 1 to 4 are in the topic\. Resume at line 5/);
   }));
 
 Deno.test("produce warns once if a flag replaces a field of its JSON input", () =>
@@ -123,7 +123,7 @@ Deno.test("produce appends the lines before invalid JSON and reports them", () =
     );
     assert.equal(code, 1);
     assert.equal(out, "0..1\n");
-    assert.match(err, /lines 1 to 2 are in the log\. Resume at line 3/);
+    assert.match(err, /lines 1 to 2 are in the topic\. Resume at line 3/);
   }));
 
 Deno.test("produce resumes at the first line of an indented object that fails", () =>
@@ -135,7 +135,7 @@ Deno.test("produce resumes at the first line of an indented object that fails", 
     assert.deepEqual([code, out], [1, "0\n"]);
     assert.match(
       err,
-      /lines 1 to 3 are in the log\. Resume at line 4 with `tail -n \+4 FILE`\n/,
+      /lines 1 to 3 are in the topic\. Resume at line 4 with `tail -n \+4 FILE`\n/,
     );
   }));
 

@@ -95,12 +95,12 @@ const TABLE: Record<string, readonly Row[]> = {
     },
   ],
   "queues list": [
-    partial("queues list --log $T", /\nq +t\d+ /, "queues --topic $T"),
-    whole("queues list --topic $T", /(\nq .*){3}/),
+    partial("queues list --log $T", /\nt\d+ \(q\) /, "queues --topic $T"),
+    whole("queues list --topic $T", /(\nt\d+ \(q\) .*){3}/),
   ],
   "queues jobs": [
     ...jobs("jobs $T", /v0/),
-    whole("queues jobs --topic $T", /v0.*\/1:.*v1.*\/2:.*v2/s),
+    whole("queues jobs --topic $T", /v0.*partition 1 .*v1.*partition 2 .*v2/s),
     { ...whole("queues jobs $T --topic $T", /exactly one topic/), code: 2 },
     { ...whole("queues jobs --topic $T -p 3", /no partition 3/), code: 1 },
   ],
@@ -141,7 +141,10 @@ const TABLE: Record<string, readonly Row[]> = {
     code: 1,
   }],
   "topics release": [{
-    ...whole("topics release $T", /released 1 paused log\nt\d+\/2: /),
+    ...whole(
+      "topics release $T",
+      /released 1 paused partition\npartition 2 of topic t\d+: /,
+    ),
     before: "topics set $T -p 2 --label proglog.retention-pause=confirmed",
   }],
   "topics trim": [

@@ -103,7 +103,7 @@ Deno.test("proglog groups manages a group with the consumer protocol", async (t)
     for (const line of lines) assert.equal((await run(line)).code, 0);
     assert.equal(
       (await run("list")).out,
-      "no consumer groups, cursors or queues\n",
+      "no groups, cursors or queues\n",
     );
   });
 });

@@ -40,7 +40,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     assert.deepEqual(await listNames("--topic orders"), ["billing"]);
     assert.equal(
       (await run("list --topic orders-eu")).out,
-      "no consumer groups, cursors or queues\n",
+      "no groups, cursors or queues\n",
     );
   });
 
@@ -179,7 +179,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     assert.match((await run("delete tmp-1 tmp-x")).err, /no consumer group/);
     assert.equal((await run("delete --prefix  --idle 0")).code, 2);
     const { out } = await run("delete --prefix tmp- --idle 0");
-    assert.match(out, /^deleted 1001 consumer groups\n[^]*and 901 more\n$/);
+    assert.match(out, /^deleted 1001 groups\n[^]*and 901 more\n$/);
     assert.deepEqual(await listNames("--idle 0"), ["billing"]);
   });
 

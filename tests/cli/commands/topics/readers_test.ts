@@ -36,7 +36,7 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
         `${key}: ${list.map(({ name }) => name)}`
       );
       assert.deepEqual(lists, ["groups: g", "cursors: c,c", "queues: q"]);
-      await expect("groups list --prefix k", /^no consumer groups/);
+      await expect("groups list --prefix k", /^no groups/);
     });
 
     await t.step("list shows a user the readers that it may see", async () => {
@@ -148,8 +148,8 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
     await t.step(
       "delete removes a cursor or a queue only by its name",
       async () => {
-        await expect("groups delete --prefix c", /^deleted 1 consumer group/);
-        await expect("groups delete --prefix q", /^deleted 0 consumer groups/);
+        await expect("groups delete --prefix c", /^deleted 1 group/);
+        await expect("groups delete --prefix q", /^deleted 0 groups/);
         await expect("groups reset q --kind queue --to latest", /^moved/);
         for (
           const name of [
@@ -159,7 +159,10 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
             "g --topic t",
           ]
         ) {
-          await expect(`groups delete ${name}`, /^deleted cursor/);
+          await expect(
+            `groups delete ${name}`,
+            /^deleted (cursor|queue|group) \w+ of topic t/,
+          );
         }
         const left = await Array.fromAsync(
           root.cursors.list(),

@@ -60,8 +60,11 @@ Deno.test("proglog topics and --topic accept any log name", () =>
       { code: 1 },
     );
     await expect("work --topic t -p 1 --requeue", /^no dead jobs/);
-    await expect("topics set t -p 1 --retention-age 1h", /^log +t\/1 /);
-    await expect("topics describe t -p 0", /keeps +everything[^]*\nt +c +1 /);
+    await expect(
+      "topics set t -p 1 --retention-age 1h",
+      /^topic +t\npartition +1\n/,
+    );
+    await expect("topics describe t -p 0", /keeps +everything[^]*\nc +1 /);
     await expect("topics trim t -p 2 --before 0", /no partition 2/, {
       code: 1,
     });
@@ -167,7 +170,10 @@ Deno.test("proglog topics changes several topics", (t) =>
         "topics set d1 d1.dead d2 --label proglog.retention-pause=confirmed",
         /^changed/,
       );
-      await expect("topics release --prefix d1", /^released 2 paused logs/);
+      await expect(
+        "topics release --prefix d1",
+        /^released 2 paused partitions/,
+      );
       await expect("topics delete --prefix d", /skips default/);
       assert.deepEqual(await list(), ["default:1"]);
     });

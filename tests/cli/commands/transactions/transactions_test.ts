@@ -138,7 +138,7 @@ Deno.test("proglog health names the oldest transaction that has delayed others f
   fixture.defer(replace(Date, "now", () => now() + 301_000));
   assert.match(
     await findProblem(),
-    /"writer" of \(anonymous\) .* withholds 1 record from the readers of orders, and delays packing$/,
+    /"writer" of \(anonymous\) .* withholds 1 record from the readers of topic orders, and delays packing$/,
   );
   assert.match(
     await scrape(),
@@ -150,7 +150,7 @@ Deno.test("proglog health names the oldest transaction that has delayed others f
   assert.equal(await writer.commit(), 0);
   assert.match(
     await findProblem(),
-    /"reader" .*: it delays consumer group "billing"$/,
+    /"reader" .*: it delays group "billing"$/,
   );
   assert.equal(await reader.commit(), 0);
   assert.equal(await findProblem(), undefined);

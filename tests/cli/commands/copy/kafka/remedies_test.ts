@@ -114,9 +114,15 @@ Deno.test("the remedies of a copy", async (t) => {
       source.add("kept", batches(0, 5));
       await run("kept", "keep");
       const release = ["topics", "release", "--prefix", "kept", "--dry-run"];
-      assert.match((await cluster.run(release)).out, /release 0 paused logs/);
+      assert.match(
+        (await cluster.run(release)).out,
+        /release 0 paused partitions/,
+      );
       await write("kept");
-      assert.match((await cluster.run(release)).out, /release 1 paused log/);
+      assert.match(
+        (await cluster.run(release)).out,
+        /release 1 paused partition/,
+      );
       assert.ok((await client.status()).pausedLogs.includes("kept"));
     },
   );
@@ -512,7 +518,7 @@ Deno.test("the remedies of a copy", async (t) => {
         "partly",
         "--dry-run",
       ]);
-      assert.match(plan.out, /^partly: .*no offset there.*: half$/m);
+      assert.match(plan.out, /^partition 0 of topic partly: .*no offset there.*: half$/m);
       await client.topics.set("partly", {
         configs: { "retention.ms": "3600000" },
       });

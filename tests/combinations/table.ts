@@ -88,7 +88,7 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     },
     cursor_reset: continues,
     cursor_delete: ends(
-      /cursor "position": the cursor or its log .* was deleted/,
+      /cursor "position": its position or topic .* was deleted/,
     ),
     restore: ends(/another cluster/),
     group_reset: continues,
@@ -272,7 +272,7 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     },
     cursor_reset: continues,
     cursor_delete: ends(
-      /cursor "position": the cursor or its topic .* was deleted/,
+      /cursor "position": its position or topic .* was deleted/,
     ),
     group_reset: continues,
     group_delete: continues,

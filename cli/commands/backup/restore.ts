@@ -91,6 +91,7 @@ import {
 import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 import { avoidDeniedTrims } from "./untrimmed_restore.ts";
 import { describeNamedQueue } from "../../shared/queue_names.ts";
+import { parsePartition } from "../../../core/text/vocabulary.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
@@ -482,8 +483,8 @@ async function restoreSelected(
     });
     return;
   }
-  for (const { log, name } of selections) {
-    const count = countRecords([log]);
+  for (const [name, partitions] of groupByTopic(contents, selections)) {
+    const count = countRecords(partitions.map(({ log }) => log));
     const outcome = isDryRun ? "can be restored" : "restored";
     printEscaped(
       `${name}: ${outcome}, ${formatRecordCount(count)}`,
@@ -496,6 +497,20 @@ async function restoreSelected(
     );
   }
   for (const line of formatRetention(retention)) printEscaped(line);
+}
+
+/** Groups the selected logs by the topic that they are restored as. */
+function groupByTopic(
+  { sections }: BackupContents,
+  selections: readonly LogSelection[],
+): Map<string, LogSelection[]> {
+  const sourceIds = new Map(selections.map(({ log, name }) => [name, log.id]));
+  return Map.groupBy(selections, ({ log, name }) => {
+    const { topic } = parsePartition(name);
+    const [firstId] = sections.topics.findByLog(log.id)?.topic.logIds ?? [];
+    const isPartition = firstId !== undefined && sourceIds.get(topic) === firstId;
+    return isPartition ? topic : name;
+  });
 }
 
 /** Prints a notice if a log has state that only the restore of a whole cluster brings back. */

@@ -27,6 +27,7 @@ import type { ImportedJob } from "../../../net/service/queues/setup/store_import
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
 import { type BackupContents, readBackupRecords } from "./read_backup.ts";
+import { describeNamedQueue } from "../../shared/queue_names.ts";
 
 /** The open and dead jobs in the stores of some queues, in the order of their import. */
 export type StoredJobs = ReadonlyMap<QueueState, readonly ImportedJob[]>;
@@ -48,9 +49,9 @@ export function describeMissingStores(
       hasStoredJobs(queue.store) && !findStoreId(sections, queue)
     )
     .map(({ logId, name, store }) =>
-      `${sections.logs.name(logId)}: the backup lacks ${
+      `the backup lacks ${
         countStoredJobs(store) + store.summary.dead
-      } waiting or dead jobs of queue "${name}", because a client before 0.9.0 took it`
+      } waiting or dead jobs of ${describeNamedQueue({ log: sections.logs.name(logId)!, queue: name })}, because a client before 0.9.0 took it`
     );
 }
 

@@ -35,6 +35,8 @@ import {
   parseDurationMs,
   parseWholeNumber,
 } from "../../text/units.ts";
+import { describeCursor } from "../../../core/text/vocabulary.ts";
+import { quoteName } from "../../../core/names.ts";
 
 /**
  * How often to acknowledge: after a number of records, or after an interval.
@@ -118,7 +120,7 @@ export async function consumeFromCursor(
     clientId: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
     onWaiting: (holder: string) =>
       printNotice(
-        `${holder} holds cursor ${cursor}: waiting for it to be released`,
+        `${holder} holds ${describeCursor(cursor)}: waiting for it to be released`,
       ),
     onLease: reportLostRecords,
   };
@@ -189,7 +191,7 @@ async function runTask(
 function uncommittedError(cursor: string, cause: ProglogError): ProglogError {
   return new ProglogError(
     cause.code,
-    `Cannot commit cursor "${cursor}", so the next reader may repeat the last records: ${cause.message}`,
+    `Cannot commit ${describeCursor(cursor, quoteName)}, so the next reader may repeat the last records: ${cause.message}`,
     { details: cause.details, cause },
   );
 }
@@ -277,7 +279,7 @@ function cursorDeletedError(
   const source = `topic "${topic ?? log}"`;
   return new ProglogError(
     "not_found",
-    `Cannot continue with cursor "${cursor}": the cursor or its ${source} was deleted`,
+    `Cannot continue with ${describeCursor(cursor, quoteName)}: its position or ${source} was deleted`,
     { details: { kind: "deleted_cursor" } },
   );
 }

@@ -109,7 +109,7 @@ Deno.test("a mirror", async (t) => {
         await cluster.resume();
       }
       await hasValues(target, "outage/a", ["1", "3"]);
-      await mirror.warned(/deleted 1 record of outage\/a/);
+      await mirror.warned(/deleted 1 record of topic outage\/a/);
     },
   );
 

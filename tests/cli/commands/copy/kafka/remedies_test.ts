@@ -518,7 +518,10 @@ Deno.test("the remedies of a copy", async (t) => {
         "partly",
         "--dry-run",
       ]);
-      assert.match(plan.out, /^partition 0 of topic partly: .*no offset there.*: half$/m);
+      assert.match(
+        plan.out,
+        /^partition 0 of topic partly: .*no offset there.*: half$/m,
+      );
       await client.topics.set("partly", {
         configs: { "retention.ms": "3600000" },
       });
